@@ -37,7 +37,7 @@ use openraft::errors::{ClientWriteError, InitializeError, RaftError};
 use openraft::raft::TransferLeaderRequest;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::type_config::alias::SnapshotOf;
-use openraft::{ChangeMembers, Config, SnapshotPolicy};
+use openraft::{ChangeMembers, Config, Precondition, SnapshotPolicy};
 use tokio::sync::{Mutex, watch};
 
 use crate::bugs::Bug;
@@ -362,11 +362,7 @@ impl Group {
     /// [`GroupError`].
     pub async fn finish_change(&self) -> Result<(), GroupError> {
         let nobody_new = ChangeMembers::AddVoterIds(BTreeSet::new());
-        self.raft
-            .change_membership(nobody_new, false)
-            .await
-            .map_err(write_error)?;
-        Ok(())
+        self.change(nobody_new, false).await
     }
 
     /// Sends these managers all records, so that they can vote later.
@@ -379,9 +375,7 @@ impl Group {
     ) -> Result<(), GroupError> {
         let nodes = learners.iter().map(|(id, kind)| (RaftId(*id), *kind));
         let nodes: BTreeMap<RaftId, ManagerKind> = nodes.collect();
-        let change = ChangeMembers::AddNodes(nodes);
-        let changed = self.raft.change_membership(change, true).await;
-        changed.map_err(|error| self.change_error(error)).map(drop)
+        self.change(ChangeMembers::AddNodes(nodes), true).await
     }
 
     /// Makes these managers the only voters, in one joint change. Former voters
@@ -391,8 +385,7 @@ impl Group {
     /// [`GroupError`].
     pub async fn set_voters(&self, voters: &BTreeSet<NodeId>) -> Result<(), GroupError> {
         let voters: BTreeSet<RaftId> = voters.iter().copied().map(RaftId).collect();
-        let changed = self.raft.change_membership(voters, false).await;
-        changed.map_err(|error| self.change_error(error)).map(drop)
+        self.change(voters.into(), false).await
     }
 
     /// Sends no more records to these managers. None of them votes.
@@ -401,9 +394,7 @@ impl Group {
     /// [`GroupError`].
     pub async fn remove_learners(&self, learners: &BTreeSet<NodeId>) -> Result<(), GroupError> {
         let ids: BTreeSet<RaftId> = learners.iter().copied().map(RaftId).collect();
-        let change = ChangeMembers::RemoveNodes(ids);
-        let changed = self.raft.change_membership(change, true).await;
-        changed.map_err(|error| self.change_error(error)).map(drop)
+        self.change(ChangeMembers::RemoveNodes(ids), true).await
     }
 
     /// Hands leadership over. [`Self::watch_status`] shows when that has
@@ -595,6 +586,32 @@ impl Group {
             .map_err(|error| error.to_string())
     }
 
+    /// Changes the voters or the learners. With `retain`, a former voter becomes a learner.
+    ///
+    /// A leader that has removed itself stops leading only 150 ms later. Meanwhile the
+    /// library would accept another change, although it assumes that this never happens.
+    async fn change(
+        &self,
+        change: ChangeMembers<RaftId, ManagerKind>,
+        retain: bool,
+    ) -> Result<(), GroupError> {
+        let reading = self
+            .raft
+            .with_raft_state(|state| state.membership_state.effective().clone());
+        let present = reading.await;
+        let present = present.map_err(|fatal| GroupError::Stopped(fatal.to_string()))?;
+        if present.membership().get_node(self.raft.node_id()).is_none() {
+            return Err(GroupError::NotLeader(None));
+        }
+        // Another change may remove this manager before the library gets this one.
+        let unchanged = Precondition::LastMembershipLogId {
+            last_membership_log_id: *present.log_id(),
+        };
+        let changing = self.raft.change_membership_if(change, retain, [unchanged]);
+        let changed = changing.await;
+        changed.map_err(|error| self.change_error(error)).map(drop)
+    }
+
     /// A change of the voters is two records. If leadership is lost between
     /// them, the second record is refused, and the first stays.
     fn change_error(&self, error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {
@@ -651,8 +668,8 @@ fn write_error(error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {
             let leader = leader.map_or_else(|| "another manager".into(), |id| id.to_string());
             GroupError::Unknown(format!("{leader} became the leader"))
         }
-        // We set no conditions on writes. The library sets one on the second
-        // record of a change of voters, after the first is agreed on.
+        // Only changes of the managers have conditions. If that of the second record fails,
+        // the first record is already agreed on.
         RaftError::APIError(ClientWriteError::PreconditionFailed(failed)) => {
             GroupError::Unknown(format!("the managers were changed otherwise ({failed})"))
         }

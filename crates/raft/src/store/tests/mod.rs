@@ -14,6 +14,7 @@ mod full;
 mod half_changed;
 mod large;
 mod no_space;
+mod removed;
 mod restarts;
 mod slow;
 mod taken;
