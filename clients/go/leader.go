@@ -82,7 +82,7 @@ const (
 )
 
 // Manager is a member that may vote. Durable and Matched are nil if the asked node does
-// not know them. Only the leader knows how much of the log each manager has.
+// not know them. Only the leader knows Matched of other managers.
 type Manager struct {
 	ID      string      `json:"id"`
 	Name    string      `json:"name"`

@@ -216,7 +216,8 @@ pub(crate) fn managers(
             status.filter(|status| status.voters.contains(&id) || status.learners.contains(&id));
         let kind = kind.map(|status| !status.ephemeral.contains(&id));
         let leading = status.filter(|status| status.leads);
-        let all = leading.filter(|_| id == me).map(|status| status.last);
+        // After a loss of the quorum, operators compare the logs of managers that do not lead.
+        let own = status.filter(|_| id == me).map(|status| status.last);
         api::Manager {
             id: id.to_string(),
             name: member.name.to_string(),
@@ -230,7 +231,7 @@ pub(crate) fn managers(
             },
             // The news says whether no voter has a data directory.
             durable: kind.or_else(|| news.filter(|it| votes && it.ephemeral).map(|_| false)),
-            matched: all.or_else(|| leading.and_then(|status| status.matched.get(&id).copied())),
+            matched: own.or_else(|| leading.and_then(|status| status.matched.get(&id).copied())),
         }
     };
     api::ManagerList {
@@ -451,6 +452,12 @@ mod tests {
             ]
         );
         assert!(known.changing);
+
+        let mut follower = group();
+        follower.status.leads = false;
+        let own = managers(&members, &led(), Some(&follower), NodeId(2)).managers;
+        let matched: Vec<_> = own.iter().map(|line| line.matched).collect();
+        assert_eq!(matched, [None, Some(40), None, None]);
 
         let shown = managers(&members, &led(), None, NodeId(5));
         assert_eq!(parts(&shown), [Leader, Voter, Standby, Standby]);

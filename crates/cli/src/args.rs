@@ -503,8 +503,8 @@ pub(crate) struct RecoverArgs {
     pub(crate) shared: Option<SharedChoice>,
     /// For a cluster that has lost most of its voting managers for good. This
     /// manager creates a new cluster from its own data. Use it on only one manager:
-    /// the one with the highest MATCHED in `dui managers`. The command asks you to
-    /// confirm.
+    /// the one that shows the highest MATCHED for itself in `dui managers`. The command
+    /// asks you to confirm.
     #[arg(long)]
     pub(crate) quorum: bool,
     /// With --quorum: creates the cluster even if most voting managers are alive.

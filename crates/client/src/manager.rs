@@ -60,7 +60,7 @@ pub struct Manager {
     /// does not know.
     pub durable: Option<bool>,
     /// The node has the whole log up to this record. `null`: the asked node does
-    /// not know. Only the leader knows.
+    /// not know. A manager knows its own log. Only the leader knows the other logs.
     pub matched: Option<u64>,
 }
 

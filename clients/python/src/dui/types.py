@@ -197,7 +197,7 @@ class Manager:
 
     `durable` says whether it stores the managers' log on a disk. `matched` is the last record
     up to which it has the whole log. Both are None if the asked node does not know them. Only
-    the leader knows `matched`.
+    the leader knows `matched` of other managers.
     """
 
     id: str

@@ -19,7 +19,7 @@ const QUORUM: &str = "\
 This manager creates a new cluster from its own copy of the state. Do it only if
 most of the managers that vote are lost for good: if they come back, there are
 two clusters, and later changes that only the others have are lost.
-Do it on the manager with the highest MATCHED in \"dui managers\".";
+Do it on the manager that shows the highest MATCHED for itself in \"dui managers\".";
 
 const RESET: &str = "\
 This manager drops its vote and its part of the managers' log. After a restart
