@@ -32,8 +32,8 @@ pub(super) struct Following {
     follow: Follow,
     memory: Memory,
     begun: bool,
-    /// Whether the node is still sending its present entries.
-    present: bool,
+    /// Whether the next leader that the node sends is its present leader after a gap.
+    leader_is_replayed: bool,
     ready: VecDeque<Told>,
 }
 
@@ -52,7 +52,7 @@ impl Following {
             follow,
             memory,
             begun: false,
-            present: false,
+            leader_is_replayed: false,
             ready: VecDeque::new(),
         })
     }
@@ -88,8 +88,8 @@ impl Following {
                     }
                 }
                 event => {
-                    self.present &= event != WatchEvent::Complete;
-                    let replayed = self.present;
+                    let replayed = matches!(event, WatchEvent::LeaderChanged(_))
+                        && std::mem::take(&mut self.leader_is_replayed);
                     if self.memory.is_news(&event) && self.is_wanted(&event) {
                         return Ok(Told {
                             id,
@@ -124,7 +124,7 @@ impl Following {
         let shared = self.wanted.shared.is_some();
         let state = self.wanted.members || self.wanted.leader;
         let reset = WatchEvent::Reset(list);
-        // After this event, the node sends all entries again.
+        // After this event, the node sends all entries again: see `known_entries`.
         if shared || state && !self.begun {
             self.ready.push_back(Told {
                 id,
@@ -132,7 +132,7 @@ impl Following {
                 replayed: self.begun,
             });
         }
-        (self.present, self.begun) = (shared, true);
+        self.leader_is_replayed = std::mem::replace(&mut self.begun, true);
         for event in missed {
             if self.memory.is_news(&event) && self.is_wanted(&event) {
                 self.ready.push_back(Told {

@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use dui_client::Error;
+use dui_client::{Error, WatchEvent};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::source::Source;
+use super::source::{Source, filter};
 use super::told::Told;
 use crate::args::WatchArgs;
 use crate::exec::{End, Job};
@@ -33,9 +33,9 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
         source = Source::open(args) => source?,
         () = signals.leave() => return Ok(()),
     };
-    let args = &args.handlers;
+    let (members, args) = (filter(args).members, &args.handlers);
     let (sender, mut events) = mpsc::channel(QUEUE_MAX);
-    let reading = tokio::spawn(read(source, sender));
+    let reading = tokio::spawn(read(source, members, sender));
     let (end, ending) = watch::channel(false);
     let mut waiting = Vec::new();
     let mut due = Instant::now();
@@ -80,10 +80,15 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
 }
 
 /// Reads events while commands run. It is a separate task, because reading the next
-/// event must not be interrupted.
-async fn read(mut source: Source, events: mpsc::Sender<Told>) -> Result<(), Error> {
+/// event must not be interrupted. `members` says whether the user has selected members.
+async fn read(mut source: Source, members: bool, events: mpsc::Sender<Told>) -> Result<(), Error> {
     while let Some(told) = source.next().await? {
-        if events.send(told).await.is_err() {
+        let is_change = match told.event {
+            WatchEvent::Reset(_) => members,
+            WatchEvent::Complete | WatchEvent::Progress(_) => false,
+            _ => true,
+        };
+        if is_change && events.send(told).await.is_err() {
             break;
         }
     }
@@ -137,7 +142,7 @@ async fn tell_end(job: Job, what: String, mut ending: watch::Receiver<bool>) {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use dui_client::{UserEvent, WatchEvent};
+    use dui_client::UserEvent;
 
     use super::*;
 

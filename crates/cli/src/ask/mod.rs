@@ -13,6 +13,7 @@ mod follow;
 mod handlers;
 mod held;
 mod keys;
+mod known_entries;
 mod leader;
 mod lease;
 mod locks;

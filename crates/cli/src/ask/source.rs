@@ -1,15 +1,51 @@
 //! Source: the source of the events for `dui watch`.
 
+use std::collections::VecDeque;
+
 use dui_client::{Error, EventFilter, Watch, WatchFilter, Watched};
+use jiff::Timestamp;
 
 use super::client::{client, client_of_any};
 use super::follow::{Agreed, Following};
+use super::known_entries::KnownEntries;
 use super::told::Told;
 use crate::args::WatchArgs;
 use crate::failure::Failure;
 
+/// The events that the flags select.
+pub(super) struct Source {
+    origin: Origin,
+    entries: KnownEntries,
+    ready: VecDeque<Told>,
+}
+
+impl Source {
+    pub(super) async fn open(args: &WatchArgs) -> Result<Self, Failure> {
+        Ok(Self {
+            origin: Origin::open(args).await?,
+            entries: KnownEntries::default(),
+            ready: VecDeque::new(),
+        })
+    }
+
+    /// Waits for the next event. `None` if the only watched node has left.
+    ///
+    /// # Errors
+    /// Why there are no more events.
+    pub(super) async fn next(&mut self) -> Result<Option<Told>, Error> {
+        while self.ready.is_empty() {
+            let Some(told) = self.origin.next().await? else {
+                break;
+            };
+            let now_ms = Timestamp::now().as_millisecond().unsigned_abs();
+            self.ready.extend(self.entries.handle(told, now_ms));
+        }
+        Ok(self.ready.pop_front())
+    }
+}
+
 /// Where the events come from.
-pub(super) enum Source {
+enum Origin {
     /// Any node that answers. The value is in a box because it is large.
     Any(Box<Following>),
     /// Any node that answers, for changes of consistent entries.
@@ -18,8 +54,8 @@ pub(super) enum Source {
     One(Watch),
 }
 
-impl Source {
-    pub(super) async fn open(args: &WatchArgs) -> Result<Self, Failure> {
+impl Origin {
+    async fn open(args: &WatchArgs) -> Result<Self, Failure> {
         let filter = filter(args);
         if args.no_follow {
             let watch = client(&args.ask)?.watch(&filter, None).await?;
@@ -33,11 +69,7 @@ impl Source {
         Ok(Self::Any(Box::new(following)))
     }
 
-    /// Waits for the next event. `None` if the only watched node has left.
-    ///
-    /// # Errors
-    /// Why there are no more events.
-    pub(super) async fn next(&mut self) -> Result<Option<Told>, Error> {
+    async fn next(&mut self) -> Result<Option<Told>, Error> {
         match self {
             Self::Any(following) => following.next().await.map(Some),
             Self::Agreed(changes) => changes.next().await.map(Some),

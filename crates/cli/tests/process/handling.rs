@@ -97,6 +97,66 @@ fn each_event_is_handled_once_and_in_order_although_the_node_is_killed() {
 }
 
 #[test]
+fn an_entry_that_was_deleted_while_no_node_was_watched_is_handled_as_deleted() {
+    let cluster = Cluster::new("gap");
+    let (mut ann, bo) = (cluster.start("ann", &[]), cluster.start("bo", &[]));
+    bo.sees("ann", "alive");
+    let write = |words: &[&str]| assert!(bo.ask(words).status.success(), "{words:?}");
+    for key in ["c/gone", "c/same"] {
+        write(&["put", key, "1", "--ack", "all"]);
+    }
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let handler = format!("cat >>{}", file.path().display());
+    let both = format!("{},{}", ann.field("client"), bo.field("client"));
+    let flags = ["watch", "--addr", &both, "--shared", "c/"];
+    let watch = Watch::start(dui().args(flags).args(["--exec", &handler]));
+    let handled = |count: usize| -> Vec<String> {
+        let lines = eventually("the changes are handled", || {
+            let lines = read_to_string(file.path()).unwrap();
+            (lines.matches('\n').count() >= count).then_some(lines)
+        });
+        let change = |line: &str| {
+            let event: serde_json::Value = serde_json::from_str(line).unwrap();
+            let (data, replayed) = (&event["data"], &event["replayed"]);
+            format!("{} {} {replayed}", data["change"], data["entry"]["key"]).replace('"', "")
+        };
+        lines.lines().map(change).collect()
+    };
+    assert_eq!(handled(2), ["put c/gone true", "put c/same true"]);
+
+    watch.signal(Signal::SIGSTOP);
+    ann.signal(Signal::SIGKILL);
+    ann.ends();
+    write(&["delete", "c/gone"]);
+    watch.signal(Signal::SIGCONT);
+    handled(3);
+    write(&["put", "c/new", "1"]);
+    assert_eq!(handled(4)[2..], ["deleted c/gone true", "put c/new null"]);
+}
+
+#[test]
+fn with_parallel_a_slow_command_does_not_delay_the_next_one() {
+    let cluster = Cluster::new("parallel");
+    let ann = cluster.start("ann", &[]);
+    let directory = tempfile::tempdir().unwrap();
+    let command = format!(
+        "echo >{}/$DUI_EVENT_NAME; test $DUI_EVENT_NAME != slow || sleep 600",
+        directory.path().display()
+    );
+    let watch = watch(&ann, &command, &["--parallel", "2"]);
+    let has_run = |name: &str| read_to_string(directory.path().join(name)).ok();
+    eventually("it has begun", || {
+        assert!(ann.ask(&["event", "begin"]).status.success());
+        has_run("begin")
+    });
+    for name in ["slow", "next"] {
+        assert!(ann.ask(&["event", name]).status.success());
+        eventually("the command runs", || has_run(name));
+    }
+    watch.stop();
+}
+
+#[test]
 fn commands_that_fail_or_hang_are_named_and_the_next_one_runs() {
     let cluster = Cluster::new("failing");
     let ann = cluster.start("ann", &[]);
