@@ -85,4 +85,5 @@ pub use doctor::diagnosis;
 pub use port::Port;
 pub use routes::{client_router, health_router};
 pub use serve::{serve, serve_moving};
+pub use shared::TTL_MAX;
 pub use tls::{BadTls, Tls};

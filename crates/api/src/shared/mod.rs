@@ -16,6 +16,7 @@ use dui_node::{SharedWrite, WriteFailure, WriteResult};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
+pub use self::write::TTL_MAX;
 use crate::answer::Json;
 use crate::app::App;
 use crate::ask::ask;

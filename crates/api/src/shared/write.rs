@@ -25,8 +25,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// How much longer than that the API waits for the node. A node that takes longer
 /// does not react any more.
 const MARGIN: Duration = Duration::from_secs(3);
-/// The longest time to live: 100 years.
-pub(crate) const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
+/// The longest time to live of a shared entry: 100 years.
+pub const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// The parameters of a write.
 #[derive(Debug, Default, Deserialize, IntoParams)]

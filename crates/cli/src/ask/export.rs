@@ -8,7 +8,10 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 use std::time::{Duration, Instant};
 
+use dui_api::TTL_MAX;
 use dui_client::{Client, EntryValue, Error, Operation, WriteOptions};
+use dui_node::core::EntryKey;
+use dui_node::core::entry::{CONTENT_TYPE_BYTES_MAX, VALUE_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
 use super::client::client;
@@ -109,11 +112,31 @@ fn parse(line: &[u8]) -> Result<Operation, String> {
         let what = text.split(" at line ").next().unwrap_or_default();
         format!("{what}, at character {}", error.column())
     })?;
+    check(&entry)?;
     Ok(Operation {
         content_type: entry.content_type,
         ttl_ms: entry.ttl_ms,
         ..Operation::put(entry.key, entry.value.as_bytes())
     })
+}
+
+/// Finds what every node would refuse. A node would still write the later lines of the
+/// same request.
+fn check(entry: &Exported) -> Result<(), String> {
+    EntryKey::new(&entry.key).map_err(|problem| problem.to_string())?;
+    if entry.value.as_bytes().len() > VALUE_BYTES_MAX {
+        return Err(format!("a value has at most {VALUE_BYTES_MAX} bytes"));
+    }
+    if entry.content_type.as_ref().map_or(0, String::len) > CONTENT_TYPE_BYTES_MAX {
+        return Err(format!(
+            "content_type has at most {CONTENT_TYPE_BYTES_MAX} bytes"
+        ));
+    }
+    let ttl = entry.ttl_ms.map(Duration::from_millis);
+    if ttl.is_some_and(|ttl| ttl.is_zero() || ttl > TTL_MAX) {
+        return Err("ttl_ms is at least 1, and at most 100 years".into());
+    }
+    Ok(())
 }
 
 /// Writes that will be sent in one request.

@@ -1,7 +1,7 @@
 //! Exporting: shared entries of one cluster are written to lines, and imported into
 //! another cluster.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, stderr, stdout};
 
@@ -23,7 +23,7 @@ fn entries_of_one_cluster_are_those_of_another_after_an_import() {
             .status
             .success()
     );
-    assert!(ann.ask(&["put", "b", "2"]).status.success());
+    assert!(ann.ask(&["set", "b", "2"]).status.success());
 
     let exported = ann.ask(&["export"]).stdout;
     assert_eq!(exported.iter().filter(|byte| **byte == b'\n').count(), 3);
@@ -73,25 +73,45 @@ fn an_import_ends_at_a_broken_line_and_goes_on_there() {
     std::fs::write(file.path(), lines("{\"key\":\"b\",\"value\":\"2\"}")).unwrap();
     let rest = ann.ask(&["import", path, "--from", "3"]);
     assert_eq!(stdout(&rest), "2 entries imported\n", "{}", stderr(&rest));
-    // If the node refuses a key, the error also names the line.
-    std::fs::write(file.path(), lines("{\"key\":\"\",\"value\":\"2\"}")).unwrap();
-    let refused = stderr(&ann.ask(&["import", path]));
-    assert!(refused.contains("--from 3"), "{refused}");
+
+    // The same happens at a line that a node would refuse.
+    assert!(ann.ask(&["del", "c"]).status.success());
+    for second in [
+        json!({"key": "", "value": "2"}),
+        json!({"key": "k".repeat(1_025), "value": "2"}),
+        json!({"key": "b", "value": "v".repeat((1 << 20) + 1)}),
+        json!({"key": "b", "value": "2", "content_type": "t".repeat(255)}),
+        json!({"key": "b", "value": "2", "ttl_ms": 0}),
+        json!({"key": "b", "value": "2", "ttl_ms": u64::MAX}),
+    ] {
+        std::fs::write(file.path(), lines(&second.to_string())).unwrap();
+        let refused = stderr(&ann.ask(&["import", path]));
+        assert!(refused.contains("--from 3"), "{refused}");
+        assert_eq!(ann.ask(&["get", "c"]).status.code(), Some(1), "{refused}");
+    }
 }
 
 #[test]
-fn more_entries_than_fit_into_one_request_are_deleted() {
+fn ten_thousand_entries_are_listed_exported_and_deleted() {
     let cluster = Cluster::new("many");
     let ann = cluster.start("ann", &["--tag", "rack=a1"]);
     let file = tempfile::NamedTempFile::new().unwrap();
-    let lines = (0..2_500).map(|number| format!("{{\"key\":\"d{number}\",\"value\":\"\"}}\n"));
+    let lines = (0..10_000).map(|number| format!("{{\"key\":\"d{number}\",\"value\":\"\"}}\n"));
     std::fs::write(file.path(), lines.collect::<String>()).unwrap();
     let path = file.path().to_str().unwrap();
     let imported = ann.ask(&["import", path]);
     assert!(imported.status.success(), "{}", stderr(&imported));
+    for listing in [&["ls", "d"][..], &["get", "--prefix", "d"], &["export"]] {
+        let text = stdout(&ann.ask(listing));
+        let ours = text.lines().filter(|line| {
+            let key = line.trim_start_matches("{\"key\":\"");
+            key.starts_with('d') && !key.starts_with("dui/")
+        });
+        assert_eq!(ours.count(), 10_000, "{listing:?}");
+    }
     let deleted = stdout(&ann.ask(&["delete", "--prefix", "d"]));
     // The entries in which the node publishes data about itself stay.
-    assert_eq!(deleted, "2500 entries deleted\n");
+    assert_eq!(deleted, "10000 entries deleted\n");
     let left = stdout(&ann.ask(&["list"]));
     assert!(left.contains("dui/tags/"), "{left}");
 }
