@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use dui_client::AskedQuery;
 use dui_node::{Handle, Queries, Query};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::runtime;
+use tokio::time::{sleep, timeout};
 
 /// How long queries are kept after the last request of a program.
 const KEPT: Duration = Duration::from_secs(30);
@@ -20,7 +21,7 @@ const KEPT: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(crate) struct Taken {
     /// The waiting queries, by their names.
-    lines: Mutex<BTreeMap<String, Arc<Line>>>,
+    lines: Mutex<BTreeMap<String, Line>>,
     /// The queries that a program has got but not answered yet.
     open: Mutex<BTreeMap<u64, Query>>,
     next: AtomicU64,
@@ -29,9 +30,22 @@ pub(crate) struct Taken {
 /// The queries of one name. Several programs can answer them in turn.
 #[derive(Debug)]
 struct Line {
-    queries: tokio::sync::Mutex<Queries>,
-    /// When a program last asked for a query.
-    asked: Mutex<Instant>,
+    queries: Arc<tokio::sync::Mutex<Queries>>,
+    /// How many [`Hold`]s the line has.
+    holds: usize,
+}
+
+/// Keeps a line. The line ends when its last hold is dropped.
+struct Hold {
+    taken: Arc<Taken>,
+    name: String,
+}
+
+/// A request that waits for a query. Its hold lasts for [`KEPT`] after the request
+/// has ended, even if the request was cancelled.
+struct Waiting {
+    queries: Arc<tokio::sync::Mutex<Queries>>,
+    hold: Option<Hold>,
 }
 
 impl Taken {
@@ -42,14 +56,8 @@ impl Taken {
         name: &str,
         wait: Duration,
     ) -> Option<AskedQuery> {
-        let line = self.line(handle, name);
-        let query = timeout(wait, async { line.queries.lock().await.next().await }).await;
-        *lock(&line.asked) = Instant::now();
-        let (taken, name) = (self.clone(), name.to_owned());
-        tokio::spawn(async move {
-            sleep(KEPT).await;
-            taken.forget(&name);
-        });
+        let waiting = self.wait_in_line(handle, name);
+        let query = timeout(wait, async { waiting.queries.lock().await.next().await }).await;
         let query = query.ok().flatten()?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let asked = AskedQuery {
@@ -72,25 +80,44 @@ impl Taken {
         query.is_some_and(|query| query.answer(payload))
     }
 
-    fn line(&self, handle: &Handle, name: &str) -> Arc<Line> {
+    fn wait_in_line(self: &Arc<Self>, handle: &Handle, name: &str) -> Waiting {
         let mut lines = lock(&self.lines);
-        let line = lines.entry(name.into()).or_insert_with(|| {
-            Arc::new(Line {
-                queries: tokio::sync::Mutex::new(handle.answer_queries(Some(name.into()))),
-                asked: Mutex::new(Instant::now()),
-            })
+        let line = lines.entry(name.into()).or_insert_with(|| Line {
+            queries: Arc::new(handle.answer_queries(Some(name.into())).into()),
+            holds: 0,
         });
-        line.clone()
+        line.holds += 1;
+        Waiting {
+            queries: line.queries.clone(),
+            hold: Some(Hold {
+                taken: self.clone(),
+                name: name.into(),
+            }),
+        }
     }
+}
 
-    fn forget(&self, name: &str) {
-        let is_old = |line: &Arc<Line>| {
-            let waits = Arc::strong_count(line) > 1;
-            !waits && lock(&line.asked).elapsed() >= KEPT
-        };
-        let mut lines = lock(&self.lines);
-        if lines.get(name).is_some_and(is_old) {
-            lines.remove(name);
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        let hold = self.hold.take();
+        // If the runtime ends, it drops the task, and so the hold ends early.
+        if let Ok(runtime) = runtime::Handle::try_current() {
+            runtime.spawn(async move {
+                sleep(KEPT).await;
+                drop(hold);
+            });
+        }
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let mut lines = lock(&self.taken.lines);
+        if let Some(line) = lines.get_mut(&self.name) {
+            line.holds -= 1;
+            if line.holds == 0 {
+                lines.remove(&self.name);
+            }
         }
     }
 }
@@ -98,4 +125,45 @@ impl Taken {
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Every change is complete before any code that could panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use dui_node::{Node, Options, Port, Provider};
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn the_line_of_a_cancelled_request_ends() {
+        let options = Options {
+            cluster: format!("taken-{}", std::process::id()).parse().unwrap(),
+            peer_port: Port {
+                number: 0,
+                asked: true,
+            },
+            discovery: vec![Provider::Static(Vec::new())],
+            ..Options::default()
+        };
+        // The node has its own runtime, so that the test can use virtual time.
+        let mut builder = runtime::Builder::new_current_thread();
+        let real = builder.enable_all().build().unwrap();
+        let node = real.block_on(Node::start(options)).unwrap();
+        let (handle, taken) = (node.handle(), Arc::new(Taken::default()));
+        let cancel = || assert!(taken.next(&handle, "load", KEPT).now_or_never().is_none());
+        let paused = builder.start_paused(true).build().unwrap();
+        paused.block_on(async {
+            cancel();
+            sleep(KEPT / 2).await;
+            cancel();
+            sleep(KEPT * 3 / 4).await;
+            assert_eq!(lock(&taken.lines).len(), 1, "the second request keeps it");
+            sleep(KEPT).await;
+            assert!(lock(&taken.lines).is_empty());
+            cancel();
+        });
+        drop(paused);
+        assert!(lock(&taken.lines).is_empty(), "its thread has ended");
+    }
 }
