@@ -4,11 +4,13 @@
     outsider_tcp.py COUNT KIND IP[:PORT]...
 
 It keeps COUNT connections of one kind open to each of these ports. Without a port, it
-uses each port of the node. There are four kinds. `idle` sends nothing. `slow` sends a
+uses each port of the node. There are five kinds. `idle` sends nothing. `slow` sends a
 byte every five seconds. `half` sends half a request or half a handshake, and then
-nothing. `tls` sends half of the first message of TLS, and then nothing. If a node
-closes a connection, this program opens it again, at most once in five seconds. At the
-end, it prints on stderr how many connections it has opened.
+nothing. `tls` sends half of the first message of TLS, and then nothing. `streams`
+uses HTTP/2 with a window of zero, so the node cannot send the body of any answer. It
+sends 100 requests without a token every five seconds. If a node closes a connection,
+this program opens it again, at most once in five seconds. At the end, it prints on
+stderr how many connections it has opened.
 """
 
 import functools
@@ -27,12 +29,20 @@ TICK_S = 0.25
 
 REQUEST = b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Slow: " + b"a" * 1_000
 
+STREAMS = 100
+# Kinds and flags of the frames of HTTP/2 (RFC 9113, section 6).
+DATA, HEADERS, SETTINGS = 0, 1, 4
+END_STREAM, ACK, END_HEADERS = 1, 1, 4
+
 
 def says(port, kind):
     """The bytes to send at once, and the bytes to send later."""
     if kind == "tls":
         hello = tls_hello()
         return hello[:len(hello) // 2], b""
+    if kind == "streams":
+        no_window = frame(SETTINGS, 0, 0, b"\0\x04\0\0\0\0") + frame(SETTINGS, ACK, 0, b"")
+        return b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + no_window + streams(0), b""
     # Version 1, and the fingerprint of a key that nobody uses.
     text = b"\x01" + os.urandom(4) + b"\0\x40" + os.urandom(64) if port == PEER else REQUEST
     return {"idle": (b"", b""), "slow": (text[:1], text[1:]), "half": (text[:40], b"")}[kind]
@@ -47,6 +57,39 @@ def tls_hello():
         client.do_handshake()
     except ssl.SSLWantReadError:
         return sent.read()
+
+
+def frame(kind, flags, stream, body):
+    """A frame of HTTP/2."""
+    return len(body).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + body
+
+
+def head(method, path, content_type):
+    """The fields of a request. None of them enters the table of the connection (RFC 7541)."""
+    texts = (":method", method, ":scheme", "http", ":path", path, ":authority", "127.0.0.1",
+             "content-type", content_type)
+    coded = [bytes([len(text)]) + text.encode() for text in texts]
+    return b"".join(b"\0" + name + value for name, value in zip(coded[::2], coded[1::2]))
+
+
+def get(stream, path):
+    return frame(HEADERS, END_HEADERS | END_STREAM, stream, head("GET", path, "text/plain"))
+
+
+def grpc(stream, path, flags):
+    """A call with an empty message. Without END_STREAM, its body never ends."""
+    fields = head("POST", path, "application/grpc")
+    return frame(HEADERS, END_HEADERS, stream, fields) + frame(DATA, flags, stream, bytes(5))
+
+
+@functools.cache
+def streams(batch):
+    """The requests that a connection sends after `batch` earlier groups of requests."""
+    return b"".join(
+        get(stream, "/metrics") + get(stream + 2, "/v1/self")
+        + grpc(stream + 4, "/grpc.health.v1.Health/Watch", END_STREAM)
+        + grpc(stream + 6, "/etcdserverpb.Auth/Authenticate", 0)
+        for stream in range(2 * STREAMS * batch + 1, 2 * STREAMS * (batch + 1), 8))
 
 
 def ports(place):
@@ -67,14 +110,17 @@ class Slot:
         one.setblocking(False)
         one.connect_ex(self.to)
         begin, self.rest = says(self.to[1], self.kind)
-        self.socket, self.begin, self.due = one, begin, now + AGAIN_S
+        self.socket, self.begin, self.due, self.batch = one, begin, now + AGAIN_S, 0
         return one.fileno()
 
     def go_on(self, now):
-        """Sends the next byte, if it is due."""
+        """Sends the next byte or the next requests, if they are due."""
         if self.begin:
             self.say(self.begin)
             self.begin = b""
+        elif self.kind == "streams" and now >= self.due:
+            self.batch, self.due = self.batch + 1, now + AGAIN_S
+            self.say(streams(self.batch))
         elif self.rest and now >= self.due:
             self.say(self.rest[:1])
             self.rest, self.due = self.rest[1:], now + AGAIN_S

@@ -1,12 +1,12 @@
 //! App: a node as the handlers of requests use it, with its settings and limits.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use dui_etcd::{ClientPort, Etcd, Login};
-use dui_node::{Consumer, Full, Handle, HandleError, LeaveOutcome, Shares};
+use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -20,6 +20,9 @@ use crate::tls::Tls;
 /// sets another number. Each stream needs a connection and a few kilobytes. A
 /// dashboard needs one stream.
 pub const WATCHERS_MAX: usize = 256;
+
+/// The budget for large bodies of requests without a token, such as logins.
+const TOKENLESS_BYTES_MAX: usize = 1 << 20;
 
 /// The settings of the API that do not belong to the node.
 #[derive(Clone, Copy, Debug)]
@@ -65,6 +68,7 @@ struct Shared {
     failures: Failures,
     rates: Option<Rates>,
     requests: Requests,
+    tokenless: Budget,
     /// Counts the open event streams.
     watchers: Mutex<Shares>,
     watchers_max: usize,
@@ -101,6 +105,7 @@ impl App {
             failures: Failures::default(),
             rates: settings.requests_per_second.map(Rates::new),
             requests: Requests::default(),
+            tokenless: Budget::new(TOKENLESS_BYTES_MAX),
             watchers: Mutex::default(),
             watchers_max,
             restoring: Semaphore::new(1),
@@ -151,9 +156,9 @@ impl App {
                         has_tls: app.is_some_and(|app| app.tls().is_some()),
                     }
                 }),
-                login: Box::new(move |name: &str, token: &str| {
+                login: Box::new(move |name: &str, token: &str, address: Option<IpAddr>| {
                     let app = logins.upgrade().map(App);
-                    app.map_or(Login::Refused, |app| app.login(name, token))
+                    app.map_or(Login::Refused, |app| app.login(name, token, address))
                 }),
             };
             Etcd::new(self.handle().clone(), settings)
@@ -162,17 +167,15 @@ impl App {
 
     /// Checks the name and the text of a token. Clients of etcd use them as user
     /// name and password.
-    fn login(&self, name: &str, token: &str) -> Login {
+    fn login(&self, name: &str, token: &str, address: Option<IpAddr>) -> Login {
         let client = self.policy().authenticate(true, None, Some(token));
         match client {
             Ok(Principal::Anyone) => Login::NotNeeded,
             Ok(Principal::Token(token)) if token.name() == name => Login::Accepted,
-            Ok(Principal::Token(_)) => Login::Refused,
-            Err(refusal) => {
-                // A client without a token only wants to know whether it needs one.
-                if !token.is_empty() {
-                    self.failures().note(&refusal, None);
-                }
+            // A client without a name and a token only asks whether it needs them.
+            _ if name.is_empty() && token.is_empty() => Login::Refused,
+            _ => {
+                self.failures().note_login(address);
                 Login::Refused
             }
         }
@@ -237,6 +240,12 @@ impl App {
 
     pub(crate) fn handle(&self) -> &Handle {
         &self.0.handle
+    }
+
+    /// The budget for requests without a principal. They cannot use the node's own
+    /// budget, so they take nothing from clients with a token.
+    pub(crate) fn tokenless(&self) -> &Budget {
+        &self.0.tokenless
     }
 
     /// The limit for requests per second; `None` if there is none.

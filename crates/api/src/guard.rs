@@ -64,22 +64,89 @@ impl Service<Request> for Routes {
     }
 }
 
+/// A request that the guard has checked. It has no answer yet.
+pub(crate) struct Checked {
+    router: Router,
+    request: Request,
+    /// `None` if the port has no guard.
+    verdict: Option<Verdict>,
+}
+
+struct Verdict {
+    app: App,
+    began: Instant,
+    call: Option<Call>,
+    admitted: Result<Passed, Refusal>,
+}
+
+/// A request that the guard passes on.
+struct Passed {
+    in_flight: InFlight,
+    has_principal: bool,
+}
+
 impl Routes {
-    /// Passes a request on, or refuses it. Every request to the guard is counted,
+    /// Checks a request at once, and returns its answer later.
+    pub(crate) fn answer(
+        self,
+        request: Request,
+    ) -> impl Future<Output = Result<Response, Infallible>> {
+        self.check(request).answer()
+    }
+
+    /// Decides whether a request is served.
+    pub(crate) fn check(self, mut request: Request) -> Checked {
+        let Self { app, router } = self;
+        let verdict = app.map(|app| {
+            let (began, call) = (Instant::now(), Call::of(&request));
+            let admitted = admit(&app, call.as_ref(), &mut request);
+            Verdict {
+                app,
+                began,
+                call,
+                admitted,
+            }
+        });
+        Checked {
+            router,
+            request,
+            verdict,
+        }
+    }
+}
+
+impl Checked {
+    /// Whether the guard has found a principal and has accepted the request. `None`
+    /// if the port has no guard.
+    pub(crate) fn is_known(&self) -> Option<bool> {
+        let admitted = &self.verdict.as_ref()?.admitted;
+        Some(admitted.as_ref().is_ok_and(|passed| passed.has_principal))
+    }
+
+    /// Passes the request on, or refuses it. Every request to the guard is counted,
     /// even if it fails.
-    pub(crate) async fn answer(self, mut request: Request) -> Result<Response, Infallible> {
-        let Self { app, mut router } = self;
-        let Some(app) = app else {
+    pub(crate) async fn answer(self) -> Result<Response, Infallible> {
+        let Self {
+            mut router,
+            request,
+            verdict,
+        } = self;
+        let Some(Verdict {
+            app,
+            began,
+            call,
+            admitted,
+        }) = verdict
+        else {
             return router.call(request).await;
         };
-        let (began, call) = (Instant::now(), Call::of(&request));
         let wants_body = request.method() != Method::HEAD;
         let reads = match &call {
             Some(call) => call.reads(),
             None => request.method().is_safe(),
         };
-        let response = match admit(&app, call.as_ref(), &mut request) {
-            Ok(in_flight) => in_flight.answered(router.call(request).await?, reads),
+        let response = match admitted {
+            Ok(Passed { in_flight, .. }) => in_flight.answered(router.call(request).await?, reads),
             Err(refusal) => refusal.into_response(),
         };
         app.requests()
@@ -99,7 +166,7 @@ impl Routes {
 
 /// Finds the client of a request, or refuses the request. This happens before the
 /// body is read. `call` is set if the request is for etcd's API.
-fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<InFlight, Refusal> {
+fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed, Refusal> {
     let checked = check(&app.policy(), call, request);
     let client = match checked {
         Ok(client) => client,
@@ -115,13 +182,21 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<InFlig
     let consumer = consumer(client.as_ref(), request);
     check_limits(app, consumer.as_ref(), request)?;
     let connection = request.extensions().get::<Connection>();
-    let in_flight = InFlight::new(app.handle().budget(), consumer, connection)?;
+    let has_principal = client.is_some();
+    let in_flight = match has_principal {
+        true => InFlight::new(app.handle().budget(), consumer, connection)?,
+        // The HTTP/2 connection limits the number of these requests.
+        false => InFlight::new(app.tokenless(), consumer, None)?,
+    };
     let extensions = request.extensions_mut();
     if let Some(client) = client {
         extensions.insert(client);
     }
     extensions.insert(in_flight.clone());
-    Ok(in_flight)
+    Ok(Passed {
+        in_flight,
+        has_principal,
+    })
 }
 
 /// The client whose limits apply to this request. If the client has proved its

@@ -28,7 +28,7 @@ pub(crate) const FREE_BYTES: usize = 16 << 10;
 
 /// What an open request takes from the budget, in addition to its body and its
 /// answer.
-const REQUEST_BYTES: usize = 4 << 10;
+pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 
 /// What one request takes from the budget. It is returned when the last clone is
 /// dropped.

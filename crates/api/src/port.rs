@@ -16,7 +16,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;
-use dui_node::{Admission, Admitted, Bounds, Descriptors, FILES_REMEDY, is_out_of_files};
+use dui_node::{Admission, Admitted, Bounds, Budget, Descriptors, FILES_REMEDY, is_out_of_files};
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use crate::app::App;
@@ -34,6 +34,10 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many clients can get a refusal at the same time.
 const REFUSED_MAX: usize = 16;
+/// How many requests an HTTP/2 connection to the health port can have open.
+const HEALTH_STREAMS_MAX: u32 = 8;
+/// The budget for HTTP/2 requests that have no principal or were refused.
+const STRANGERS_BYTES_MAX: usize = 4 << 20;
 
 /// A port of the API. Clones are cheap, and share the limits.
 #[derive(Clone, Debug)]
@@ -44,6 +48,10 @@ struct Shared {
     /// The guard also decides which hosts are served. Without a guard, all hosts are
     /// served.
     routes: Routes,
+    kind: Kind,
+    /// How many requests an HTTP/2 connection can have open. `None`: no limit.
+    streams_max: Option<u32>,
+    strangers: Budget,
     served: Admission,
     /// Limits the connections that only get a refusal.
     refused: Admission,
@@ -52,6 +60,12 @@ struct Shared {
     /// Limits the log lines about clients that use TLS on a port without it, or
     /// plain HTTP on a port with TLS.
     protocols: LogLimit,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Clients,
+    Health,
 }
 
 /// A connection that the port has accepted.
@@ -69,17 +83,24 @@ pub(crate) struct Accepted {
 impl Port {
     /// The client port of a node: [`client_router`](crate::client_router).
     pub fn clients(app: App) -> Self {
-        Self::new(routes::guarded(app), Descriptors::of_process().clients)
+        let streams_max = app.settings().max_concurrent_streams.map(NonZeroU32::get);
+        Self::new(routes::guarded(app), Kind::Clients, streams_max)
     }
 
     /// The health port of a node: [`health_router`](crate::health_router).
     pub fn health(app: App) -> Self {
+        let asked = app.settings().max_concurrent_streams;
+        let streams_max = HEALTH_STREAMS_MAX.min(asked.map_or(u32::MAX, NonZeroU32::get));
         let router = routes::health_router(app);
         let routes = Routes { app: None, router };
-        Self::new(routes, Descriptors::of_process().probes)
+        Self::new(routes, Kind::Health, Some(streams_max))
     }
 
-    fn new(routes: Routes, total: usize) -> Self {
+    fn new(routes: Routes, kind: Kind, streams_max: Option<u32>) -> Self {
+        let total = match kind {
+            Kind::Clients => Descriptors::of_process().clients,
+            Kind::Health => Descriptors::of_process().probes,
+        };
         let bounds = Bounds {
             total,
             unnamed: total.div_ceil(4),
@@ -94,6 +115,9 @@ impl Port {
         };
         Self(Arc::new(Shared {
             routes,
+            kind,
+            streams_max,
+            strangers: Budget::new(STRANGERS_BYTES_MAX),
             served: Admission::new(bounds),
             refused: Admission::new(refused),
             log: LogLimit::default(),
@@ -149,8 +173,17 @@ impl Port {
     /// How many requests an HTTP/2 connection can have open. `None` if there is no
     /// limit.
     pub(crate) fn streams_max(&self) -> Option<u32> {
-        let settings = self.app()?.settings();
-        settings.max_concurrent_streams.map(NonZeroU32::get)
+        self.0.streams_max
+    }
+
+    /// Whether this is the health port. None of its clients has a principal.
+    pub(crate) fn is_health(&self) -> bool {
+        self.0.kind == Kind::Health
+    }
+
+    /// The budget for HTTP/2 requests that have no principal or were refused.
+    pub(crate) fn strangers(&self) -> &Budget {
+        &self.0.strangers
     }
 
     /// Whether this client may use plain HTTP, although the port has TLS. This is
@@ -230,10 +263,11 @@ impl Port {
 
 impl From<Router> for Port {
     /// Creates a port with the limits of a client port. The router itself can
-    /// refuse hosts.
+    /// refuse hosts. Such a port treats every request as one of a known client. If
+    /// strangers can reach the port, use [`Port::clients`] or [`Port::health`].
     fn from(router: Router) -> Self {
         let routes = Routes { app: None, router };
-        Self::new(routes, Descriptors::of_process().clients)
+        Self::new(routes, Kind::Clients, None)
     }
 }
 

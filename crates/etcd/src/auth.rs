@@ -14,7 +14,7 @@ use crate::service::{Etcd, Login};
 
 pub(crate) async fn authenticate(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let AuthenticateRequest { name, password } = decode(request)?;
-    match (etcd.settings().login)(&name, &password) {
+    match (etcd.settings().login)(&name, &password, etcd.address()) {
         Login::NotNeeded => return Err(Problem::NoTokens.status()),
         Login::Refused => return Err(Problem::WrongPassword.status()),
         Login::Accepted => {}
@@ -29,7 +29,7 @@ pub(crate) async fn authenticate(etcd: &Etcd, request: Bytes) -> Result<Bytes, S
 pub(crate) async fn status(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
     let response = AuthStatusResponse {
         header: Some(etcd.header().await?),
-        enabled: (etcd.settings().login)("", "") != Login::NotNeeded,
+        enabled: (etcd.settings().login)("", "", None) != Login::NotNeeded,
     };
     Ok(response.encode_to_vec().into())
 }

@@ -91,7 +91,10 @@ impl Etcd {
         };
         let response: Answer<'_, Bytes> = match place {
             Place::Here => handler(self, request.clone()),
-            Place::There(node) => Box::pin(self.tunnels().call(node, method.path, request.clone())),
+            Place::There(node) => {
+                let (client, request) = (self.consumer(), request.clone());
+                Box::pin(self.tunnels().call(node, method.path, client, request))
+            }
         };
         if is_long(method) {
             return response.await;
@@ -119,7 +122,10 @@ impl Etcd {
         let place = self.place(method, &Bytes::new(), origin, until).await;
         let responses = match place.map_err(for_stream)? {
             Place::Here => handler(self, requests).await,
-            Place::There(node) => self.tunnels().open(node, method.path, requests).await,
+            Place::There(node) => {
+                let (tunnels, client) = (self.tunnels(), self.consumer());
+                tunnels.open(node, method.path, client, requests).await
+            }
         };
         let responses = responses.map_err(for_stream)?;
         Ok(Box::pin(

@@ -74,7 +74,7 @@ pub(crate) async fn observe(etcd: &Etcd, request: Bytes) -> Result<Responses, St
     // This read waits until this node's copy has all earlier changes.
     etcd.consistent().read().await.map_err(status)?;
     let mut observer = Observer {
-        feed: etcd.feeds().open()?,
+        feed: etcd.feeds().open(etcd.consumer())?,
         etcd: etcd.clone(),
         name,
         candidates: Candidates::default(),

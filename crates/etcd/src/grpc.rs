@@ -17,6 +17,7 @@ use tonic::body::Body;
 use tonic::server::{Grpc, StreamingService, UnaryService};
 use tonic::{Code, Status, Streaming};
 
+use crate::caller::Caller;
 use crate::calls::Origin;
 use crate::cluster::tell_client_url;
 use crate::codec::{Raw, Responses};
@@ -102,7 +103,10 @@ impl Etcd {
             while open.try_join_next().is_some() {}
             let etcd = self.clone();
             let answer = service_fn(move |request: Request<Incoming>| {
-                let etcd = etcd.clone();
+                let etcd = match Caller::forwarded(request.headers()) {
+                    Some(caller) => etcd.for_caller(caller),
+                    None => etcd.clone(),
+                };
                 async move {
                     let response = etcd.answer(request, Origin::Node, false).await;
                     let budget = etcd.budget().clone();

@@ -13,6 +13,7 @@
 
 mod auth;
 mod backup;
+mod caller;
 mod calls;
 mod cluster;
 mod codec;
@@ -36,6 +37,7 @@ mod snapshot;
 mod tunnels;
 mod watch;
 
+pub use caller::Caller;
 pub use codec::Responses;
 pub use error::Problem;
 pub use gateway::in_json;

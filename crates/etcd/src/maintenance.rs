@@ -75,7 +75,7 @@ pub(crate) async fn status(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status
 
 async fn status_of(etcd: &Etcd, node: NodeId) -> Result<StatusResponse, Status> {
     let tunnels = etcd.tunnels();
-    decode(tunnels.call(node, STATUS, Bytes::new()).await?)
+    decode(tunnels.call(node, STATUS, None, Bytes::new()).await?)
 }
 
 /// Shows, sets or ends alarms. The alarm of the quota belongs to the leader. In

@@ -141,7 +141,7 @@ static METHODS: &[Method] = methods! {
     "/dui.Lock/List", "", Read, Needs::Leader, Long lock::shown::list;
     "/dui.Managers/Backup", "", Admin, Needs::Leader, Responses backup::backup;
     "/grpc.health.v1.Health/Check", "", Anyone, Needs::Nothing, Unary health::check;
-    "/grpc.health.v1.Health/Watch", "", Anyone, Needs::Nothing, Responses health::watch;
+    "/grpc.health.v1.Health/Watch", "", Read, Needs::Nothing, Responses health::watch;
 };
 
 /// Methods of etcd that dui replaces with a command. Each line has the
@@ -293,6 +293,15 @@ mod tests {
         for unknown in ["", "/", "/v3/", "/v3/kv", "/v4/kv/put", "/v3/kv/kv/put"] {
             assert_eq!(by_json(unknown).access(), None, "{unknown}");
             assert_eq!(by_path(unknown).access(), None, "{unknown}");
+        }
+    }
+
+    #[test]
+    fn every_method_that_needs_no_token_ends_soon() {
+        let open = METHODS.iter().filter(|it| it.access == Access::Anyone);
+        for method in open {
+            let length = Found::Method(method).length();
+            assert_eq!(length, Some(Length::Short), "{}", method.path);
         }
     }
 

@@ -1,15 +1,17 @@
 //! Service: etcd's API on one node, with everything that its methods need.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dui_kv::{Change, Header, Response, Store};
 use dui_node::consistent::Consistent;
-use dui_node::{Budget, Handle, HandleError};
+use dui_node::{Budget, Consumer, Handle, HandleError};
 use tokio::time::timeout;
 use tonic::Status;
 
+use crate::caller::Caller;
 use crate::error::{Problem, status};
 use crate::tunnels::Tunnels;
 use crate::watch::Feeds;
@@ -22,7 +24,7 @@ pub(crate) const TIME_MAX: Duration = Duration::from_secs(5);
 /// A clone is cheap. A new value is also cheap, because no connection is opened
 /// before the first request.
 #[derive(Clone)]
-pub struct Etcd(Arc<Shared>);
+pub struct Etcd(Arc<Shared>, Option<Arc<Caller>>);
 
 struct Shared {
     handle: Handle,
@@ -32,8 +34,9 @@ struct Shared {
     settings: Settings,
 }
 
-/// Checks whether a token exists and has this name.
-type CheckLogin = Box<dyn Fn(&str, &str) -> Login + Send + Sync>;
+/// Checks whether a token exists and has this name. The last argument is the
+/// address of the client.
+type CheckLogin = Box<dyn Fn(&str, &str, Option<IpAddr>) -> Login + Send + Sync>;
 
 /// What the API needs to know about the client port.
 pub struct Settings {
@@ -67,13 +70,32 @@ impl Etcd {
     /// Creates the API of a node.
     pub fn new(handle: Handle, settings: Settings) -> Self {
         let consistent = handle.consistent();
-        Self(Arc::new(Shared {
+        let shared = Shared {
             tunnels: Tunnels::new(consistent.clone()),
             feeds: Feeds::new(consistent.clone()),
             handle,
             consistent,
             settings,
-        }))
+        };
+        Self(Arc::new(shared), None)
+    }
+
+    /// The same API for the requests of one client. The client's watches count for
+    /// its share, and a failed login has its address. Short calls of clients with
+    /// a token do not need this.
+    #[must_use]
+    pub fn for_caller(&self, caller: Caller) -> Self {
+        Self(self.0.clone(), Some(Arc::new(caller)))
+    }
+
+    /// The client whose limits apply to this request.
+    pub(crate) fn consumer(&self) -> Option<&Consumer> {
+        self.1.as_ref()?.consumer.as_ref()
+    }
+
+    /// The address of the client of this request.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.1.as_ref()?.address
     }
 
     /// The node.

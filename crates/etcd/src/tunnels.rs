@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use dui_node::Consumer;
 use dui_node::consistent::Consistent;
 use dui_node::core::NodeId;
 use futures_util::StreamExt;
@@ -24,6 +25,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::client::{Grpc, GrpcService};
 
+use crate::caller::request_for;
 use crate::codec::{Raw, Requests, Responses};
 use crate::error::Problem;
 
@@ -77,11 +79,12 @@ impl Tunnels {
         &self,
         to: NodeId,
         path: &'static str,
+        client: Option<&Consumer>,
         request: Bytes,
     ) -> Result<Bytes, Status> {
         let path = PathAndQuery::from_static(path);
         let mut node = self.node(to).await?;
-        let response = node.unary(tonic::Request::new(request), path, Raw).await?;
+        let response = node.unary(request_for(client, request), path, Raw).await?;
         Ok(response.into_inner())
     }
 
@@ -93,13 +96,14 @@ impl Tunnels {
         &self,
         to: NodeId,
         path: &'static str,
+        client: Option<&Consumer>,
         requests: Requests,
     ) -> Result<Responses, Status> {
         let path = PathAndQuery::from_static(path);
         let mut node = self.node(to).await?;
         // The stream of requests ends at the first error of the client.
         let requests = requests.scan((), |_, request| std::future::ready(request.ok()));
-        let requests = tonic::Request::new(requests);
+        let requests = request_for(client, requests);
         let responses = node.streaming(requests, path, Raw).await?;
         Ok(Box::pin(responses.into_inner()))
     }

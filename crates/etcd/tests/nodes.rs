@@ -49,7 +49,7 @@ impl TestNode {
                 number: 7_777,
                 has_tls: false,
             }),
-            login: Box::new(|name, token| match (name, token) {
+            login: Box::new(|name, token, _| match (name, token) {
                 ("ann", "secret") => Login::Accepted,
                 _ => Login::Refused,
             }),

@@ -9,6 +9,8 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use dui_client::Code;
+
 use crate::log_limit::LogLimit;
 use crate::refusal::Refusal;
 
@@ -42,6 +44,12 @@ impl Failures {
         self.count(&refusal.problem().code, client, None);
     }
 
+    /// Counts a login to etcd's API with a wrong token, or with the token of another
+    /// name. Logs only some of them.
+    pub(crate) fn note_login(&self, client: Option<IpAddr>) {
+        self.count(Code::WrongToken.as_str(), client, None);
+    }
+
     /// Counts a client whose certificate is not valid. Logs only some of them.
     pub(crate) fn note_certificate(&self, client: IpAddr, why: &impl Display) {
         let (client, why) = (client.to_canonical(), why.to_string());
@@ -73,8 +81,6 @@ impl Failures {
 
 #[cfg(test)]
 mod tests {
-    use dui_client::Code;
-
     use super::*;
 
     #[test]

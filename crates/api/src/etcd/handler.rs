@@ -7,7 +7,7 @@ use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::{FromRequest, Request};
 use axum::response::Response;
 use dui_client::Code;
-use dui_etcd::{Access, Etcd, Length, in_json};
+use dui_etcd::{Access, Caller, Etcd, Length, in_json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -18,7 +18,7 @@ use crate::app::App;
 use crate::auth::Principal;
 use crate::body;
 use crate::connection::Connection;
-use crate::guard::client;
+use crate::guard::{client, peer};
 use crate::in_flight::InFlight;
 use crate::permission::Needs;
 use crate::refusal::Refusal;
@@ -53,6 +53,14 @@ pub(crate) async fn handle(
     {
         slots.request = Some(turn(turns.clone()).await?);
     }
+    // Only long calls have watches, and only calls without a token can be logins.
+    let for_caller = (length != Length::Short || access == Access::Anyone).then(|| {
+        app.etcd().for_caller(Caller {
+            consumer: in_flight.clone().and_then(InFlight::into_client),
+            address: peer(&request),
+        })
+    });
+    let etcd = for_caller.as_ref().unwrap_or_else(|| app.etcd());
     let counted = in_flight.clone();
     let is_stream = length == Length::Stream;
     let request = request.map(|body| Received::new(body, protocol, counted, is_stream));
@@ -63,8 +71,8 @@ pub(crate) async fn handle(
     };
     let answering = async {
         match protocol {
-            Protocol::Grpc => app.etcd().grpc(request).await,
-            Protocol::Json => app.etcd().json(request).await,
+            Protocol::Grpc => etcd.grpc(request).await,
+            Protocol::Json => etcd.json(request).await,
         }
     };
     let response = match length {

@@ -10,6 +10,7 @@
 //! in the middle of a request's head.
 
 mod socket;
+mod strangers;
 mod streams;
 
 use std::pin::pin;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::extract::{ConnectInfo, Request};
+use dui_node::Consumer;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
@@ -31,6 +33,7 @@ use crate::session::Session;
 use crate::socket::HEAD_BYTES_MAX;
 use crate::tls::Stream;
 use socket::Socket;
+use strangers::Strangers;
 use streams::{Answer, Streams};
 
 /// How many bytes a client can send before the node has read them. The first limit
@@ -56,7 +59,8 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         connection,
     } = session;
     let mut closing = connection.closing.clone();
-    let streams = Arc::new(Streams::new(connection.place.clone()));
+    let strangers = Strangers::new(port.strangers().clone(), Consumer::at(peer.ip()));
+    let streams = Arc::new(Streams::new(connection.place.clone(), strangers));
     let opened = tokio::select! {
         opened = timeout(head_timeout, Socket::open(stream, begun, streams.clone())) => opened,
         () = closing.wait() => return Ok(()),
@@ -65,19 +69,25 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         return Ok(());
     };
     let opening = streams.clone();
+    let only_strangers = !keep_alive || port.is_health();
     let service = service_fn(move |request: Request<Incoming>| {
-        let (stream, is_beside_others) = opening.open();
         let connection = Connection {
-            is_beside_others,
+            is_beside_others: opening.has_open(),
             ..connection.clone()
         };
         let mut request = request.map(Body::new);
         let extensions = request.extensions_mut();
         extensions.insert(ConnectInfo(peer));
         extensions.insert(connection);
-        let routes = routes.clone();
+        // The guard decides before the request gets a task. Otherwise a stranger could
+        // start any number of tasks before the first one is counted.
+        let checked = routes.clone().check(request);
+        let stream = match checked.is_known().unwrap_or(!only_strangers) {
+            true => opening.open(),
+            false => opening.open_for_stranger(),
+        };
         async move {
-            let answer = routes.answer(request).await;
+            let answer = checked.answer().await;
             answer.map(|answer| answer.map(|body| Answer::new(body, stream)))
         }
     });

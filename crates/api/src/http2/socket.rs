@@ -6,10 +6,12 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use axum::body::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
 
 use super::streams::Streams;
 use crate::patience::Patience;
@@ -18,6 +20,12 @@ use crate::tls::Stream;
 
 /// The length of the text that each client sends first (RFC 9113, section 3.4).
 const PREFACE_BYTES: usize = 24;
+
+/// The library stores all requests that it can read before it passes on the first
+/// one. A megabyte can contain 80,000 requests. So until a known client has sent a
+/// request, the socket pauses after this many bytes.
+const STRANGER_READ_BYTES: usize = 16 << 10;
+const STRANGER_PAUSE: Duration = Duration::from_millis(1);
 
 /// An HTTP/2 connection, in the form that the library uses.
 pub(super) struct Socket {
@@ -28,6 +36,11 @@ pub(super) struct Socket {
     streams: Arc<Streams>,
     /// How long the node waits until the client reads.
     patience: Patience,
+    /// Whether the library has written since its last complete flush.
+    has_written: bool,
+    /// How many bytes a stranger has sent since the last pause.
+    stranger_bytes: usize,
+    pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Socket {
@@ -49,7 +62,43 @@ impl Socket {
             begun: begun.into(),
             streams,
             patience: Patience::new(UNREAD_INTERVAL),
+            has_written: false,
+            stranger_bytes: 0,
+            pause: None,
         })
+    }
+
+    /// Reads with pauses: see [`STRANGER_READ_BYTES`].
+    fn poll_read_stranger(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.stranger_bytes >= STRANGER_READ_BYTES {
+            let begin = || Box::pin(sleep(STRANGER_PAUSE));
+            ready!(self.pause.get_or_insert_with(begin).as_mut().poll(context));
+            (self.stranger_bytes, self.pause) = (0, None);
+        }
+        let before = buffer.filled().len();
+        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
+        self.stranger_bytes += buffer.filled().len() - before;
+        read
+    }
+
+    /// Handles a complete flush. The library also flushes when its buffer is full and
+    /// more frames wait. Only a flush without a write shows that no frame waits.
+    fn flushed(&mut self, context: &mut Context<'_>) {
+        if self.patience.end() {
+            self.streams.go_on();
+        }
+        let has_written = std::mem::take(&mut self.has_written);
+        if self.streams.strangers.has_unsent() {
+            match has_written {
+                // The library flushes each time that it is polled.
+                true => context.waker().wake_by_ref(),
+                false => self.streams.strangers.sent(),
+            }
+        }
     }
 
     /// Handles the result of a write. Returns an error if the client has not read
@@ -61,6 +110,7 @@ impl Socket {
     ) -> Poll<io::Result<usize>> {
         match &written {
             Poll::Ready(Ok(bytes)) => {
+                self.has_written = true;
                 self.streams.wrote(*bytes);
                 self.patience.pass(*bytes);
             }
@@ -71,6 +121,7 @@ impl Socket {
     }
 
     fn wait_for_reader(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        self.streams.strangers.check()?;
         self.streams.wait();
         self.patience.check(context)
     }
@@ -82,8 +133,12 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        self.streams.strangers.check()?;
         if self.begun.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(context, buffer);
+            return match self.streams.is_known() {
+                true => Pin::new(&mut self.stream).poll_read(context, buffer),
+                false => self.poll_read_stranger(context, buffer),
+            };
         }
         let length = self.begun.len().min(buffer.remaining());
         buffer.put_slice(&self.begun.split_to(length));
@@ -118,8 +173,8 @@ impl AsyncWrite for Socket {
         let flushed = Pin::new(&mut self.stream).poll_flush(context);
         if flushed.is_pending() {
             self.wait_for_reader(context)?;
-        } else if self.patience.end() {
-            self.streams.go_on();
+        } else {
+            self.flushed(context);
         }
         flushed
     }

@@ -1,7 +1,8 @@
 //! Streams: counts the open requests of one HTTP/2 connection.
 //!
-//! If no request is open, the connection counts as one that waits for its client.
-//! Then a new connection can replace it.
+//! If no request of a known client is open, the connection counts as one that waits
+//! for its client. Then a new connection can replace it. So a stranger cannot keep a
+//! connection.
 //!
 //! A client can accept the packets of a connection, and still not read an answer.
 //! The library keeps such an answer in memory. So this module has a time limit for
@@ -10,7 +11,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 
 use axum::body::{Body, Bytes, HttpBody};
@@ -18,6 +19,7 @@ use dui_node::Admitted;
 use hyper::body::{Frame, SizeHint};
 use tokio::time::sleep;
 
+use super::strangers::{Slot, Strangers};
 use crate::socket::UNREAD_INTERVAL;
 
 /// How many bytes a client must read within [`UNREAD_INTERVAL`]. If fewer are left,
@@ -28,7 +30,11 @@ const READ_BYTES_MIN: usize = 1 << 20;
 #[derive(Debug)]
 pub(super) struct Streams {
     place: Arc<Admitted>,
+    /// How many requests of known clients are open.
     open: AtomicUsize,
+    /// Whether a known client has sent a request.
+    is_known: AtomicBool,
+    pub(super) strangers: Strangers,
     /// How many bytes of answers the client has not read yet.
     unread: AtomicUsize,
     /// How many bytes of answers the client has read.
@@ -39,25 +45,52 @@ pub(super) struct Streams {
 
 /// An open request. It is dropped when its answer is complete.
 #[derive(Debug)]
-pub(super) struct OpenStream(Arc<Streams>);
+pub(super) struct OpenStream {
+    streams: Arc<Streams>,
+    /// `None` if the request is from a known client.
+    stranger: Option<Arc<Slot>>,
+}
 
 impl Streams {
-    pub(super) fn new(place: Arc<Admitted>) -> Self {
+    pub(super) fn new(place: Arc<Admitted>, strangers: Strangers) -> Self {
         Self {
             place,
             open: AtomicUsize::new(0),
+            is_known: AtomicBool::new(false),
+            strangers,
             unread: AtomicUsize::new(0),
             read: AtomicUsize::new(0),
             written: AtomicUsize::new(0),
         }
     }
 
-    /// Counts a request that has arrived. Also returns whether other requests are
-    /// open.
-    pub(super) fn open(self: &Arc<Self>) -> (OpenStream, bool) {
-        let others = self.open.fetch_add(1, Relaxed);
+    /// Whether a request of a known client is open.
+    pub(super) fn has_open(&self) -> bool {
+        self.open.load(Relaxed) > 0
+    }
+
+    /// Whether a known client has sent a request.
+    pub(super) fn is_known(&self) -> bool {
+        self.is_known.load(Relaxed)
+    }
+
+    /// Counts a request of a known client.
+    pub(super) fn open(self: &Arc<Self>) -> OpenStream {
+        self.open.fetch_add(1, Relaxed);
+        self.is_known.store(true, Relaxed);
         self.place.works();
-        (OpenStream(self.clone()), others > 0)
+        OpenStream {
+            streams: self.clone(),
+            stranger: None,
+        }
+    }
+
+    /// Counts a request that has no principal, or that the guard has refused.
+    pub(super) fn open_for_stranger(self: &Arc<Self>) -> OpenStream {
+        OpenStream {
+            streams: self.clone(),
+            stranger: Some(self.strangers.open()),
+        }
     }
 
     /// Counts bytes that were written to the connection.
@@ -72,7 +105,7 @@ impl Streams {
 
     /// Handles that the client reads again.
     pub(super) fn go_on(&self) {
-        if self.open.load(Relaxed) > 0 {
+        if self.has_open() {
             self.place.works();
         }
     }
@@ -93,8 +126,8 @@ impl Streams {
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        if self.0.open.fetch_sub(1, Relaxed) == 1 {
-            self.0.place.waits();
+        if self.stranger.is_none() && self.streams.open.fetch_sub(1, Relaxed) == 1 {
+            self.streams.place.waits();
         }
     }
 }
@@ -109,7 +142,11 @@ pub(super) struct Answer {
 
 impl Answer {
     pub(super) fn new(body: Body, stream: OpenStream) -> Self {
-        let is_watched = body.size_hint().exact().is_some();
+        if let Some(slot) = &stream.stranger {
+            stream.streams.strangers.answered(slot.clone());
+        }
+        // No method for strangers has an endless answer.
+        let is_watched = stream.stranger.is_some() || body.size_hint().exact().is_some();
         Self {
             body,
             stream,
@@ -130,7 +167,7 @@ impl HttpBody for Answer {
         if !self.is_watched {
             return Poll::Ready(frame);
         }
-        let watched = |bytes| Bytes::from_owner(Unread::new(bytes, &self.stream.0));
+        let watched = |bytes| Bytes::from_owner(Unread::new(bytes, &self.stream));
         Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(watched))))
     }
 
@@ -147,13 +184,18 @@ impl HttpBody for Answer {
 struct Unread {
     bytes: Bytes,
     streams: Arc<Streams>,
+    /// The library can keep these bytes after the task of the request has ended.
+    _stranger: Option<Arc<Slot>>,
 }
 
 impl Unread {
-    fn new(bytes: Bytes, streams: &Arc<Streams>) -> Self {
-        streams.unread.fetch_add(1, Relaxed);
-        let streams = streams.clone();
-        Self { bytes, streams }
+    fn new(bytes: Bytes, stream: &OpenStream) -> Self {
+        stream.streams.unread.fetch_add(1, Relaxed);
+        Self {
+            bytes,
+            streams: stream.streams.clone(),
+            _stranger: stream.stranger.clone(),
+        }
     }
 }
 
@@ -175,7 +217,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use std::net::{IpAddr, Ipv4Addr};
 
-    use dui_node::{Admission, Bounds};
+    use dui_node::{Admission, Bounds, Budget, Consumer};
     use http_body_util::BodyExt;
     use tokio::time::timeout;
 
@@ -192,26 +234,35 @@ mod tests {
             per_loopback_address: 1,
         });
         let place = Arc::new(admission.admit(HERE).unwrap());
-        (admission, Arc::new(Streams::new(place)))
+        let strangers = Strangers::new(Budget::new(1 << 20), Consumer::at(HERE));
+        (admission, Arc::new(Streams::new(place, strangers)))
     }
 
     #[tokio::test]
     async fn a_connection_keeps_its_place_until_its_last_request_has_ended() {
         let (admission, streams) = only();
-        let (one, is_beside_others) = streams.open();
-        assert!(!is_beside_others);
-        let (other, is_beside_others) = streams.open();
-        assert!(is_beside_others);
+        assert!(!streams.has_open());
+        let one = streams.open();
+        assert!(streams.has_open());
+        let other = streams.open();
         drop(one);
         assert!(admission.admit(HERE).is_none());
         drop(other);
         assert!(admission.admit(HERE).is_some());
     }
 
+    #[tokio::test]
+    async fn a_request_of_a_stranger_does_not_keep_the_place_of_its_connection() {
+        let (admission, streams) = only();
+        let _open = streams.open_for_stranger();
+        streams.go_on();
+        assert!(admission.admit(HERE).is_some());
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_client_that_does_not_read_an_answer_is_noticed() {
         let (_admission, streams) = only();
-        let (stream, _) = streams.open();
+        let stream = streams.open();
         let mut answer = Answer::new(Body::from("text"), stream);
         let unread = answer.frame().await.unwrap().unwrap();
         let long = UNREAD_INTERVAL * 4;

@@ -12,7 +12,9 @@ use std::str::FromStr;
 
 use axum::body::Bytes;
 use dui_client::{ChangeKind, Code, ConsistentChange, Revision};
+use dui_etcd::Caller;
 use dui_kv::WatchCreateRequest;
+use dui_node::Consumer;
 use futures_util::{Stream, StreamExt};
 use prost::Message;
 
@@ -83,6 +85,7 @@ impl ConsistentFeed {
     /// place. `None`: send only changes from now on.
     pub(super) async fn open(
         app: &App,
+        consumer: Option<Consumer>,
         prefix: String,
         place: Option<Place>,
     ) -> Result<Self, Refusal> {
@@ -94,7 +97,11 @@ impl ConsistentFeed {
             progress_notify: true,
             ..WatchCreateRequest::default()
         };
-        let responses = app.etcd().watch(request).await;
+        let etcd = app.etcd().for_caller(Caller {
+            consumer,
+            address: None,
+        });
+        let responses = etcd.watch(request).await;
         let responses = responses.map_err(|status| refusal(&status, Code::NoAnswer))?;
         let mut feed = Self {
             prefix,
@@ -133,8 +140,12 @@ impl ConsistentFeed {
     }
 
     /// Opens the same watch again at its present place.
-    pub(super) async fn reopened(self, app: &App) -> Result<Self, Refusal> {
-        Self::open(app, self.prefix, Some(self.place)).await
+    pub(super) async fn reopened(
+        self,
+        app: &App,
+        consumer: Option<Consumer>,
+    ) -> Result<Self, Refusal> {
+        Self::open(app, consumer, self.prefix, Some(self.place)).await
     }
 
     /// Waits for the next message. `None` if the managers have ended the watch.

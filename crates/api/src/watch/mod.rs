@@ -162,7 +162,7 @@ pub(crate) async fn watch(
                 revision: first,
                 sent: 0,
             });
-            Some(ConsistentFeed::open(&app, prefix, place.or(first)).await?)
+            Some(ConsistentFeed::open(&app, consumer.clone(), prefix, place.or(first)).await?)
         }
         None => None,
     };
@@ -492,7 +492,8 @@ impl Feed {
             News::Progress(revision) => message("progress", &revision),
             News::Compacted(revision) => {
                 let feed = self.consistent.take()?;
-                self.consistent = Some(feed.reopened(&self.app).await.ok()?);
+                let feed = feed.reopened(&self.app, self.consumer.clone()).await;
+                self.consistent = Some(feed.ok()?);
                 message("compacted", &revision)
             }
         }?;

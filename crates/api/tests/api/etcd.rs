@@ -34,7 +34,7 @@ fn message(text: &[u8]) -> Vec<u8> {
 }
 
 /// A gRPC request to a node that is given by its name.
-fn call(path: &str, header: Option<(&str, &str)>, body: Body) -> Request<Body> {
+pub(crate) fn call(path: &str, header: Option<(&str, &str)>, body: Body) -> Request<Body> {
     let request = Request::post(format!("http://dui.default.svc:2379{path}"));
     let request = request.header("content-type", "application/grpc");
     let request = match header {

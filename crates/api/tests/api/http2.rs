@@ -25,7 +25,7 @@ use crate::certificates::{Authority, Identity};
 use crate::nodes::{DEADLINE, TestNode, eventually};
 
 /// The first bytes of a client that uses HTTP/2: the preface, and empty settings.
-const BEGINNING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+pub(crate) const BEGINNING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 /// A connection for HTTP/2.
 #[derive(Clone)]

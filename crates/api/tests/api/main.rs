@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod callers;
 mod certificates;
 mod consistent;
 mod etcd;
@@ -19,6 +20,7 @@ mod recovering;
 mod refusals;
 mod shared;
 mod story;
+mod strangers;
 mod tls;
 mod tokens;
 mod watching;

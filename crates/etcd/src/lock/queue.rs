@@ -405,7 +405,7 @@ pub(super) async fn until_changed(
     filter: Option<i32>,
     revision: i64,
 ) -> Result<(), Status> {
-    let feed = etcd.feeds().open()?;
+    let feed = etcd.feeds().open(etcd.consumer())?;
     for RangeRequest { key, range_end, .. } in ranges {
         let request = WatchCreateRequest {
             key,

@@ -8,6 +8,7 @@ use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use dui_kv::{Store, WatchCreateRequest};
+use dui_node::Consumer;
 use dui_node::consensus::ids::ClusterId;
 use dui_node::consistent::Consistent;
 use tokio::sync::{Notify, watch};
@@ -64,11 +65,11 @@ impl Feeds {
         }))
     }
 
-    /// Opens a stream.
+    /// Opens a stream. Its watches count for the share of `client`.
     ///
     /// # Errors
     /// [`Problem::NotLeader`]: this node has no copy.
-    pub(crate) fn open(&self) -> Result<Feed, Status> {
+    pub(crate) fn open(&self, client: Option<&Consumer>) -> Result<Feed, Status> {
         let mut state = self.lock();
         let copy = (self.0.copy)();
         let (cluster, store) = copy.ok_or_else(|| Problem::NotLeader.status())?;
@@ -82,7 +83,7 @@ impl Feeds {
             .streams
             .get_or_insert_with(|| Streams::new(seed, store));
         Ok(Feed {
-            woken: streams.open(stream),
+            woken: streams.open(stream, client.cloned()),
             feeds: self.clone(),
             stream,
         })
@@ -311,7 +312,7 @@ mod tests {
 
     /// Opens a stream that watches `a`. The task that follows the store runs on this runtime.
     fn client(feeds: &Feeds, runtime: &Runtime) -> Feed {
-        let feed = feeds.open().unwrap();
+        let feed = feeds.open(None).unwrap();
         let request = WatchCreateRequest {
             key: b"a".into(),
             ..WatchCreateRequest::default()
@@ -356,6 +357,6 @@ mod tests {
             node.replace(copy);
             assert!(next(&feed, &runtime).is_err());
         }
-        assert!(feeds.open().is_err());
+        assert!(feeds.open(None).is_err());
     }
 }

@@ -39,7 +39,7 @@ const REPORT_APART: Duration = Duration::from_secs(1);
 
 /// Serves all watches of a client.
 pub(crate) async fn watch(etcd: &Etcd, requests: Requests) -> Result<Responses, Status> {
-    let feed = etcd.feeds().open()?;
+    let feed = etcd.feeds().open(etcd.consumer())?;
     let every = REPORT_EVERY + REPORT_APART * (feed.number() % 60) as u32;
     let mut reports = interval_at(Instant::now() + every, every);
     reports.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -9,6 +9,7 @@ use std::mem;
 use std::sync::Arc;
 
 use dui_kv::{Keys, Store, WatchCreateRequest, Watches};
+use dui_node::{Consumer, Shares};
 use tokio::sync::Notify;
 
 use super::answer::Answer;
@@ -36,13 +37,15 @@ pub(super) struct Streams {
     owners: BTreeMap<u64, (u64, i64)>,
     /// The state of the store that the watches have seen last.
     store: Store,
-    /// Memory for all watches.
-    bytes: usize,
+    /// Memory for all watches. All streams of a client have one share together.
+    bytes: Shares,
 }
 
 /// The watches of one client.
 #[derive(Default)]
 struct Stream {
+    /// The client whose limits apply.
+    consumer: Option<Consumer>,
     /// The watches, sorted by their ids for the client.
     watches: BTreeMap<i64, Watch>,
     /// Memory for these watches.
@@ -74,7 +77,7 @@ impl Streams {
             watches: Watches::new(seed, &store),
             owners: BTreeMap::new(),
             store,
-            bytes: 0,
+            bytes: Shares::default(),
         }
     }
 
@@ -97,8 +100,11 @@ impl Streams {
 
     /// Adds a stream. Returns the signal that wakes its task when
     /// [`Self::next`] has something for it.
-    pub(super) fn open(&mut self, stream: u64) -> Arc<Notify> {
-        let opened = Stream::default();
+    pub(super) fn open(&mut self, stream: u64, consumer: Option<Consumer>) -> Arc<Notify> {
+        let opened = Stream {
+            consumer,
+            ..Stream::default()
+        };
         let woken = opened.woken.clone();
         self.all.insert(stream, opened);
         woken
@@ -107,6 +113,7 @@ impl Streams {
     /// Removes a stream with its watches.
     pub(super) fn close(&mut self, stream: u64) {
         let closed = self.all.remove(&stream).unwrap_or_default();
+        self.bytes.give_back(closed.consumer.as_ref(), closed.bytes);
         for watch in closed.watches.values() {
             self.forget(watch);
         }
@@ -115,7 +122,6 @@ impl Streams {
     fn forget(&mut self, watch: &Watch) {
         self.watches.remove(watch.id);
         self.owners.remove(&watch.id);
-        self.bytes -= watch.bytes;
     }
 
     /// Wakes all streams.
@@ -175,11 +181,18 @@ impl Streams {
         }
         let keys = request.key.len() + request.range_end.len();
         let bytes = WATCH_BYTES + 2 * keys + 4 * request.filters.len();
-        let left = BYTES_MAX.checked_sub(self.bytes + bytes);
-        if left.is_none_or(|left| client.bytes + bytes > SHARE * left) {
+        let left = BYTES_MAX.checked_sub(self.bytes.used() + bytes);
+        let consumer = client.consumer.clone();
+        if left.is_none_or(|left| client.bytes + bytes > SHARE * left)
+            || self
+                .bytes
+                .take(consumer.as_ref(), bytes, BYTES_MAX)
+                .is_err()
+        {
             return vec![Answer::refused(IS_TOO_MUCH, revision)];
         }
         let Some(id) = client.new_id(request.watch_id) else {
+            self.bytes.give_back(consumer.as_ref(), bytes);
             return vec![Answer::refused(IS_DUPLICATE, revision)];
         };
         if request.start_revision == 0 {
@@ -190,7 +203,6 @@ impl Streams {
         match self.watches.add(request, &self.store) {
             Ok(watch) => {
                 self.owners.insert(watch, (stream, id));
-                self.bytes += bytes;
                 client.bytes += bytes;
                 let added = Watch {
                     id: watch,
@@ -203,7 +215,10 @@ impl Streams {
                     client.read_later(id);
                 }
             }
-            Err(_) => answers.push(Answer::compacted(id, self.store.compacted(), revision)),
+            Err(_) => {
+                self.bytes.give_back(consumer.as_ref(), bytes);
+                answers.push(Answer::compacted(id, self.store.compacted(), revision));
+            }
         }
         answers
     }
@@ -217,6 +232,7 @@ impl Streams {
             return false;
         };
         stream.bytes -= watch.bytes;
+        self.bytes.give_back(stream.consumer.as_ref(), watch.bytes);
         stream.behind.retain(|other| *other != id);
         self.forget(&watch);
         true
@@ -321,7 +337,7 @@ mod tests {
         fn new() -> Self {
             let store = Store::default();
             let mut streams = Streams::new(1, store.clone());
-            let woken = streams.open(CLIENT);
+            let woken = streams.open(CLIENT, None);
             Self {
                 store,
                 streams,
@@ -434,7 +450,7 @@ mod tests {
         assert_eq!(node.watch(key("a")), [Answer::created(47, 1)]);
 
         let other = CLIENT + 1;
-        node.streams.open(other);
+        node.streams.open(other, None);
         let mut watch = || {
             let request = RequestUnion::CreateRequest(key(&long));
             node.streams.request(other, request, 0)
@@ -443,7 +459,7 @@ mod tests {
         for _ in 0..64 {
             watch();
         }
-        assert!(node.streams.bytes < BYTES_MAX);
+        assert!(node.streams.bytes.used() < BYTES_MAX);
     }
 
     #[test]
@@ -543,7 +559,7 @@ mod tests {
         node.watch(key("a"));
         node.streams.close(CLIENT);
         assert!(node.streams.is_empty() && node.streams.owners.is_empty());
-        assert_eq!(node.streams.bytes, 0);
+        assert_eq!(node.streams.bytes.used(), 0);
         node.put("a");
         assert_eq!(node.streams.next(CLIENT), None);
     }

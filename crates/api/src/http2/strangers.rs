@@ -1,0 +1,125 @@
+//! Strangers: limits the requests of an HTTP/2 connection that have no principal,
+//! or that the guard has refused.
+//!
+//! The library keeps each answer until the client reads it. A refusal is an answer,
+//! too. So the node cannot refuse the requests above this limit, and closes the
+//! connection instead.
+//!
+//! Each connection can have a few such requests. All further requests count in a
+//! small budget of the port, in which each host has a share.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use dui_node::{Account, Budget, Consumer};
+
+use crate::in_flight::REQUEST_BYTES;
+
+/// How many requests of a connection do not count in the budget.
+const FREE_REQUESTS: usize = 8;
+
+/// The requests of strangers on one connection.
+#[derive(Debug)]
+pub(super) struct Strangers {
+    budget: Budget,
+    host: Consumer,
+    /// Each [`Slot`] has a clone. So the number of clones counts the requests.
+    open: Arc<()>,
+    /// The requests whose answers have a head that the library may not have written.
+    unsent: Mutex<Vec<Arc<Slot>>>,
+    has_unsent: AtomicBool,
+    is_exceeded: AtomicBool,
+}
+
+/// Counts one request until this value is dropped.
+#[derive(Debug)]
+pub(super) struct Slot {
+    _open: Arc<()>,
+    _account: Account,
+}
+
+impl Strangers {
+    pub(super) fn new(budget: Budget, host: Consumer) -> Self {
+        Self {
+            budget,
+            host,
+            open: Arc::default(),
+            unsent: Mutex::default(),
+            has_unsent: AtomicBool::new(false),
+            is_exceeded: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns an error if the connection has exceeded the limit and must end.
+    pub(super) fn check(&self) -> io::Result<()> {
+        match self.is_exceeded.load(Relaxed) {
+            true => Err(io::Error::other("too many open requests without a token")),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether the library may still have the head of an answer.
+    pub(super) fn has_unsent(&self) -> bool {
+        self.has_unsent.load(Relaxed)
+    }
+
+    /// Counts a request that has arrived.
+    pub(super) fn open(&self) -> Arc<Slot> {
+        let account = self.budget.request(Some(self.host.clone()));
+        let is_free = Arc::strong_count(&self.open) <= FREE_REQUESTS;
+        if !is_free && account.take(REQUEST_BYTES).is_err() {
+            self.is_exceeded.store(true, Relaxed);
+        }
+        Arc::new(Slot {
+            _open: self.open.clone(),
+            _account: account,
+        })
+    }
+
+    /// Counts a request until [`Self::sent`]. Its answer may have no body that could
+    /// keep the slot.
+    pub(super) fn answered(&self, slot: Arc<Slot>) {
+        let mut unsent = self.unsent();
+        unsent.push(slot);
+        self.has_unsent.store(true, Relaxed);
+    }
+
+    /// Handles that the library has written the heads of all answers.
+    pub(super) fn sent(&self) {
+        let mut unsent = self.unsent();
+        *unsent = Vec::new();
+        self.has_unsent.store(false, Relaxed);
+    }
+
+    fn unsent(&self) -> MutexGuard<'_, Vec<Arc<Slot>>> {
+        self.unsent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn connection(budget: &Budget, host: u8) -> Strangers {
+        Strangers::new(budget.clone(), Consumer::at([10, 0, 0, host].into()))
+    }
+
+    #[test]
+    fn a_host_that_has_used_its_share_leaves_room_for_others() {
+        let budget = Budget::new(4 << 20);
+        let flood = connection(&budget, 1);
+        // The requests have ended, but the client has not read the heads of their answers.
+        for _ in 0..1_000 {
+            flood.answered(flood.open());
+        }
+        assert!(flood.check().is_err());
+        for (host, requests) in [(1, FREE_REQUESTS), (2, 40)] {
+            let other = connection(&budget, host);
+            let _slots: Vec<_> = (0..requests).map(|_| other.open()).collect();
+            assert!(other.check().is_ok(), "{host}");
+        }
+        flood.sent();
+        assert_eq!(budget.used(), 0);
+    }
+}

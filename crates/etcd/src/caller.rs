@@ -1,0 +1,66 @@
+//! Caller: the client of a request, for the limits and for the log.
+//!
+//! A node that forwards a long call names the client in a header. So the client has
+//! one share of the leader's watches, whichever nodes it uses.
+
+use std::net::IpAddr;
+
+use dui_node::Consumer;
+use http::HeaderMap;
+use tonic::Request;
+
+/// The header with the client of a forwarded request. Only other nodes can set it.
+const HEADER: &str = "dui-client";
+
+/// The client of a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Caller {
+    /// The client whose limits apply. `None` if no limits for single clients apply.
+    pub consumer: Option<Consumer>,
+    /// The address of the client. `None` if it is not known.
+    pub address: Option<IpAddr>,
+}
+
+impl Caller {
+    /// The client of a request that another node has forwarded.
+    pub(crate) fn forwarded(headers: &HeaderMap) -> Option<Self> {
+        let consumer = match headers.get(HEADER)?.to_str().ok()?.split_once('=')? {
+            ("name", name) => Consumer::Named(name.into()),
+            ("host", host) => Consumer::Host(host.parse().ok()?),
+            _ => return None,
+        };
+        Some(Self {
+            consumer: Some(consumer),
+            address: None,
+        })
+    }
+}
+
+/// Creates a request to another node for this client.
+pub(crate) fn request_for<T>(client: Option<&Consumer>, message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    let text = client.map(|client| match client {
+        Consumer::Named(name) => format!("name={name}"),
+        Consumer::Host(host) => format!("host={host}"),
+    });
+    // Names of tokens are ASCII, so the text is a valid value.
+    if let Some(Ok(value)) = text.map(|text| text.parse()) {
+        request.metadata_mut().insert(HEADER, value);
+    }
+    request
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_leader_learns_the_client_of_a_forwarded_request() {
+        let host = Consumer::at([0xfd00_u16, 0, 0, 1, 0, 0, 0, 7].into());
+        for client in [None, Some(Consumer::Named("ann".into())), Some(host)] {
+            let request = request_for(client.as_ref(), ());
+            let caller = Caller::forwarded(&request.metadata().clone().into_headers());
+            assert_eq!(caller.and_then(|caller| caller.consumer), client);
+        }
+    }
+}
