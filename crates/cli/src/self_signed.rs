@@ -193,6 +193,13 @@ mod tests {
     }
 
     #[test]
+    fn a_new_certificate_is_valid_for_a_host_whose_clock_is_ten_minutes_behind() {
+        let begins = params("dui", Vec::new()).unwrap().not_before;
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        assert!(begins.unix_timestamp() < i64::try_from(now.as_secs()).unwrap() - 600);
+    }
+
+    #[test]
     fn a_name_that_is_no_host_is_refused() {
         for name in ["", "two words", "https://dui", "gr\u{fc}n"] {
             assert!(make(&[name.into()], Path::new("/nonexistent")).is_err());

@@ -47,6 +47,15 @@ impl Authority {
         self.signed(params)
     }
 
+    /// Creates a certificate that is valid from ten minutes after now. It looks like
+    /// a new certificate from a host whose clock is ahead.
+    pub(crate) fn sign_early(&self, name: &str, hosts: &[&str]) -> Identity {
+        let mut params = params(name, hosts);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        params.not_before = date_time_ymd(1970, 1, 1) + (now + Duration::from_secs(600));
+        self.signed(params)
+    }
+
     fn signed(&self, params: CertificateParams) -> Identity {
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();

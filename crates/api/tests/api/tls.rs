@@ -79,6 +79,24 @@ async fn a_client_believes_a_node_by_its_authority_and_its_name() {
 }
 
 #[tokio::test]
+async fn a_certificate_that_is_not_valid_yet_is_refused_on_both_sides() {
+    let ann = TestNode::start("ann", &[]).await;
+    let app = App::new(ann.node.handle(), ann.settings);
+    let ours = Authority::new("ours");
+    app.use_tls(tls(&ours.sign_early("ann", &HERE), None));
+    let port = port_of(&app).await;
+    let refused = client("localhost", port, &ours).this().await.unwrap_err();
+    assert!(why(refused).contains("compare the clocks"));
+
+    app.use_tls(tls(&ours.sign("ann", &HERE), Some(&ours)));
+    let Identity { certificate, key } = ours.sign_early("ops", &[]);
+    let early = client("localhost", port, &ours);
+    let early = early.with_certificate(certificate.as_bytes(), key.as_bytes());
+    let refused = early.unwrap().this().await.unwrap_err();
+    assert!(why(refused).contains("client's certificate"));
+}
+
+#[tokio::test]
 async fn a_client_that_is_wrong_about_tls_is_told_so() {
     let ann = TestNode::start("ann", &[]).await;
     let authority = Authority::new("ours");
