@@ -36,6 +36,12 @@ impl Failure {
         Self { code: USAGE, text }
     }
 
+    /// A failure because another program than dui does not answer.
+    pub(crate) fn no_answer(text: impl Into<String>) -> Self {
+        let (code, text) = (NO_ANSWER, text.into());
+        Self { code, text }
+    }
+
     /// A failure because of the configuration.
     pub(crate) fn config(text: impl Into<String>) -> Self {
         let text = text.into();

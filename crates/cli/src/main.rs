@@ -186,5 +186,16 @@ fn self_sign(TlsCommand::SelfSigned { names, out }: TlsCommand) -> Result<(), Fa
 
 fn generate_token(TokenCommand::Generate { role, name, out }: TokenCommand) -> Result<(), Failure> {
     let lines = token::generate(role, &name, out.as_deref())?;
-    Ok(screen::Screen::stdout().write(lines.as_bytes())?)
+    let screen = screen::Screen::stdout();
+    screen.write(lines.as_bytes())?;
+    if screen.is_a_terminal() {
+        stderr::write(match out {
+            Some(_) => "Add this line to the --token-file of each node.\n",
+            None => {
+                "Add the first line to the --token-file of each node.\n\
+                 The second line is the secret token: give it only to the client.\n"
+            }
+        });
+    }
+    Ok(())
 }

@@ -69,7 +69,7 @@ pub enum WriteFailure {
     Lost(#[from] Lost),
     /// Not enough members have stored the write in time. The write stays, and may
     /// still reach them.
-    #[error("too few members have stored the write durably in time ({acked})")]
+    #[error("too few members have stored the write durably in time, only {acked}")]
     Timeout {
         /// How many members have stored the write, including this node. 0 if even
         /// this node has not stored it yet.

@@ -261,7 +261,7 @@ fn held(name: &str, first: &[u8]) -> Refusal {
         who => format!("'{}'", short(&String::from_utf8_lossy(who))),
     };
     let detail = format!(
-        "{who} has '{name}': this client keeps its place; send the same request again to wait on, \
+        "{who} holds '{name}': this client keeps its place; send the same request again to wait on, \
          or release it"
     );
     Refusal::new(Code::LockHeld, detail)

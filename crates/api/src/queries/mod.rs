@@ -203,7 +203,7 @@ fn check(name: &str) -> Result<(), Refusal> {
     if fits && !name.starts_with("dui/") {
         return Ok(());
     }
-    let detail = "name: the name of a query has 1 to 128 bytes without control characters, and does not begin with dui/";
+    let detail = "the name of a query has 1 to 128 bytes without control characters, and does not begin with dui/";
     Err(Refusal::new(Code::BadParameter, detail))
 }
 

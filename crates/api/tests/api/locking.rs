@@ -50,7 +50,7 @@ async fn clients_get_a_lock_one_after_the_other_and_each_has_a_higher_token() {
     let brief = options("bo").wait(Duration::from_millis(100));
     let late = client.lock("a/b c", &brief).await.unwrap_err();
     assert!(late.is(Code::LockHeld), "{late:?}");
-    assert!(late.to_string().contains("'ann' has 'a/b c'"), "{late}");
+    assert!(late.to_string().contains("'ann' holds 'a/b c'"), "{late}");
     let alone = (vec!["ann".to_owned()], 0);
     assert_eq!(holders(&client, "a/b c").await, alone);
 

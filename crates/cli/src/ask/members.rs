@@ -200,6 +200,15 @@ mod tests {
     }
 
     #[test]
+    fn ten_thousand_members_have_a_line_each() {
+        let names = (0..10_000).map(|number| format!("n{number}"));
+        let members: Vec<Member> = names.map(|name| member(&name, "10.0.0.7:7781")).collect();
+        let text = table(&members, &Marks::default(), pipe(80));
+        assert_eq!(text.as_str().lines().count(), 1 + members.len());
+        assert!(text.as_str().contains("\nn9999 "));
+    }
+
+    #[test]
     fn tags_have_a_column_where_somebody_has_any() {
         let mut ann = member("ann", "127.0.0.1:7781");
         let bo = member("bo", "127.0.0.1:7782");

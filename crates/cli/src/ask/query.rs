@@ -20,15 +20,15 @@ pub(crate) async fn query(args: QueryArgs) -> Result<u8, Failure> {
     let client = client(&args.ask)?;
     let result = client.query(&args.name, payload, &options).await?;
     let screen = Screen::stdout();
+    if result.answers.is_empty() && result.silent.is_empty() && !args.json {
+        return Err(Failure::failed("no member that is alive has these tags"));
+    }
     screen.answer(args.json, &result, || picture(&result, screen.layout()))?;
     Ok(if result.answers.is_empty() { FAILED } else { 0 })
 }
 
 fn picture(result: &QueryResult, layout: Layout) -> Text {
     let QueryResult { answers, silent } = result;
-    if answers.is_empty() && silent.is_empty() {
-        return Text::line("no member that is alive has these tags");
-    }
     let mut text = Text::default();
     if !answers.is_empty() {
         let mut table = Table::new(&["NAME", "AFTER", "ANSWER"]);

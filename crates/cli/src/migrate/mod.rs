@@ -109,6 +109,11 @@ impl Migration {
         let theirs = client_at(&args.url, &args.files(), None)?;
         let theirs = Side::new(theirs, &args.prefix, "etcd");
         let ours = Side::new(client(&args.ask)?, &args.prefix, "dui");
+        if let Err(Error::Unreachable { address, why }) = theirs.header().await {
+            return Err(Failure::no_answer(format!(
+                "etcd does not answer at {address} ({why}): pass one of its client URLs"
+            )));
+        }
         let (from, to) = match args.back {
             true => (ours, theirs),
             false => (theirs, ours),

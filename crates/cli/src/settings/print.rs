@@ -84,11 +84,12 @@ fn quoted(text: &str) -> String {
 fn page() -> String {
     let mut page = String::from(
         "# Settings of `dui run`\n\n\
-         Every setting can be a flag, a variable or a key of the TOML file that\n\
-         `--config FILE` (or `DUI_CONFIG`) names, and wins in this order; the\n\
-         default comes last. A variable that is set but empty counts as not set; a\n\
-         flag with an empty value is refused, unless it takes a list.\n\
-         `dui run --print-config` shows what is in force and from where.\n\n\
+         You can pass each setting as a flag, as an environment variable, or as a key\n\
+         in a TOML file. Set the path of this file with `--config FILE` or `DUI_CONFIG`.\n\
+         A flag overrides a variable, a variable overrides the file, and the file\n\
+         overrides the default. An empty variable is treated as not set. A flag with an\n\
+         empty value is an error, unless the flag takes a list.\n\
+         `dui run --print-config` prints the value and the source of each setting.\n\n\
          | flag, key | variable | value | default | meaning |\n|---|---|---|---|---|\n",
     );
     for setting in TABLE {
@@ -106,11 +107,13 @@ fn page() -> String {
         ));
     }
     page.push_str(
-        "\nIn the file a port is a number, `insecure` a boolean, a list an array of\n\
-         texts or one text with commas, and everything else a text:\n\n\
-         ```toml\ncluster = \"blue\"\nclient-port = 7777\njoin = [\"10.0.0.7\", \"10.0.0.8:7781\"]\nleave-timeout = \"8s\"\n```\n\n\
-         `DUI_KEY` holds a cluster key itself, where a file is not at hand; it is\n\
-         never shown, only its fingerprint.\n",
+        "\nIn the TOML file, write ports and other whole numbers as integers. Write\n\
+         switches such as `insecure` as booleans. Write a list as an array of strings,\n\
+         or as one string with commas. Write all other values, including sizes, as strings:\n\n\
+         ```toml\ncluster = \"blue\"\nclient-port = 7777\n\
+         join = [\"10.0.0.7\", \"10.0.0.8:7781\"]\nleave-timeout = \"8s\"\n```\n\n\
+         If you cannot use a key file, put the cluster key itself in `DUI_KEY`. The node\n\
+         never prints this key. It prints only the key's fingerprint.\n",
     );
     page
 }

@@ -79,85 +79,151 @@ macro_rules! settings {
 
 settings! {
     "name" name: Option<NodeName> = "", "NAME",
-        "Name of this node, for people. Default: the name of a computer pioneer, such as tony-hoare-ad5e; for PID 1 of a container, its host name.";
+        "Readable name of this node. The default is the name of a computer pioneer, such as \
+         tony-hoare-ad5e. If the node is PID 1 of a container, the default is the container's \
+         host name.";
     "role" role: Role = "manager", "ROLE",
-        "manager: votes and may lead. worker: takes part in everything else.";
+        "A manager can vote and lead. A worker does everything that a manager does, except voting \
+         and leading.";
     "tag" tag: Tagged = "", "KEY=VALUE",
-        "A label of this node, shown by `dui members` and the API; may be repeated or comma-separated. Stored as the shared entry dui/tags/ID.";
+        "A label of this node. `dui members` and the API show the tags. To set several tags, \
+         repeat the flag or separate the tags with commas. The tags are stored in the shared \
+         entry dui/tags/ID.";
     "cluster" cluster: ClusterName = "dui", "NAME",
-        "Name of the cluster. Nodes with the same name and key find each other.";
+        "Name of the cluster. Nodes find each other if they have the same cluster name and \
+         cluster key.";
     "bind" bind: BindAddress = "127.0.0.1", "ADDR",
-        "Where all sockets listen: an IP address (fe80::1%eth0 with its interface), a subnet such as 10.77.0.0/24 (this machine's address in it), an interface name, or auto (the address that the rules of --advertise choose). The node follows all but an address to a new address. Beyond loopback it needs a cluster key.";
+        "The address on which all sockets listen. An IP address can include its interface, as in \
+         fe80::1%eth0. With a subnet such as 10.77.0.0/24, the node uses this machine's address \
+         in that subnet. With an interface name, the node uses the address of that interface. \
+         With auto, the node chooses an address by the rules of --advertise. In these three \
+         cases, the node moves to the new address when the address changes. Any address other \
+         than loopback requires a cluster key.";
     "advertise" advertise: Option<AdvertiseAddress> = "", "ADDR",
-        "The address under which other nodes reach this one, if it is not that of --bind: an IP address, a subnet, an interface, or a host name. With --bind auto, 0.0.0.0 or ::, the default is the first of these: POD_IP, the own address behind a dns: name, the address from which the kernel sends to a known peer, the only plausible address.";
+        "The address that other nodes use to reach this node. Set it if it differs from the \
+         address of --bind. The value is an IP address, a subnet, an interface or a host name. If \
+         --bind is auto, 0.0.0.0 or ::, the node by default uses the first of these addresses \
+         that exists: (1) the address in POD_IP, (2) an address of this machine that a dns: name \
+         in --discovery resolves to, (3) the source address that the kernel uses to reach a known \
+         peer, (4) the only suitable address of this machine.";
     "client-port" client_port: PortNumber = "7777", "PORT",
-        "TCP port of the HTTP API. On loopback, a default port that is taken moves to the next free one.";
+        "TCP port of the HTTP API. On loopback, if the default port is in use, the node uses the \
+         next free port.";
     "etcd-port" etcd_port: Option<PortNumber> = "", "PORT",
-        "Another TCP port that is served as the client port, for clients of etcd: they look for it at 2379. All ports speak etcd's API.";
+        "An additional TCP port that works like the client port. It is for etcd clients, which \
+         expect port 2379. Both ports serve etcd's API.";
     "peer-port" peer_port: PortNumber = "7781", "PORT",
-        "UDP and TCP port for other nodes. Moves as the client port does.";
+        "UDP and TCP port for other nodes. On loopback, if the default port is in use, the node \
+         uses the next free port.";
     "discovery-port" discovery_port: SharedPort = "7791", "PORT",
-        "UDP port of beacons. All nodes of a machine share it.";
+        "UDP port for beacons. All nodes on a machine share this port.";
     "health-port" health_port: PortNumber = "8888", "PORT",
-        "TCP port of /healthz, /readyz, /startupz and /metrics. Moves as the client port does.";
+        "TCP port of /healthz, /readyz, /startupz and /metrics. On loopback, if the default port \
+         is in use, the node uses the next free port.";
     "discovery" discovery: Discovery = "multicast,broadcast", "LIST",
-        "Ways to find other nodes, comma-separated and used at the same time: multicast, broadcast, dns:NAME[:PORT], static:HOST[:PORT],…, file:PATH, or none.";
+        "Methods to find other nodes, separated by commas. The node uses all listed methods at \
+         the same time. The values are multicast, broadcast, dns:NAME[:PORT], \
+         static:HOST[:PORT],…, file:PATH, or none.";
     "join" join: Vec<PeerPlace> = "", "HOST[:PORT]",
-        "Addresses or names of other nodes, added to --discovery; may be repeated or comma-separated. One node that can be reached is enough.";
+        "Addresses or host names of other nodes. The node uses them in addition to --discovery. \
+         To set several addresses, repeat the flag or separate the addresses with commas. One \
+         reachable node is enough.";
     "data-dir" data_dir: Option<PathBuf> = "", "DIR",
-        "Directory that keeps the node's id, its known peers and shared entries across restarts. Without one, every start is a new node.";
+        "Directory in which the node keeps its id, its known peers and the shared entries across \
+         restarts. Without a data directory, the node has a new id at every start.";
     "expect" expect: Expected = "", "N",
-        "Number of managers that create the cluster, this one included; use the same value on all of them (3 is usual). Beyond loopback there is no leader without it. On loopback the first manager creates the cluster alone.";
+        "Number of managers that create the cluster, including this manager. Use the same value \
+         on all of these managers (usually 3). On loopback, the first manager creates the cluster \
+         alone. On any other address, the cluster has no leader unless you set this flag.";
     "ephemeral" ephemeral: bool = "false", "",
-        "Lets managers without --data-dir create a cluster beyond loopback. If a majority of them is gone at the same time, so is what they have agreed on.";
+        "Allows managers without --data-dir to create a cluster on an address other than \
+         loopback. If a majority of these managers is down at the same time, the data that they \
+         have agreed on is lost.";
     "voters-max" voters_max: Voters = "5", "N",
-        "Highest number of managers that vote, odd and at most 15. The others stand by and replace those that are lost.";
+        "Maximum number of managers that vote. The number must be odd and at most 15. The other \
+         managers are stand-bys, which replace lost voters.";
     "quota-bytes" quota_bytes: Quota = "2GiB", "SIZE",
-        "Memory limit of the consistent entries with their history; also in bytes, and 0 means the default. Above it, only deletes and compactions are admitted, until there is space again. The leader's value counts, so use one value on all managers.";
+        "Memory limit for the consistent entries and their history. A number without a unit means \
+         bytes, and 0 means the default. Above the limit, the only allowed changes are deletes \
+         and compactions, until there is space again. The cluster uses the leader's value, so set \
+         the same value on all managers.";
     "alarm-clears" alarm_clears: AlarmClears = "auto", "HOW",
-        "A full quota sets the alarm NOSPACE. auto: it ends when there is space again. manual: it stays until a client ends it, as in etcd. Use one value on all managers.";
+        "When the limit of --quota-bytes is reached, the alarm NOSPACE is raised. With auto, the \
+         alarm clears when there is space again. With manual, the alarm stays until a client \
+         clears it, as in etcd. Use the same value on all managers.";
     "compaction" compaction: Compaction = "auto", "HOW",
-        "auto: the leader gives up the history of the consistent entries that is older than an hour and than the last 10,000 revisions, and more if history takes a quarter of the quota. off: only clients compact it.";
+        "With auto, the leader deletes old history of the consistent entries. It keeps the last \
+         hour, and at least the last 10,000 revisions. If the history uses a quarter of \
+         --quota-bytes, the leader keeps less history. With off, only clients compact the \
+         history.";
     "shared-memory" shared_memory: Size = "256MiB", "SIZE",
-        "Memory limit of shared entries. Writes above it fail (507). Every node stores all entries, so use one value on all nodes.";
+        "Memory limit for shared entries. Above the limit, writes fail with status 507. Every \
+         node stores all entries, so use the same value on all nodes.";
     "tombstone-memory" tombstone_memory: Size = "128MiB", "SIZE",
-        "Memory limit for remembering deleted and expired entries, about 100 bytes each. Deletes, and writes with a ttl, fail above it (507); other writes go on. Use one value on all nodes.";
+        "Memory limit for the records of deleted and expired entries. Each record uses about 100 \
+         bytes. Above the limit, two kinds of requests fail with status 507: deletes, and writes \
+         that have a ttl. Other writes still succeed. Use the same value on all nodes.";
     "tombstone-life" tombstone_life: Life = "30d", "DURATION",
-        "How long deletes of shared entries are remembered. Nodes that had no contact for longer exchange no entries until an operator decides (`dui recover --shared`).";
+        "How long a node remembers that a shared entry was deleted. If two nodes had no contact \
+         for longer than this time, they exchange no entries until an operator decides which \
+         entries to keep (`dui recover --shared`).";
     "clock-ahead-max" clock_ahead_max: Ahead = "60s", "DURATION",
-        "How far this node's clock may be ahead of its peers' clocks. If it is further ahead, the node writes no shared entries and publishes no events. A wrong clock shortens a ttl by at most this much.";
+        "How far this node's clock may be ahead of its peers' clocks. If the clock is further \
+         ahead, the node writes no shared entries and publishes no events. A wrong clock can \
+         shorten a ttl by at most this duration.";
     "request-memory" request_memory: Size = "64MiB", "SIZE",
-        "Memory for all requests and answers under way, of clients and of other nodes together. A request beyond it is answered 503; one alone always fits.";
+        "Memory limit for all requests and responses in progress. Requests from clients and from \
+         other nodes share this limit. A request that would exceed the limit gets status 503. If \
+         no other request is in progress, a request always fits.";
     "key-file" key_file: Option<PathBuf> = "", "FILE",
-        "File with the cluster keys, one base64 text a line. The first key encrypts; every key decrypts. A running node reads the file again when it changes. DUI_KEY may hold the key itself instead.";
+        "File with the cluster keys, one base64 key per line. The node encrypts with the first \
+         key, and can decrypt with every key. A running node reloads the file when the file \
+         changes. Instead of using a file, you can put the key itself in DUI_KEY.";
     "insecure" insecure: bool = "false", "",
-        "Allows --bind beyond loopback without a cluster key. Anybody on that network can then read everything and join.";
+        "Allows the node to bind an address other than loopback without a cluster key. Anybody on \
+         that network can then read everything and join the cluster.";
     "token-file" token_file: Option<PathBuf> = "", "FILE",
-        "File with the tokens of the HTTP API, one role:name:hash a line, as `dui token generate` prints them. With it every request needs a token, and other hosts can use the API. The node reads the file again when it changes.";
+        "File with the tokens of the HTTP API. Each line has the form role:name:hash, as printed \
+         by `dui token generate`. If this flag is set, every request needs a token, and other \
+         hosts can use the API. The node reloads the file when the file changes.";
     "tls-cert" tls_cert: Option<PathBuf> = "", "FILE",
-        "PEM file with the certificate for the client port, which then speaks TLS. Certificates of authorities between it and the root follow it. The node reads this file and the next two again when they change.";
+        "PEM file with the certificate for the client port. If this flag is set, the client port \
+         uses TLS. Put any intermediate CA certificates after the node's certificate. The node \
+         reloads the files of --tls-cert, --tls-key and --client-ca when they change.";
     "tls-key" tls_key: Option<PathBuf> = "", "FILE",
-        "PEM file with the key of --tls-cert.";
+        "PEM file with the private key for the certificate in --tls-cert.";
     "client-ca" client_ca: Option<PathBuf> = "", "FILE",
-        "PEM file with the authorities that sign the certificates of clients. A client can then show a certificate in place of a token. A line role:NAME:cert in --token-file says what the client of that name may do.";
+        "PEM file with the certificate authorities that sign client certificates. A client can \
+         then present a certificate instead of a token. The line role:NAME:cert in --token-file \
+         sets the role of the client named NAME.";
     "metrics-token" metrics_token: bool = "false", "",
-        "Asks for a token of --token-file at /metrics, too. The other pages of the health port need none.";
+        "Requests to /metrics also need a token from --token-file. The other endpoints of the \
+         health port need no token.";
     "api-insecure" api_insecure: bool = "false", "",
-        "Opens the HTTP API to other hosts without a token. Every host that reaches the port can then control this node.";
+        "Opens the HTTP API to other hosts without a token. Every host that reaches the port can \
+         then control this node.";
     "requests-per-second" requests_per_second: Option<NonZeroU32> = "", "N",
-        "How many requests a second one client may send: each token, or each other host where no tokens are in use. More get 429. Without it there is no limit.";
+        "Maximum number of requests per second from one client. The limit applies per token. If \
+         the node uses no tokens, the limit applies per remote host. Requests above the limit get \
+         status 429. Without this flag, there is no limit.";
     "max-concurrent-streams" max_concurrent_streams: Option<NonZeroU32> = "", "N",
-        "How many requests one HTTP/2 connection may have open at the same time. All users of etcd's JSON gateway together have the same limit. Without it, only --request-memory limits them.";
+        "Maximum number of open requests on one HTTP/2 connection. The limit also applies to \
+         etcd's JSON gateway, for all its clients together. Without this flag, only \
+         --request-memory limits the number of open requests.";
     "handler" handler: Option<String> = "", "COMMAND",
-        "Answers queries (`dui query`) to this node. The command runs with `sh -c` for each of them, with the payload on stdin and the name in DUI_QUERY. Its output is the answer, if it ends with exit code 0.";
+        "A command that answers the queries (`dui query`) that this node receives. The node runs \
+         the command with `sh -c` for each query. The payload is on stdin, and the name of the \
+         query is in DUI_QUERY. If the command ends with exit code 0, its output is the answer.";
     "leave-timeout" leave_timeout: Duration = "8s", "DURATION",
-        "Longest wait for other nodes to confirm a goodbye.";
+        "When the node leaves the cluster, it waits at most this long for other nodes to confirm.";
     "drain" drain: Duration = "0s", "DURATION",
-        "How long the node goes on serving before it leaves, while it already says that it is not ready; 5s suits Kubernetes.";
+        "How long the node continues to serve requests before it leaves. During this time, the \
+         node reports that it is not ready. For Kubernetes, 5s is a good value.";
     "log-format" log_format: LogFormat = "text", "FORMAT",
-        "text for people, or json for programs: one object a line. Logs go to stderr.";
+        "Format of the logs: text for people, or json for programs. With json, each line is one \
+         object. Logs go to stderr.";
     "log-level" log_level: LogLevel = "info", "LEVEL",
-        "The least urgent level that is logged: error, warn, info, debug or trace.";
+        "The lowest severity that the node logs: error, warn, info, debug or trace.";
 }
 
 #[cfg(test)]

@@ -97,7 +97,7 @@ impl Value for Duration {
 pub(crate) struct Ahead(pub(crate) Duration);
 
 impl Value for Ahead {
-    const EXPECTED: &'static str = "a duration such as 10s or 2m, from 1s to 24h: clocks differ";
+    const EXPECTED: &'static str = "a duration such as 10s or 2m, from 1s to 24h";
 
     fn parse(text: &str) -> Result<Self, String> {
         parse_duration(text)
@@ -240,7 +240,7 @@ pub(crate) struct SharedPort(pub(crate) NonZeroU16);
 
 impl Value for SharedPort {
     const SHAPE: Shape = Shape::Number;
-    const EXPECTED: &'static str = "a whole number from 1 to 65535, the same at every node";
+    const EXPECTED: &'static str = "a whole number from 1 to 65535, the same on every node";
 
     fn parse(text: &str) -> Result<Self, String> {
         text.parse()
@@ -345,7 +345,7 @@ impl Value for AdvertiseAddress {
 
 impl Value for Vec<PeerPlace> {
     const SHAPE: Shape = Shape::List;
-    const EXPECTED: &'static str = "places HOST[:PORT]";
+    const EXPECTED: &'static str = "addresses in the form HOST[:PORT]";
 
     fn parse(text: &str) -> Result<Self, String> {
         items(text).map(peer).collect()
@@ -362,7 +362,7 @@ pub(crate) struct Tagged(pub(crate) Tags);
 
 impl Value for Tagged {
     const SHAPE: Shape = Shape::List;
-    const EXPECTED: &'static str = "tags KEY=VALUE";
+    const EXPECTED: &'static str = "tags in the form KEY=VALUE";
 
     fn parse(text: &str) -> Result<Self, String> {
         let mut tags = Tags::new();

@@ -149,7 +149,7 @@ fn others_see_who_has_a_lock_and_get_it_when_that_process_is_stopped() {
     });
     let late = ann.ask(&["lock", "job", "--wait", "0s"]);
     assert_eq!(late.status.code(), Some(1));
-    assert_eq!(stderr(&late), "dui: 'first' has 'job'\n");
+    assert_eq!(stderr(&late), "dui: 'first' holds 'job'\n");
     let second = hold("second");
     eventually("the second one waits", || {
         (lock(&ann)?.1 == 1).then_some(())

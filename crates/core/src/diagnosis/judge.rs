@@ -24,7 +24,7 @@ const CHECKS: &[(&str, &str)] = &[
     ("names", "names and lists of peers"),
     ("answers", "expected peers answer"),
     ("cluster", "the same cluster name"),
-    ("key", "the same cluster key"),
+    ("key", "the same cluster key, or none"),
     ("version", "the same wire version"),
     ("udp", "packets, both ways"),
     ("packet_size", "1,200-byte packets, both ways"),

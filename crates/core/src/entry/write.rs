@@ -290,5 +290,5 @@ pub enum SharedChoice {
 /// No decision is needed: this node exchanges entries with every member that it
 /// has met. Nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("shared entries are exchanged with every member that this node has met")]
+#[error("nothing to recover: this node exchanges shared entries with every member that it has met")]
 pub struct NotParted;
