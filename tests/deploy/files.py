@@ -80,6 +80,21 @@ class Chart(unittest.TestCase):
                 with self.assertRaisesRegex(gotemplate.Refused, "Raise stop.gracePeriod"):
                     objects(stop=stop)
 
+    def test_settings_cannot_make_a_stop_longer_than_the_grace_period(self):
+        for name in "DUI_DRAIN", "DUI_LEAVE_TIMEOUT":
+            with self.assertRaisesRegex(gotemplate.Refused, f"settings.{name} .* Set stop.drain or stop.leave"):
+                objects(settings={name: "2m"})
+
+    def test_managers_without_a_volume_must_all_be_able_to_vote(self):
+        def managers(replicas, volumes):
+            return {"replicas": replicas, "persistence": {"enabled": volumes}}
+        objects(managers=managers(5, False))
+        objects(managers=managers(7, True))
+        objects(managers=managers(7, False), settings={"DUI_VOTERS_MAX": "7"})
+        for replicas, given in (7, {}), (5, {"DUI_VOTERS_MAX": 3}):
+            with self.assertRaisesRegex(gotemplate.Refused, f"settings.DUI_VOTERS_MAX={replicas}"):
+                objects(managers=managers(replicas, False), settings=given)
+
     def test_managers_without_a_volume_are_ephemeral(self):
         found = objects(managers={"persistence": {"enabled": False}})
         self.assertNotIn("volumeClaimTemplates", found["StatefulSet", "dui-manager"]["spec"])

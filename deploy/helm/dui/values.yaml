@@ -24,6 +24,7 @@ managers:
   replicas: 3
   persistence:
     # Without volumes, the cluster is lost if most managers stop at the same time.
+    # Also, all managers must then vote: more than 5 need settings.DUI_VOTERS_MAX.
     enabled: true
     size: 1Gi
     # If this is empty, Kubernetes uses its default storage class.
@@ -55,6 +56,7 @@ stop:
   gracePeriod: 60
 
 # More settings of `dui run`, as variables. Example: DUI_LOG_FORMAT: json.
+# The chart refuses DUI_DRAIN and DUI_LEAVE_TIMEOUT here. Set them in `stop`.
 settings: {}
 
 # The HTTP API for other pods. They need a token, see docs/security.md.

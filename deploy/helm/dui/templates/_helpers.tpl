@@ -36,6 +36,17 @@ manager or worker, and `of` has the values of this role.
 {{- if ge (add $stop.drain $stop.leave) (int64 $stop.gracePeriod) -}}
 {{- fail (printf "stop.gracePeriod is %v s, and stop.drain and stop.leave take %v s together: Kubernetes would kill the node before it has left. Raise stop.gracePeriod" $stop.gracePeriod (add $stop.drain $stop.leave)) -}}
 {{- end -}}
+{{- $settings := $root.Values.settings | default (dict) -}}
+{{- range $name, $value := $settings -}}
+{{- if eq $name "DUI_DRAIN" "DUI_LEAVE_TIMEOUT" -}}
+{{- fail (printf "settings.%v is not allowed, because the chart must compare this time with stop.gracePeriod. Set stop.drain or stop.leave instead" $name) -}}
+{{- end -}}
+{{- end -}}
+{{- $managers := $root.Values.managers -}}
+{{- $voters := $settings.DUI_VOTERS_MAX | default 5 | int64 -}}
+{{- if not (or $managers.persistence.enabled (ge $voters (int64 $managers.replicas))) -}}
+{{- fail (printf "managers.replicas is %v, but at most %v managers vote: without a volume, the other managers would never become ready. Lower managers.replicas, set managers.persistence.enabled=true, or set settings.DUI_VOTERS_MAX=%v" $managers.replicas $voters $managers.replicas) -}}
+{{- end -}}
 metadata:
   labels:
     {{- include "dui.labels" $root | nindent 4 }}
