@@ -10,7 +10,9 @@ The log of each container is copied to a file. So it can be read like the log of
 other node. `Town.end` removes all remaining containers and the network, each by its id.
 """
 
+import concurrent.futures
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -26,6 +28,10 @@ from nodes import FellShort, Node
 USER = 65532
 # This label marks the Swarm of a run. So if the run is killed, the next run can end its Swarm.
 SWARM_LABEL = "dui.test"
+# With this option, Docker itself answers if the name of a removed container is looked up.
+OWN_NAMES = "--dns-option", "ndots:1"
+# The command of Compose, such as `docker compose`. roll.sh reads the same variable.
+COMPOSE = (os.environ.get("DUI_COMPOSE") or "docker-compose").split()
 
 
 class ContainerNode(Node):
@@ -122,21 +128,27 @@ class Found(Town):
 
 
 class Project:
-    """The project of deploy/docker/compose.yaml, with new secrets."""
+    """The project of deploy/docker/compose.yaml, with new secrets. If `network` is the name of a
+    network, the project uses it, and does not create one.
+    """
 
-    def __init__(self, show, image="dui"):
+    def __init__(self, show, image="dui", network=None):
+        lab.need(COMPOSE[0], "install docker-compose, or set DUI_COMPOSE")
         self.show, self.name = show, f"dui-{os.getpid()}-{time.monotonic_ns()}"
         self.environment = {**os.environ, "DUI_IMAGE": image}
         self._call(lab.REPO / "deploy/create-secrets.sh", show.dir / "secrets")
         json_logs = {"environment": {"DUI_LOG_FORMAT": "json"}}
-        logs = show.dir / "logs.yaml"
-        logs.write_text(json.dumps({"services": dict.fromkeys(["m1", "m2", "m3", "worker"], json_logs)}))
+        changes = {"services": dict.fromkeys(["m1", "m2", "m3", "worker"], json_logs)}
+        if network:
+            changes["networks"] = {"default": {"external": True, "name": network}}
+        changed = show.dir / f"{self.name}.yaml"
+        changed.write_text(json.dumps(changes))
         self.arguments = ["--project-directory", show.dir, "--project-name", self.name,
-                          "--file", lab.REPO / "deploy/docker/compose.yaml", "--file", logs]
+                          "--file", lab.REPO / "deploy/docker/compose.yaml", "--file", changed]
 
     def run(self, *arguments):
-        """Runs docker-compose, and returns its output. An error is an exception."""
-        return self._call("docker-compose", *self.arguments, *arguments)
+        """Runs Compose, and returns its output. An error is an exception."""
+        return self._call(*COMPOSE, *self.arguments, *arguments)
 
     def roll(self):
         return self._call(lab.REPO / "deploy/docker/roll.sh", *self.arguments)
@@ -167,7 +179,7 @@ class Project:
         return found
 
     def end(self):
-        subprocess.run(["docker-compose", *map(str, self.arguments), "down", "--volumes"],
+        subprocess.run([*COMPOSE, *map(str, self.arguments), "down", "--volumes"],
                        env=self.environment, capture_output=True)
 
     def _call(self, *argv):
@@ -202,27 +214,67 @@ class Load:
     container on the same network. See load/main.go.
     """
 
-    def __init__(self, network, rate, addresses, token):
-        lab.need("go", "apt-get install golang-go")
-        # Do not put the program into the directory of the show. This directory
-        # is in memory, where programs are often not allowed to run.
-        program = lab.HERE / "out" / "load"
-        environment = {**os.environ, "CGO_ENABLED": "0", "GOPROXY": "off", "GOFLAGS": "-mod=mod"}
-        subprocess.run(["go", "build", "-o", program, "."], cwd=lab.HERE / "load", env=environment, check=True)
-        # With this option, Docker itself answers if the name of a removed container is looked up.
-        self.container = docker("run", "--detach", "--network", network, "--dns-option", "ndots:1",
-                                "--volume", f"{program}:/load:ro", "--env", f"DUI_TOKEN={token}",
-                                "--entrypoint", "/load", "dui", rate, *addresses)
+    def __init__(self, network, rate, addresses, token, image="dui"):
+        self.container = docker("run", "--detach", "--network", network, *OWN_NAMES, "--no-healthcheck",
+                                "--volume", f"{load_program()}:/load:ro", "--env", f"DUI_TOKEN={token}",
+                                "--entrypoint", "/load", image, rate, *addresses)
+        # Let the first requests arrive before a node stops.
+        time.sleep(0.2)
 
     def end(self):
         """Stops the requests. Returns what `load` has counted."""
-        docker("stop", self.container)
+        # The last requests may wait for a connection to a node that is gone.
+        docker("stop", "-t", 120, self.container)
         done = json.loads(docker("logs", self.container))
         self.remove()
         return done
 
     def remove(self):
         subprocess.run(["docker", "rm", "--force", self.container], capture_output=True)
+
+
+@functools.cache
+def load_program():
+    lab.need("go", "apt-get install golang-go")
+    # Do not put the program into the directory of the show. This directory
+    # is in memory, where programs are often not allowed to run.
+    program = lab.HERE / "out" / "load"
+    environment = {**os.environ, "CGO_ENABLED": "0", "GOPROXY": "off", "GOFLAGS": "-mod=mod"}
+    subprocess.run(["go", "build", "-o", program, "."], cwd=lab.HERE / "load", env=environment, check=True)
+    return program
+
+
+def outsider(stage, image, network, name, settings):
+    """Starts a node that belongs to no project or stack, but has the secrets of the stage.
+    `settings` has its variables. The caller removes the container.
+    """
+    settings = {"DUI_NAME": name, "DUI_LOG_FORMAT": "json", "DUI_KEY_FILE": "/secrets/cluster.key",
+                "DUI_TOKEN_FILE": "/secrets/admin.token", **settings}
+    variables = [flag for variable, value in settings.items() for flag in ("--env", f"{variable}={value}")]
+    return ContainerNode(stage, docker(
+        "run", "--detach", "--network", network, "--network-alias", name, *OWN_NAMES, "--no-healthcheck",
+        "--volume", f"{stage.dir}/secrets:/secrets:ro", *variables, image, "run", "--token-file", "/secrets/tokens"))
+
+
+def exit_codes(nodes, stop):
+    """Calls `stop`, and waits until the containers of these nodes have ended. Returns their exit
+    codes. `stop` may also remove the containers.
+    """
+    waits = [subprocess.Popen(["docker", "wait", node.container], stdout=subprocess.PIPE, text=True) for node in nodes]
+    try:
+        stop()
+        return [int(wait.communicate(timeout=60)[0]) for wait in waits]
+    except subprocess.TimeoutExpired:
+        raise FellShort("not within 60 s: the containers have ended") from None
+    finally:
+        for wait in waits:
+            wait.kill()
+
+
+def together(function, items):
+    """Calls the function for all items at the same time. Returns the results in the same order."""
+    with concurrent.futures.ThreadPoolExecutor(len(items)) as threads:
+        return list(threads.map(function, items))
 
 
 def cluster_led(containers):

@@ -5,6 +5,8 @@
 #   deploy/docker/roll.sh [ARGUMENT…]     arguments for compose, such as --project-name NAME
 #
 # Paths in these arguments are relative to the directory of this script.
+# DUI_COMPOSE selects the program. The default is `docker compose` if it exists,
+# and otherwise `docker-compose`.
 #
 # `docker-compose up --detach` would replace all containers at the same time.
 # Then there would be no cluster for some seconds. This script stops the next
@@ -17,7 +19,10 @@ cd "$(dirname "$(readlink -f "$0")")"
 managers=(m1 m2 m3)
 patience_s=60
 
-if docker compose version >/dev/null 2>&1; then
+if [[ -n "${DUI_COMPOSE:-}" ]]; then
+    read -ra compose <<<"$DUI_COMPOSE"
+    compose+=("$@")
+elif docker compose version >/dev/null 2>&1; then
     compose=(docker compose "$@")
 else
     compose=(docker-compose "$@")

@@ -3,21 +3,27 @@
 
     kubelet.py BINARY [TEST…]
 
-The pods come from the Helm chart: their settings, secrets, hook and grace period. When a
-pod is deleted, these things happen in the order of the documentation: clients are told to
-use other pods, the hook runs, the process gets SIGTERM, and SIGKILL when the grace period
-is over. It counts from the beginning.
+The pods come from the Helm chart or from the documents: their settings, secrets, hook and
+grace period. When a pod is deleted, these things happen in the order of the documentation:
+the Service loses the endpoint of the pod, the hook runs, and the process gets SIGTERM. The
+process gets SIGKILL when the grace period is over. This period begins with the deletion.
+
+The clients are those of `bench/shows/load`, and need Go.
 
 Source: https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/
 """
 
+import contextlib
 import itertools
 import os
 import pathlib
+import random
 import shutil
 import signal
+import socket
 import subprocess
 import sys
+import threading
 import time
 import unittest
 
@@ -30,6 +36,7 @@ import charts  # noqa: E402
 import containers  # noqa: E402
 import lab  # noqa: E402
 import net  # noqa: E402
+import stops  # noqa: E402
 from containers import docker, state  # noqa: E402
 
 IMAGE = f"dui-kubelet-{os.getpid()}"
@@ -43,40 +50,91 @@ def setUpModule():
     unittest.addModuleCleanup(docker, "image", "rm", "--force", IMAGE)
 
 
-class Kubelet:
-    """Runs pods on one network, whose DNS has all of them behind the name of the headless service."""
+class Service:
+    """The Service for clients. Like kube-proxy, it passes each new connection to one of its
+    endpoints. A connection stays with its pod, even if that pod is no longer an endpoint.
+    """
 
-    def __init__(self, test, stage):
-        self.subnet = containers.free_subnet()
-        self.addresses = itertools.count(10)
+    def __init__(self, test, ip):
+        self.endpoints = set()
+        self._listener = socket.create_server((ip, 0))
+        self.address = f"{ip}:{self._listener.getsockname()[1]}"
+        test.addCleanup(self._listener.close)
+        test.addCleanup(self._listener.shutdown, socket.SHUT_RDWR)
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def _accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self._connect, args=(self._listener.accept()[0],), daemon=True).start()
+
+    def _connect(self, client):
+        endpoints = list(self.endpoints)
+        with client, contextlib.suppress(OSError):
+            if endpoints:
+                with socket.create_connection((random.choice(endpoints), 7777)) as pod:
+                    containers.together(self._copy, [(client, pod), (pod, client)])
+
+    @staticmethod
+    def _copy(ends):
+        source, target = ends
+        with contextlib.suppress(OSError):
+            while data := source.recv(65_536):
+                target.sendall(data)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_WR)
+
+
+class Kubelet(stops.Site):
+    """Runs pods on one network, whose DNS has all of them behind the name of the headless service.
+    `specs` has the spec of each pod by its name.
+    """
+
+    image = IMAGE
+
+    def __init__(self, test, specs):
+        super().__init__(specs)
+        self.test, self.stage, self.specs = test, test.stage, specs
+        self.subnet, self.numbers = containers.free_subnet(), itertools.count(10)
         self.network = docker("network", "create", "--subnet", f"{self.subnet}.0/24", f"{IMAGE}-{time.monotonic_ns()}")
         test.addCleanup(docker, "network", "rm", self.network)
-        self.test, self.stage = test, stage
-        net.sh("env", f"DUI_IMAGE={IMAGE}", REPO / "deploy/create-secrets.sh", stage.dir / "secrets")
-        self.town = containers.Found(stage, [])
+        net.sh("env", f"DUI_IMAGE={IMAGE}", REPO / "deploy/create-secrets.sh", self.stage.dir / "secrets")
+        self.token = (self.stage.dir / "secrets/admin.token").read_text().strip()
+        # The first address of the network belongs to this host.
+        self.service = Service(test, f"{self.subnet}.1")
+        self.addresses = [self.service.address]
 
-    def start(self, spec, name):
-        """Starts the container of a pod, with a new address."""
+    def start(self, place):
+        """Starts the container of a pod, with a new address. The pod becomes an endpoint when it is ready."""
+        spec = self.specs[place]
         [container] = spec["containers"]
-        address = f"{self.subnet}.{next(self.addresses)}"
-        fields = {"metadata.name": name, "status.podIP": address}
-        flags = ["--network", self.network, "--network-alias", "dui-nodes", "--ip", address, "--read-only",
-                 "--cap-drop", "ALL", "--volume", f"{self.stage.dir}/secrets:/secrets:ro"]
-        for one in container["env"]:
-            value = one["value"] if "value" in one else fields[one["valueFrom"]["fieldRef"]["fieldPath"]]
-            flags += ["--env", f"{one['name']}={value}"]
+        ip = f"{self.subnet}.{next(self.numbers)}"
+        fields = {"metadata.name": place, "status.podIP": ip}
+        settings = {one["name"]: one["value"] if "value" in one else fields[one["valueFrom"]["fieldRef"]["fieldPath"]]
+                    for one in container["env"]}
+        flags = ["--network", self.network, "--network-alias", settings["DUI_DISCOVERY"].removeprefix("dns:"),
+                 "--ip", ip, "--hostname", place, "--read-only", "--cap-drop", "ALL", "--no-healthcheck",
+                 "--volume", f"{self.stage.dir}/secrets:/secrets:ro", "--env", "DUI_LOG_FORMAT=json"]
+        for name, value in settings.items():
+            flags += ["--env", f"{name}={value}"]
         if any(mount["name"] == "data" for mount in container["volumeMounts"]):
-            volume = docker("volume", "create", f"{self.network[:12]}-{name}")
-            self.test.addCleanup(lambda: subprocess.run(["docker", "volume", "rm", volume], capture_output=True))
+            volume = docker("volume", "create", f"{self.network[:12]}-{place}")
+            self.test.addCleanup(subprocess.run, ["docker", "volume", "rm", volume], capture_output=True)
             flags += ["--volume", f"{volume}:/data"]
         started = docker("run", "--detach", *flags, IMAGE, *container["args"])
-        self.test.addCleanup(lambda: subprocess.run(["docker", "rm", "--force", started], capture_output=True))
-        return self.town.follow(started)
+        self.test.addCleanup(subprocess.run, ["docker", "rm", "--force", started], capture_output=True)
+        node = containers.ContainerNode(self.stage, started)
+        node.spec, node.ip = spec, ip
+        probe = [*self.command(node), "health", "--ready"]
+        net.wait_for(f"{place} is ready", lambda: subprocess.run(probe, capture_output=True).returncode == 0, 60)
+        self.service.endpoints.add(ip)
+        return node
 
-    def delete(self, spec, node, hook=None):
-        """Stops a pod. Returns its exit code, and the output of its hook."""
-        deadline = time.monotonic() + spec["terminationGracePeriodSeconds"]
-        hook = hook or spec["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
+    def delete(self, node, hook=None):
+        """Stops a pod. Returns its exit code, and the result of its hook."""
+        deadline = time.monotonic() + node.spec["terminationGracePeriodSeconds"]
+        self.service.endpoints.remove(node.ip)
+        hook = hook or node.spec["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
         done = subprocess.run(["docker", "exec", node.container, *hook], capture_output=True, text=True,
                               timeout=deadline - time.monotonic())
         docker("kill", "--signal", "TERM", node.container)
@@ -84,64 +142,98 @@ class Kubelet:
             if time.monotonic() > deadline:
                 docker("kill", node.container)
             time.sleep(0.05)
-        self.town.containers.remove(node.container)
         return state(node.container)[1], done
+
+    def cluster(self):
+        return containers.cluster_led([node.container for node in self.members()])
+
+
+def chart_pods(workers=0, **values):
+    """The specs of three managers and some workers of the chart, by their names."""
+    files = charts.rendered(values)
+    return {f"dui-{role}-{number}": yaml.safe_load(files[f"{role}s.yaml"])["spec"]["template"]["spec"]
+            for role, count in (("manager", 3), ("worker", workers)) for number in range(count)}
 
 
 class Pods(unittest.TestCase):
     def setUp(self):
         self.stage = lab.Stage("kubelet", BINARY)
         self.addCleanup(shutil.rmtree, self.stage.dir, ignore_errors=True)
-        self.kubelet = Kubelet(self, self.stage)
         self.addCleanup(self.stage.end_processes)
-        text = charts.rendered({"settings": {"DUI_LOG_FORMAT": "json"}})["managers.yaml"]
-        self.spec = yaml.safe_load(text)["spec"]["template"]["spec"]
-        names = [f"dui-manager-{number}" for number in range(3)]
-        self.pods = {name: self.kubelet.start(self.spec, name) for name in names}
-        self.town = self.kubelet.town
-        self.town.all_see_all()
-        self.led = self.town.wait("all know the leader", self.cluster)
 
-    def cluster(self):
-        return containers.cluster_led(self.town.containers)
+    def kubelet(self, specs):
+        kubelet = Kubelet(self, specs)
+        kubelet.fill()
+        return kubelet
 
-    def is_ready(self, node):
-        """The readiness probe."""
-        asked = subprocess.run(["docker", "exec", node.container, "/dui", "health", "--ready"], capture_output=True)
-        return asked.returncode == 0
+    def deletion(self, kubelet, drain_s):
+        """The way in which pods stop. It fails unless the hook lets each node drain and leave."""
+        def delete(node):
+            began = time.monotonic()
+            code, hook = kubelet.delete(node)
+            self.assertEqual(hook.returncode, 0, hook.stderr)
+            self.assertRegex(hook.stdout, "^left", "the node has left before it got the signal")
+            self.assertGreater(time.monotonic() - began, drain_s, "it drained")
+            return code
+        return stops.Way("preStop sequence", lambda nodes: containers.together(delete, nodes))
 
-    def failures(self):
-        return [line for node in self.town.live() for line in node.lines if line.get("event") == "member_failed"]
+    def table(self):
+        print()
+        return stops.Table(lambda line: print(line, flush=True))
+
+    def test_every_part_leaves_by_its_hook_and_comes_back_as_the_same_member(self):
+        # A client opens new connections every second, so it needs a longer drain than that.
+        kubelet = self.kubelet(chart_pods(workers=1, stop={"drain": 2}))
+        led, voters, table = kubelet.cluster(), set(kubelet.votes()), self.table()
+        table.play(kubelet, self.deletion(kubelet, 2))
+        self.assertEqual(table.wrong, [])
+        kubelet.fill()
+        self.assertEqual((kubelet.cluster(), set(kubelet.votes())), (led, voters))
 
     def test_a_rolling_update_replaces_every_manager_and_none_fails(self):
-        ids = {name: node.id for name, node in self.pods.items()}
-        for name, node in reversed(list(self.pods.items())):
-            began = time.monotonic()
-            code, hook = self.kubelet.delete(self.spec, node)
-            self.assertEqual((code, hook.returncode), (0, 0), hook.stderr)
-            self.assertGreater(time.monotonic() - began, 5, "it drained")
-            new = self.kubelet.start(self.spec, name)
-            self.town.wait(f"{name} is ready", lambda new=new: new.ready and self.is_ready(new))
-            self.assertEqual(new.id, ids[name], "the same member at another address")
-        self.town.wait("all know the leader of the same cluster", lambda: self.cluster() == self.led)
-        self.assertEqual(self.failures(), [])
+        kubelet = self.kubelet(chart_pods())
+        led, table, way = kubelet.cluster(), self.table(), self.deletion(kubelet, 5)
+        with table.clients(kubelet, way, loaded=True):
+            for name in reversed(kubelet.places):
+                old = kubelet.running[name]
+                table.stop(kubelet, way, name, True, [old])
+                self.assertEqual(kubelet.running[name].id, old.id, "the same member at another address")
+        self.assertEqual(table.wrong, [])
+        kubelet.wait("all know the leader of the same cluster", lambda: kubelet.cluster() == led)
+
+    def test_the_plain_deployment_of_the_documents_is_updated_and_stays_the_same_cluster(self):
+        text = (REPO / "docs/operating/kubernetes.md").read_text().split("## A plain Deployment")[1]
+        deployment, _ = yaml.safe_load_all(text.split("```yaml\n")[1].split("```")[0])
+        spec = deployment["spec"]["template"]["spec"]
+        kubelet = self.kubelet({f"small-{number}": spec for number in range(deployment["spec"]["replicas"])})
+        led, table, way = kubelet.cluster(), self.table(), self.deletion(kubelet, 5)
+        with table.clients(kubelet, way, loaded=True):
+            # A Deployment of three pods deletes an old pod when one new pod is ready.
+            for number, name in enumerate(list(kubelet.places)):
+                kubelet.specs[f"new-{number}"] = spec
+                kubelet.places[number] = f"new-{number}"
+                kubelet.running[f"new-{number}"] = kubelet.start(f"new-{number}")
+                table.stop(kubelet, way, name, True, [kubelet.running[name]])
+        self.assertEqual(table.wrong, [])
+        kubelet.wait("all know the leader of the same cluster", lambda: kubelet.cluster() == led)
 
     def test_all_pods_come_back_at_other_addresses_and_have_a_leader(self):
-        for name, node in list(self.pods.items()):
-            docker("kill", node.container)
-            self.town.containers.remove(node.container)
-            self.kubelet.start(self.spec, name)
-        self.town.wait("all know the leader of the same cluster", lambda: self.cluster() == self.led, 60)
+        kubelet = self.kubelet(chart_pods())
+        led = kubelet.cluster()
+        docker("kill", *(node.container for node in kubelet.members()))
+        kubelet.clear(kubelet.members())
+        kubelet.fill()
+        self.assertEqual(kubelet.cluster(), led)
 
     def test_a_hook_that_fails_lets_the_signal_do_the_work(self):
-        gone = self.pods["dui-manager-1"]
-        asked = time.time()
-        wrong = ["/dui", "leave", "--wait", "--token-file", "/secrets/missing"]
-        code, hook = self.kubelet.delete(self.spec, gone, hook=wrong)
-        self.assertNotEqual(hook.returncode, 0)
-        self.assertEqual(code, 0)
-        self.town.last("member_left", gone, asked)
-        self.assertEqual(self.failures(), [])
+        def delete(nodes):
+            code, hook = kubelet.delete(*nodes, hook=["/dui", "leave", "--wait", "--token-file", "/secrets/missing"])
+            self.assertNotEqual(hook.returncode, 0)
+            return [code]
+
+        kubelet, table = self.kubelet(chart_pods()), self.table()
+        table.stop(kubelet, stops.Way("failed preStop", delete), "follower", False, [kubelet.node_of("follower")])
+        self.assertEqual(table.wrong, [])
 
 
 if __name__ == "__main__":

@@ -3,7 +3,8 @@
 
     systemd.py BINARY [TEST…]
 
-A node in another container watches what becomes of the service.
+A node in another container watches what becomes of the service. The last story stops the
+services of several machines, and needs Go for its clients.
 """
 
 import json
@@ -22,7 +23,9 @@ import containers  # noqa: E402
 import lab  # noqa: E402
 import machines  # noqa: E402
 import net  # noqa: E402
+import stops  # noqa: E402
 from containers import docker  # noqa: E402
+from nodes import Node  # noqa: E402
 
 IMAGE = f"dui-systemd-{os.getpid()}"
 MACHINE = f"{IMAGE}-machine"
@@ -41,44 +44,60 @@ def setUpModule():
     unittest.addModuleCleanup(docker, "image", "rm", "--force", MACHINE)
 
 
-class Service(unittest.TestCase):
+def installed(test, town, *flags):
+    """Starts a machine in the network of a town. Does what the Debian package does, and what an
+    administrator does with the key.
+    """
+    machine = machines.Machine(MACHINE, "/lib/systemd/systemd", flags=[*SYSTEMD, "--network", town.network, *flags])
+    test.addCleanup(machine.end)
+    wait_for_boot(machine)
+    files = {
+        BINARY: "/usr/bin/dui", REPO / "deploy/systemd/dui.service": "/etc/systemd/system/dui.service",
+        REPO / "deploy/systemd/dui.sysusers": "/usr/lib/sysusers.d/dui.conf", town.key: "/etc/dui/cluster.key",
+    }
+    machine.sh("mkdir", "-p", "/etc/dui", "/usr/lib/sysusers.d")
+    for source, target in files.items():
+        machine.copy(source, target)
+    machine.sh("chmod", "755", "/usr/bin/dui")
+    machine.sh("systemd-sysusers")
+    machine.sh("chown", "root:dui", "/etc/dui/cluster.key")
+    machine.sh("chmod", "640", "/etc/dui/cluster.key")
+    machine.sh("systemctl", "daemon-reload")
+    return machine
+
+
+def wait_for_boot(machine):
+    state = ["systemctl", "is-system-running"]
+    net.wait_for("systemd runs", lambda: machine.tries(*state)[1] in ("running", "degraded"), 60)
+
+
+def configure(stage, machine, text, path="/etc/dui/dui.toml"):
+    file = stage.dir / f"{machine.container}.txt"
+    file.write_text(text)
+    file.chmod(0o644)
+    machine.copy(file, path)
+
+
+class Story(unittest.TestCase):
     def setUp(self):
         self.stage = lab.Stage("systemd", BINARY)
         self.addCleanup(shutil.rmtree, self.stage.dir, ignore_errors=True)
         self.addCleanup(self.stage.end_processes)
         self.town = containers.Town(self.stage, IMAGE)
         self.addCleanup(self.town.end)
-        self.watcher = self.town.start()
-        flags = [*SYSTEMD, "--network", self.town.network]
-        self.machine = machines.Machine(MACHINE, "/lib/systemd/systemd", flags=flags)
-        self.addCleanup(self.machine.end)
-        state = ["systemctl", "is-system-running"]
-        net.wait_for("systemd runs", lambda: self.machine.tries(*state)[1] in ("running", "degraded"), 60)
-        self.install()
 
-    def install(self):
-        """What the Debian package does, and an administrator after that."""
-        files = {
-            BINARY: "/usr/bin/dui", REPO / "deploy/systemd/dui.service": "/etc/systemd/system/dui.service",
-            REPO / "deploy/systemd/dui.sysusers": "/usr/lib/sysusers.d/dui.conf", self.town.key: "/etc/dui/cluster.key",
-        }
-        self.machine.sh("mkdir", "-p", "/etc/dui", "/usr/lib/sysusers.d")
-        for source, target in files.items():
-            self.machine.copy(source, target)
-        self.machine.sh("chmod", "755", "/usr/bin/dui")
-        self.machine.sh("systemd-sysusers")
-        self.machine.sh("chown", "root:dui", "/etc/dui/cluster.key")
-        self.machine.sh("chmod", "640", "/etc/dui/cluster.key")
+
+class Service(Story):
+    def setUp(self):
+        super().setUp()
+        self.watcher = self.town.start()
+        self.machine = installed(self, self.town)
         self.configure('name = "desk"\nbind = "auto"\nkey-file = "/etc/dui/cluster.key"\n')
-        self.machine.sh("systemctl", "daemon-reload")
         self.machine.sh("systemctl", "enable", "--now", "dui")
         self.id = self.sees("alive")
 
     def configure(self, text):
-        file = self.stage.dir / "dui.toml"
-        file.write_text(text)
-        file.chmod(0o644)
-        self.machine.copy(file, "/etc/dui/dui.toml")
+        configure(self.stage, self.machine, text)
 
     def sees(self, state, timeout_s=30):
         """Waits until the watcher lists the service in this state; returns its id."""
@@ -127,11 +146,6 @@ class Service(unittest.TestCase):
         self.assertEqual((self.shown("ExecMainStatus"), self.shown("NRestarts")), ("78", "0"))
         self.assertIn("expected manager or worker", self.log())
 
-    def test_the_machine_shuts_down_and_the_node_leaves(self):
-        docker("stop", "--time", "30", self.machine.container)
-        self.sees("left")
-        self.assertEqual(self.events("member_failed"), [])
-
     def test_the_unit_is_valid_and_gives_few_rights(self):
         self.machine.sh("systemd-analyze", "verify", "--man=no", "--recursive-errors=no", "dui.service")
         rated = self.machine.sh("systemd-analyze", "security", "dui").splitlines()[-1]
@@ -140,6 +154,77 @@ class Service(unittest.TestCase):
 
     def log(self):
         return self.machine.sh("journalctl", "--unit", "dui", "--output", "cat")
+
+
+class Services(stops.Site):
+    """Three managers and a worker, each the service of its own machine."""
+
+    # The log and the exit code must outlive the machine, so they go to a directory of the host.
+    OUTPUT = """
+        [Unit]
+        RequiresMountsFor=/out
+        [Service]
+        StandardError=append:/out/log
+        ExecStopPost=+/bin/sh -c 'echo "$$EXIT_STATUS" >/out/exit'
+    """
+    image = IMAGE
+
+    def __init__(self, story):
+        super().__init__(["ann", "bo", "cy", "worker"])
+        self.story, self.stage, self.network = story, story.stage, story.town.network
+        self.tokens, clients = self.stage.tokens()
+        self.token = clients["admin"].read_text().strip()
+        self.addresses = [f"{place}:7777" for place in self.places]
+        self.machines = dict(zip(self.places, containers.together(self.install, self.places)))
+        self.outsiders.append(story.town.start("--env", "DUI_ROLE=worker"))
+
+    def install(self, place):
+        (self.stage.dir / place).mkdir()
+        machine = installed(self.story, self.story.town, "--network-alias", place,
+                            "--volume", f"{self.stage.dir / place}:/out")
+        role = 'role = "worker"' if place == "worker" else "expect = 3"
+        configure(self.stage, machine, f'name = "{place}"\n{role}\nbind = "auto"\nlog-format = "json"\n'
+                                       'key-file = "/etc/dui/cluster.key"\ntoken-file = "/etc/dui/tokens"\n')
+        configure(self.stage, machine, self.tokens.read_text(), "/etc/dui/tokens")
+        machine.sh("mkdir", "/etc/systemd/system/dui.service.d")
+        configure(self.stage, machine, self.OUTPUT, "/etc/systemd/system/dui.service.d/output.conf")
+        machine.sh("systemctl", "enable", "dui")
+        return machine
+
+    def start(self, place):
+        machine, out = self.machines[place], self.stage.dir / place
+        for file in out.iterdir():
+            file.unlink()
+        if containers.state(machine.container)[0] == "running":
+            machine.sh("systemctl", "start", "dui")
+        else:
+            docker("start", machine.container)
+            wait_for_boot(machine)
+        # systemd writes the log, so no process has to copy it.
+        node = Node(self.stage, ["/bin/true"], str(out / "log"))
+        node.container, node.exit_file = machine.container, out / "exit"
+        return node
+
+    def command(self, node):
+        if node in self.outsiders:
+            return super().command(node)
+        return ["docker", "exec", "--env", f"DUI_TOKEN={self.token}", node.container, "dui"]
+
+
+class Stops(Story):
+    def test_every_part_leaves_when_its_service_or_its_machine_stops(self):
+        def way(name, stop):
+            def stop_all(nodes):
+                containers.together(lambda node: stop(node.container), nodes)
+                return [int(node.exit_file.read_text()) for node in nodes]
+            return stops.Way(name, stop_all)
+
+        site = Services(self)
+        print()
+        table = stops.Table(lambda line: print(line, flush=True))
+        table.play(site, way("systemctl stop", lambda machine: docker("exec", machine, "systemctl", "stop", "dui")))
+        table.play(site, way("machine shutdown", lambda machine: docker("stop", "-t", 30, machine)))
+        self.assertEqual(table.wrong, [])
 
 
 if __name__ == "__main__":

@@ -7,6 +7,9 @@
 run. At the end they remove the image, the containers and the networks, each by its id
 or by a unique name. Without Docker, the tests fail and say what is missing. They never
 skip themselves.
+
+DUI_COMPOSE selects the program for Compose, such as `docker compose`. The default is
+`docker-compose`.
 """
 
 import json
@@ -36,7 +39,6 @@ BINARY = None
 def setUpModule():
     if os.getuid() != 0:
         raise RuntimeError("these tests chown keys and make namespaces: run them as root")
-    lab.need("docker-compose", "install docker-compose")
     containers.build(BINARY, IMAGE)
     unittest.addModuleCleanup(docker, "image", "rm", IMAGE)
 
@@ -259,6 +261,32 @@ class Story(unittest.TestCase):
             project.run("up", "--detach", "--scale", f"worker={workers}")
             self.assertEqual(len(project.containers("worker")), workers)
             self.assertEqual(project.voters(), before)
+
+    def test_managers_that_lose_their_volumes_are_replaced(self):
+        project, town = self.compose(workers=0)
+        before = town.wait("all three vote", project.voters)
+
+        def lose(*managers):
+            project.run("rm", "--stop", "--force", *managers)
+            docker("volume", "rm", *(f"{project.name}_{name}" for name in managers))
+
+        def m1(*command):
+            return project.run("exec", "-T", "m1", "/dui", *command)
+
+        lose("m3")
+        m1("forget", "m3")
+        project.run("up", "--detach", "m3")
+        after = town.wait("the new manager votes", project.voters)
+        self.assertEqual([after[name] == before[name] for name in ("m1", "m2", "m3")], [True, True, False])
+
+        m1("put", "--consistent", "colour", "blue")
+        # After this answer, m1 has the entry.
+        self.assertEqual(m1("get", "--consistent", "colour").strip(), "blue")
+        lose("m2", "m3")
+        m1("recover", "--quorum", "--yes")
+        project.run("up", "--detach", "m2", "m3")
+        self.assertEqual(town.wait("the new managers vote", project.voters)["m1"], before["m1"])
+        self.assertEqual(m1("get", "--consistent", "colour").strip(), "blue")
 
     def test_a_program_runs_in_one_container_and_after_that_in_the_next(self):
         project, town = self.compose(workers=0)
