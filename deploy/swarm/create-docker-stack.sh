@@ -5,20 +5,21 @@
 #   create-docker-stack.sh           the same hosts as before
 #
 # Run this script on a Swarm manager. It labels the hosts, and creates the
-# network and the secrets if they do not exist. Then it deploys the stack, and
-# waits for a leader.
+# network and the secrets if they do not exist. Then it deploys the stack. It
+# waits until Swarm has replaced all outdated tasks, and until there is a leader.
 #
 # Every host needs the image. Without a registry, first copy the image to each host:
 #
 #   docker save dui | ssh HOST docker load
 #
 # Set DUI_IMAGE if your image is not `dui`, and DUI_STACK if your stack is not
-# `dui`. stack.yml contains the other variables. Set the same variables each time.
+# `dui`. stack.yml contains the other variables. A deployed stack keeps its image
+# and its secrets, unless you set their variables. Set all other variables each time.
 set -euo pipefail
 here="$(dirname "$(readlink -f "$0")")"
 
 stack="${DUI_STACK:-dui}"
-export DUI_IMAGE="${DUI_IMAGE:-dui}"
+services=("${stack}_manager" "${stack}_worker")
 patience_s=60
 
 fail() {
@@ -33,8 +34,41 @@ labelled() {
         grep -c . || true
 }
 
+# Prints a part of the managers' container settings. Prints nothing if the stack
+# is not deployed. Usage: deployed TEMPLATE
+deployed() {
+    ((is_update)) || return 0
+    docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" "${stack}_manager"
+}
+
+# Prints the name of the secret that the managers have in this file. Usage: deployed_secret FILE
+deployed_secret() {
+    deployed "{{range .Secrets}}{{if eq .File.Name \"$1\"}}{{.SecretName}}{{end}}{{end}}"
+}
+
+update_state() {
+    docker service inspect --format '{{with .UpdateStatus}}{{.State}}{{end}}' "$1"
+}
+
+fail_update() {
+    fail "Swarm has stopped the update of $1: \`docker service ps --no-trunc $1\` shows why, and \`docker service rollback $1\` undoes the update"
+}
+
 docker node ls >/dev/null 2>&1 ||
     fail "this host manages no Swarm: run \`docker swarm init\`, or this script on a host where \`docker node ls\` works"
+is_update=0
+! docker service inspect "${stack}_manager" >/dev/null 2>&1 || is_update=1
+# Another deployment would continue a failed update, and so stop the next manager.
+[[ "$(update_state "${stack}_manager" 2>/dev/null)" != paused ]] || fail_update "${stack}_manager"
+
+image="$(deployed '{{.Image}}')"
+key_secret="$(deployed_secret cluster_key)"
+tokens_secret="$(deployed_secret tokens)"
+admin_secret="$(deployed_secret admin_token)"
+export DUI_IMAGE="${DUI_IMAGE:-${image:-dui}}"
+export DUI_KEY_SECRET="${DUI_KEY_SECRET:-${key_secret:-dui_cluster_key}}"
+export DUI_TOKENS_SECRET="${DUI_TOKENS_SECRET:-${tokens_secret:-dui_tokens}}"
+export DUI_ADMIN_SECRET="${DUI_ADMIN_SECRET:-${admin_secret:-dui_admin_token}}"
 docker image inspect "$DUI_IMAGE" >/dev/null 2>&1 ||
     fail "there is no image '$DUI_IMAGE': run \`make image\`, or set DUI_IMAGE; the other hosts need it, too"
 
@@ -48,9 +82,8 @@ managers="$(labelled)"
     echo "create-docker-stack: $managers managers survive no more losses than $((managers - 1)): choose an odd number" >&2
 # Keep the number of managers that created the cluster, even if there are more
 # managers now. With another number, Swarm would restart all of them.
-deployed="$(docker service inspect --format '{{range .Spec.TaskTemplate.ContainerSpec.Env}}{{println .}}{{end}}' \
-    "${stack}_manager" 2>/dev/null | sed -n 's/^DUI_EXPECT=//p')" || deployed=""
-export DUI_MANAGERS="${DUI_MANAGERS:-${deployed:-$managers}}"
+expect="$(deployed '{{range .Env}}{{println .}}{{end}}' | sed -n 's/^DUI_EXPECT=//p')"
+export DUI_MANAGERS="${DUI_MANAGERS:-${expect:-$managers}}"
 
 "$here/create-docker-network.sh"
 
@@ -64,19 +97,44 @@ has() {
 dui() {
     docker run --rm --network none "$DUI_IMAGE" "$@"
 }
-if ! has "${DUI_KEY_SECRET:-dui_cluster_key}"; then
+if ! has "$DUI_KEY_SECRET"; then
+    # Nodes with a new key could not reach the running nodes.
+    ((!is_update)) ||
+        fail "there is no secret '$DUI_KEY_SECRET': create it as docs/operating/swarm.md describes, or unset DUI_KEY_SECRET"
     key="$(dui keys generate)"
-    put "${DUI_KEY_SECRET:-dui_cluster_key}" <<<"$key"
+    put "$DUI_KEY_SECRET" <<<"$key"
 fi
-if ! has "${DUI_TOKENS_SECRET:-dui_tokens}"; then
+if ! has "$DUI_TOKENS_SECRET"; then
     # The first line is for the nodes. The second line is the token.
     token="$(dui token generate --role admin --name admin)"
-    put "${DUI_ADMIN_SECRET:-dui_admin_token}" <<<"${token##*$'\n'}"
-    put "${DUI_TOKENS_SECRET:-dui_tokens}" <<<"${token%%$'\n'*}"
+    put "$DUI_ADMIN_SECRET" <<<"${token##*$'\n'}"
+    put "$DUI_TOKENS_SECRET" <<<"${token%%$'\n'*}"
 fi
 
 # Without a registry, Docker cannot find a digest for the image.
 docker stack deploy --resolve-image never --compose-file "$here/stack.yml" "$stack"
+
+if ((is_update)); then
+    # A deployment clears the state of the last update. The state stays empty if no task is
+    # outdated. Otherwise Swarm sets it within moments.
+    begun=$((SECONDS + 3))
+    # On each host, the old task must stop, and the new task must start.
+    limit_s=$((2 * patience_s * $(docker node ls --quiet | wc -l)))
+    deadline=$((SECONDS + limit_s))
+    for service in "${services[@]}"; do
+        while true; do
+            state="$(update_state "$service")"
+            case "$state" in
+            completed) break ;;
+            "") ((SECONDS < begun)) || break ;;
+            paused | rollback*) fail_update "$service" ;;
+            esac
+            ((SECONDS < deadline)) ||
+                fail "$service is not updated after $limit_s s: \`docker service ps --no-trunc $service\` shows why"
+            sleep 0.2
+        done
+    done
+fi
 
 if [[ "$(docker node inspect --format '{{.Spec.Availability}}' self)" != active ]]; then
     echo "create-docker-stack: deployed; no task runs on this host, so ask another one for the leader"

@@ -8,7 +8,8 @@
 # Docker only removes volumes on its own host. On the other hosts, run `docker
 # volume rm dui_data`.
 #
-# Set the same variables as for create-docker-stack.sh.
+# Set the same variables as for create-docker-stack.sh. If the stack is deployed,
+# this script reads the names of the secrets from it.
 set -euo pipefail
 
 stack="${DUI_STACK:-dui}"
@@ -32,6 +33,22 @@ wait_until() {
 (($# == 0)) || [[ $# == 1 && "$1" == --all ]] || fail "the only argument is --all"
 docker node ls >/dev/null 2>&1 || fail "run this on a Swarm manager: \`docker node ls\` works there"
 
+# Prints a part of the managers' container settings. Prints nothing if the stack
+# is not deployed. Usage: deployed TEMPLATE
+deployed() {
+    docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" "${stack}_manager" 2>/dev/null || true
+}
+# Prints the name of a secret. Usage: secret_of FILE DEFAULT
+secret_of() {
+    local name
+    name="$(deployed "{{range .Secrets}}{{if eq .File.Name \"$1\"}}{{.SecretName}}{{end}}{{end}}")"
+    echo "${name:-$2}"
+}
+image="$(deployed '{{.Image}}')"
+key_secret="$(secret_of cluster_key "${DUI_KEY_SECRET:-dui_cluster_key}")"
+tokens_secret="$(secret_of tokens "${DUI_TOKENS_SECRET:-dui_tokens}")"
+admin_secret="$(secret_of admin_token "${DUI_ADMIN_SECRET:-dui_admin_token}")"
+
 # Read the ids of the tasks now. Docker does not list tasks any more after their service is removed.
 mapfile -t services < <(docker service ls --quiet --filter "label=com.docker.stack.namespace=$stack")
 tasks=()
@@ -49,6 +66,8 @@ for task in "${tasks[@]}"; do
 done
 if [[ "${1:-}" != --all ]]; then
     echo "remove-docker-stack: removed; the volumes, the network and the secrets stay"
+    [[ -z "$image" ]] || echo "remove-docker-stack: to deploy the same stack again, set DUI_IMAGE=$image" \
+        "DUI_KEY_SECRET=$key_secret DUI_TOKENS_SECRET=$tokens_secret DUI_ADMIN_SECRET=$admin_secret"
     exit 0
 fi
 
@@ -58,7 +77,7 @@ remove() {
 }
 wait_until "network $network is removed" "\`docker network rm $network\` says why." remove network "$network"
 wait_until "the volume is removed" "\`docker volume rm ${stack}_data\` says why." remove volume "${stack}_data"
-for secret in "${DUI_KEY_SECRET:-dui_cluster_key}" "${DUI_TOKENS_SECRET:-dui_tokens}" "${DUI_ADMIN_SECRET:-dui_admin_token}"; do
+for secret in "$key_secret" "$tokens_secret" "$admin_secret"; do
     wait_until "secret $secret is removed" "\`docker secret rm $secret\` says why." remove secret "$secret"
 done
 for host in $(docker node ls --quiet); do

@@ -35,7 +35,7 @@ x-settings: &settings
   # Select the address by its subnet. The interface eth0 may belong to Swarm's ingress network.
   DUI_BIND: ${DUI_SUBNET:-10.77.0.0/24}
   # An overlay network has the name tasks.dui. A macvlan network forwards multicast.
-  DUI_DISCOVERY: multicast,broadcast,dns:tasks.dui
+  DUI_DISCOVERY: ${DUI_DISCOVERY:-multicast,broadcast,dns:tasks.dui}
   DUI_LEAVE_TIMEOUT: 40s
   DUI_LOG_FORMAT: ${DUI_LOG_FORMAT:-text}
 

@@ -7,6 +7,9 @@ The scripts in deploy/swarm do the work. A node outside of the stack watches: wh
 happens to the others, it must see them leave, and never fail. The Swarm is made for the
 run, and left afterwards. If this host is in another Swarm, the tests fail and change
 nothing.
+
+Without a TEST, only the class `Stack` runs, as in `make test`. The class `Operations` takes
+some minutes, and needs Go. The show `swarm-one` runs both classes.
 """
 
 import json
@@ -16,6 +19,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 import unittest
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
@@ -24,6 +28,7 @@ sys.path.insert(0, str(REPO / "bench" / "shows"))
 import containers  # noqa: E402
 import lab  # noqa: E402
 import net  # noqa: E402
+import stops  # noqa: E402
 from containers import docker  # noqa: E402
 
 NAME = f"dui-stack-{os.getpid()}"
@@ -39,7 +44,9 @@ def setUpModule():
     unittest.enterModuleContext(containers.swarm())
 
 
-class Stack(unittest.TestCase):
+class Story(unittest.TestCase):
+    """Prepares the variables and the secrets of a stack."""
+
     def setUp(self):
         self.stage = lab.Stage("stack", BINARY)
         self.addCleanup(shutil.rmtree, self.stage.dir, ignore_errors=True)
@@ -52,7 +59,7 @@ class Stack(unittest.TestCase):
         }
         os.environ.update(variables)
         for name in variables:
-            self.addCleanup(os.environ.pop, name)
+            self.addCleanup(os.environ.pop, name, None)
         self.addCleanup(lambda: subprocess.run([SCRIPTS / "remove-docker-stack.sh", "--all"], capture_output=True))
         # The watcher needs the secrets, too, so they are made here and not by the script.
         net.sh(REPO / "deploy/create-secrets.sh", self.stage.dir / "secrets")
@@ -64,6 +71,8 @@ class Stack(unittest.TestCase):
         return docker("ps", "--quiet", "--no-trunc", "--filter",
                       f"label=com.docker.swarm.service.name={NAME}_{service}").split()
 
+
+class Stack(Story):
     def watch(self):
         """A worker that is not in the stack."""
         container = docker(
@@ -130,6 +139,141 @@ class Stack(unittest.TestCase):
             self.assertEqual(docker(kind, "ls", "--quiet", "--filter", f"name={NAME}"), "", kind)
 
 
+class Tasks(stops.Site):
+    """The manager and the worker of the stack. They always start together."""
+
+    network = image = NAME
+
+    def __init__(self, story):
+        super().__init__(["manager", "worker"])
+        self.story, self.voters, self.addresses = story, 1, ["dui:7777"]
+        self.token = (story.stage.dir / "secrets/admin.token").read_text().strip()
+
+    def start_all(self, places):
+        net.sh(SCRIPTS / "create-docker-stack.sh", containers.swarm_node())
+        return [containers.ContainerNode(self.story.stage, *net.wait_for(
+            f"the {place} runs", lambda: self.story.tasks(place), 30)) for place in places]
+
+    def add(self, name, **settings):
+        """Starts a node outside of the stack, in place of a node on another host."""
+        node = containers.outsider(self.story.stage, NAME, NAME, name,
+                                   {"DUI_BIND": self.story.subnet, "DUI_JOIN": "dui", **settings})
+        self.story.addCleanup(subprocess.run, ["docker", "rm", "--force", node.container], capture_output=True)
+        self.outsiders.append(node)
+
+    def add_managers(self, *names):
+        """Starts an even number of managers outside of the stack, and waits until they vote."""
+        for name in names:
+            # With this number, the new managers cannot create a cluster of their own.
+            self.add(name, DUI_EXPECT=5, DUI_DATA_DIR="/data")
+        self.voters += len(names)
+        self.fill()
+
+
+class Operations(Story):
+    def test_stack_rm_makes_every_part_leave(self):
+        site = Tasks(self)
+        site.fill()
+        site.add("watcher", DUI_ROLE="worker")
+        print()
+        table = stops.Table(lambda line: print(line, flush=True))
+        way = stops.Way("stack rm", lambda nodes: containers.exit_codes(
+            nodes, lambda: net.sh(SCRIPTS / "remove-docker-stack.sh")))
+        for loaded in False, True:
+            site.fill()
+            table.stop_all(site, way, loaded)
+        site.fill()
+        site.add_managers("bo", "cy")
+        site.addresses += ["bo:7777", "cy:7777"]
+        for loaded in False, True:
+            with table.clients(site, way, loaded):
+                for part in "leader", "follower":
+                    manager = site.running["manager"]
+                    if part == "leader" and site.votes()[manager.id] != "leader":
+                        net.sh(*site.command(manager), "leader", "move", manager.id)
+                    site.wait(f"the manager is the {part}",
+                              lambda: (site.votes().get(manager.id) == "leader") == (part == "leader"))
+                    table.stop(site, way, f"{part}, worker", loaded, list(site.running.values()))
+        self.assertEqual(table.wrong, [])
+
+    def test_managers_are_scaled_down_and_up_again(self):
+        site = Tasks(self)
+        site.fill()
+        site.add_managers("bo", "cy", "di", "ed")
+        manager, before, dui = site.running["manager"], set(site.votes()), site.command(site.outsiders[0])
+        for name in "ed", manager.name:
+            net.sh(*dui, "managers", "demote", name)
+        site.voters = 3
+        site.fill()
+
+        asked = time.time()
+        unlabel = ["node", "update", "--label-rm", "dui.manager", containers.swarm_node()]
+        self.assertEqual(containers.exit_codes([manager], lambda: docker(*unlabel)), [0])
+        site.clear([manager])
+        site.wait("the others know it", lambda: all(stops.verdicts(node, manager, asked) for node in site.members()))
+        docker("node", "update", "--label-add", "dui.manager=true", containers.swarm_node())
+        [task] = net.wait_for("the manager runs again", lambda: self.tasks("manager"), 30)
+        site.running["manager"] = containers.ContainerNode(self.stage, task)
+        site.fill()
+        self.assertNotIn(manager.id, site.votes(), "a demoted manager stands by")
+
+        for name in manager.name, "ed":
+            net.sh(*dui, "managers", "promote", name)
+        site.voters = 5
+        site.fill()
+        self.assertEqual(set(site.votes()), before)
+        self.assertEqual([line for node in site.members() for line in node.events("member_failed")], [])
+
+    def test_a_new_key_survives_an_upgrade_and_a_broken_upgrade_fails(self):
+        site = Tasks(self)
+        site.fill()
+        cluster = containers.cluster_led(self.tasks("manager"))
+        # This node has the key file itself. It is cut off if the stack gets any other key.
+        site.add("watcher", DUI_ROLE="worker")
+        site.fill()
+        [watcher], file = site.outsiders, self.stage.dir / "secrets/cluster.key"
+        pid = containers.state(site.running["manager"].container)[2]
+        old = pathlib.Path(f"/proc/{pid}/root/run/secrets/cluster_key").read_text()
+        new = docker("run", "--rm", "--network", "none", NAME, "keys", "generate") + "\n"
+        second, third, broken = self.image(2), self.image(3), self.image(4, 'ENTRYPOINT ["/dui", "no"]')
+        # From now on, the scripts must read these names from the stack.
+        for name in "DUI_IMAGE", "DUI_KEY_SECRET", "DUI_TOKENS_SECRET", "DUI_ADMIN_SECRET":
+            del os.environ[name]
+
+        def deploy(image, *variables):
+            net.sh("env", *variables, SCRIPTS / "create-docker-stack.sh")
+            site.running = {place: containers.ContainerNode(self.stage, *self.tasks(place)) for place in site.places}
+            for node in site.running.values():
+                self.assertEqual(docker("inspect", "--format", "{{.Config.Image}}", node.container), image)
+            site.fill()
+
+        for step, keys in enumerate([old + new, new + old, new], 2):
+            file.write_text(keys)
+            docker("kill", "--signal", "HUP", watcher.container)
+            docker("secret", "create", f"{NAME}-key-{step}", file)
+            deploy(second, f"DUI_KEY_SECRET={NAME}-key-{step}", *([f"DUI_IMAGE={second}"] if step == 2 else []))
+            net.sh(*site.command(site.running["manager"]), "keys")
+        docker("secret", "rm", f"{NAME}-key", f"{NAME}-key-2", f"{NAME}-key-3")
+        deploy(third, f"DUI_IMAGE={third}")
+        self.assertEqual(containers.cluster_led([node.container for node in site.members()]), cluster)
+        self.assertEqual(watcher.events("member_failed"), [])
+
+        for variables, remedy in (["DUI_KEY_SECRET=missing"], "there is no secret 'missing'"), \
+                                 ([f"DUI_IMAGE={broken}"], "docker service rollback"), ([], "docker service rollback"):
+            with self.assertRaisesRegex(lab.CannotRun, remedy):
+                net.sh("env", *variables, SCRIPTS / "create-docker-stack.sh")
+        docker("rm", "--force", watcher.container)
+        net.sh(SCRIPTS / "remove-docker-stack.sh", "--all")
+        self.assertEqual(docker("secret", "ls", "--quiet"), "")
+
+    def image(self, version, lines=""):
+        """Builds another version of the image."""
+        name = f"{NAME}:{version}"
+        net.sh("docker", "build", "--tag", name, "-", stdin=f"FROM {NAME}\nLABEL version={version}\n{lines}\n")
+        unittest.addModuleCleanup(docker, "image", "rm", "--force", name)
+        return name
+
+
 if __name__ == "__main__":
     BINARY = sys.argv.pop(1) if len(sys.argv) > 1 else ""
     if not os.access(BINARY, os.X_OK):
@@ -137,4 +281,4 @@ if __name__ == "__main__":
     # After an interrupt, the running story ends first, and the Swarm with it.
     unittest.installHandler()
     signal.signal(signal.SIGTERM, signal.getsignal(signal.SIGINT))
-    unittest.main(verbosity=2)
+    unittest.main(defaultTest="Stack", verbosity=2)

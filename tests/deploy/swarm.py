@@ -117,7 +117,11 @@ class Swarm(unittest.TestCase):
         self.hosts[0].sh("docker", "node", "update", "--availability", "active", "s2")
         self.assertEqual(self.wait_whole(), before, "the same members")
 
-        self.hosts[0].sh("docker", "service", "update", "--quiet", "--force", "dui_manager")
+        # The new workers have no data, so they can only find the other hosts by DNS.
+        self.deploy(DUI_LOG_FORMAT="json", DUI_DISCOVERY="dns:tasks.dui")
+        for service in "dui_manager", "dui_worker":
+            state = self.hosts[0].sh("docker", "service", "inspect", "--format", "{{.UpdateStatus.State}}", service)
+            self.assertEqual(state, "completed", "the script has waited for the update")
         self.assertEqual(self.wait_whole(), before, "the same members")
 
         asked = time.time()
@@ -133,7 +137,9 @@ class Swarm(unittest.TestCase):
         for number, host in reversed(list(enumerate(self.hosts, 1))):
             host.sh("env", f"DUI_SUBNET={subnet}", "/deploy/swarm/create-docker-network.sh", "macvlan", "eth0",
                     f"{self.lan}.{48 + 16 * number}/28")
-        self.deploy("s1", "s2", "s3", DUI_SUBNET=subnet)
+        self.deploy("s1", "s2", "s3", DUI_SUBNET=subnet, DUI_DISCOVERY="multicast")
+        settings = self.hosts[0].sh("docker", "inspect", "--format", "{{json .Config.Env}}", self.worker())
+        self.assertIn("DUI_DISCOVERY=multicast", json.loads(settings))
         self.wait_whole()
 
 
