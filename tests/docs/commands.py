@@ -2,32 +2,38 @@
 """Commands: runs the commands of the README and of the pages in docs, as a reader would.
 
     commands.py [Pages.test_docs_tutorial …]
+    commands.py --list    counts the blocks that run, and lists the others
 
 Each page has three hosts on one network: ann, bo and cy, with the addresses 10.0.0.7 to
 10.0.0.9. The code blocks of a page run from top to bottom. A `sh` block has commands. A
 `console` block has commands after `$`, and their output. This test reads the words
 after the language. They are not visible on the page:
 
-    sh,norun REASON     does not run; but all dui commands in it must exist
+    sh,norun REASON     does not run here, because another test runs the same commands.
+                        REASON names that test: "the show NAME", or the path of its file
     sh,bo               runs on the host bo instead of ann; also sh,cy
     sh,second           runs in a second terminal on ann
     sh,each             runs on all three hosts
     sh,fresh            first ends everything that still runs
     sh,cluster          first starts a cluster of three managers, if there is none
+    sh,given=NAME       first ends everything, and prepares what the page assumes: see given.py
+    sh,yes              has a terminal, in which the reader answers a question with "y"
     go,file=NAME        a file that the reader writes, in any language
 
 In a `console` block, a line `^C` ends the last command of this terminal that still
 runs. A line `^\\` lets this command crash. A command must print the first line that the
 page shows below it, and the heading of each table. In these lines, a word with a digit
 can be any word, the name of a host can be the name of any host, and `…` can be any
-words. xtask/src/links.rs checks the links.
+words. An HTTP error lets curl fail. xtask/src/links.rs checks the links.
 """
 
+import contextlib
 import dataclasses
 import functools
 import json
 import os
 import pathlib
+import pty
 import re
 import shutil
 import signal
@@ -40,16 +46,26 @@ import zipfile
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(REPO / "tests" / "network"))
 
-from story import Story, binary, net, setUpModule  # noqa: E402, F401
+from given import GIVEN  # noqa: E402
+from story import Story, binary, lab, net, setUpModule  # noqa: E402, F401
 
 SUMMARY = REPO / "docs/SUMMARY.md"
 PAGES = [REPO / "README.md", *sorted(path for path in (REPO / "docs").rglob("*.md") if path != SUMMARY)]
 FENCE = re.compile(r"\s*```([^\s`]*) ?(.*)")
 # Commands that run until they are stopped.
-LASTS = re.compile(r"dui (run|up|watch)\b(?!.*--print-config)|dui .*--watch\b|curl .*-N\b|go run|python3 ")
+LASTS = re.compile(r"dui (run|up|watch|migrate|lease keep-alive)\b(?!.*--print-config)|dui .*--watch\b"
+                   r"|curl .*-N\b|go run|python3 |etcd ")
+# The line that such a command prints when it has started.
+STARTED = {"run": "… ready …", "migrate": "follows …", "lease keep-alive": "694d81417acd4754 10s"}
+# These watches print nothing until something changes. So the test makes a change.
+CHANGES = {"--event deploy --exec": "dui event deploy",
+           "/v1/watch?consistent=config/": "dui put config/limit 70 --consistent"}
 KEYS = {"^C": signal.SIGINT, "^\\": signal.SIGQUIT}
 HOSTS = {"ann": 7, "bo": 8, "cy": 9}
+ALIASES = {"dui.example": "ann", "a.example": "ann", "b.example": "cy"}
 MANAGER = 'dui run --name "$(hostname)" --bind auto --key-file cluster.key --data-dir dui-data --expect 3'
+# xtask/tools unpacks etcd here.
+ETCD = lab.target().resolve() / "etcd/usr/bin"
 # The longest time to wait for an output. An election takes a second or two.
 PATIENCE_S = 20
 # The longest time for a command. The first build of a Go program takes longest.
@@ -67,6 +83,10 @@ class Block:
     words: list
     reason: str
     lines: list
+
+    def values(self, name):
+        """The values of the words `name=VALUE`."""
+        return [word.partition("=")[2] for word in self.words if word.startswith(f"{name}=")]
 
     @property
     def runs(self):
@@ -120,8 +140,7 @@ def fits(shown, line):
 # --- the terminals ---
 
 class Terminal:
-    """A shell on a host. The next command has the same directory and the same exported variables.
-    """
+    """A shell on a host. The next command has the same directory and the same variables."""
 
     # Each host has its own /var/lib, and names for the other hosts.
     ENTER = 'mount --bind "$TOWN/names" /etc/hosts && mount --bind "$TOWN/$HOST.lib" /var/lib && exec bash -c "$0"'
@@ -130,7 +149,8 @@ hostname() { echo "$HOST"; }
 scp() { cp -p "${@:1:$#-1}" "$TOWN/$(cut -d: -f1 <<<"${!#}")/"; }
 if [[ -e "$STATE" ]]; then . "$STATE"; cd "$PWD"; fi
 """
-    KEEP = '\nexport -p >"$STATE"\n'
+    # `set -e` ignores a failure before `&&`, so this passes on the exit code.
+    KEEP = '\ncode=$?\n(export -p; declare -p PWD {variables}) >"$STATE"\nexit $code\n'
 
     def __init__(self, host, town, name, environment):
         self.host, self.town, self.home = host, town, town / environment["HOST"]
@@ -138,21 +158,30 @@ if [[ -e "$STATE" ]]; then . "$STATE"; cd "$PWD"; fi
         self.outputs = town / f"{name}.outputs"
         self.outputs.mkdir()
         self.lasting = []
+        self.variables = set()
+        self.confirms = False
 
-    def start(self, command, then=""):
+    def start(self, command, then="", stdin=subprocess.DEVNULL):
         """Starts a command in a new session. So one signal reaches all of its processes."""
         output = self.outputs / str(len(list(self.outputs.iterdir())))
         argv = self.host.inside("/usr/bin/unshare", "--mount", "/bin/sh", "-c", self.ENTER, self.SHELL + command + then)
         with open(output, "wb") as file:
-            process = subprocess.Popen(argv, env=self.environment, cwd=self.home, stdin=subprocess.DEVNULL,
+            process = subprocess.Popen(argv, env=self.environment, cwd=self.home, stdin=stdin,
                                        stdout=file, stderr=subprocess.STDOUT, start_new_session=True)
         self.lasting.append((process, output))
         return process, output
 
     def run(self, command):
         """Runs a command until it ends. Returns its exit code and its output."""
-        process, output = self.start(command, self.KEEP)
-        process.wait(COMMAND_S)
+        self.variables.update(re.findall(r"^(\w+)=\$\(", command))
+        keep = self.KEEP.format(variables=" ".join(self.variables))
+        with contextlib.ExitStack() as files:
+            stdin = subprocess.DEVNULL
+            if self.confirms:
+                keyboard, stdin = (files.enter_context(open(end, "r+b", buffering=0)) for end in pty.openpty())
+                keyboard.write(b"y\n")
+            process, output = self.start(command, keep, stdin)
+            process.wait(COMMAND_S)
         self.lasting.remove((process, output))
         return process.returncode, output.read_text(errors="replace")
 
@@ -173,12 +202,15 @@ class Pages(Story):
         net.network(self.bridge)
         hosts = {name: net.Host(self.stage, number, bridge=self.bridge, net=0) for name, number in HOSTS.items()}
         names = "".join(f"{host.ip} {name}\n" for name, host in hosts.items())
-        (town / "names").write_text(f"127.0.0.1 localhost\n{names}{hosts['ann'].ip} dui.example\n")
+        names += "".join(f"{hosts[host].ip} {name}\n" for name, host in ALIASES.items())
+        (town / "names").write_text(f"127.0.0.1 localhost\n{names}")
+        (town / ".curlrc").write_text("fail-with-body\nno-progress-meter\n")
         (town / "bin").mkdir()
         (town / "bin/dui").symlink_to(pathlib.Path(binary()).resolve())
         publish_go_client(town / "published")
         common = {name: value for name, value in os.environ.items() if not name.startswith(("DUI_", "GO"))}
-        common |= {"PATH": f"{town}/bin:{os.environ['PATH']}", "TOWN": str(town), "GOSUMDB": "off",
+        common |= {"PATH": f"{town}/bin:{os.environ['PATH']}:{ETCD}", "TOWN": str(town), "GOSUMDB": "off",
+                   "CURL_HOME": str(town), "XDG_CONFIG_HOME": str(town / "config"),
                    "GOPROXY": f"file://{town}/published", "GOMODCACHE": str(town / "modules")}
         self.terminals = {}
         self.addCleanup(self.end)
@@ -195,17 +227,22 @@ class Pages(Story):
 
     def do(self, block):
         """Runs one code block, or writes its file."""
-        for name in (word.removeprefix("file=") for word in block.words if word.startswith("file=")):
+        for name in block.values("file"):
             text = "\n".join(block.lines)
             self.type(self.terminals["ann"], f"cat >{name} <<'END OF FILE'\n{text}\nEND OF FILE", [])
         if not block.runs:
             return
         if "fresh" in block.words:
             self.stop()
+        for name in block.values("given"):
+            self.stop()
+            for host, command in GIVEN[name]:
+                self.type(self.terminals[host], command, [])
         if "cluster" in block.words and not self.is_cluster:
             self.start_cluster()
         named = [name for name in self.terminals if name in block.words] or ["ann"]
         for name in HOSTS if "each" in block.words else named:
+            self.terminals[name].confirms = "yes" in block.words
             for command, shown in block.steps():
                 self.type(self.terminals[name], command, shown)
 
@@ -233,7 +270,7 @@ class Pages(Story):
         lasts = LASTS.match(command)
         if lasts:
             process, file = terminal.start(command)
-            wanted = wanted or ["… ready …" if lasts[1] == "run" else "…"]
+            wanted = [*wanted, STARTED.get(lasts[1], "…")]
         end = time.monotonic() + (COMMAND_S if lasts else PATIENCE_S)
         while True:
             code, output = (process.poll(), file.read_text(errors="replace")) if lasts else terminal.run(command)
@@ -242,6 +279,9 @@ class Pages(Story):
                 return
             if time.monotonic() > end or (lasts and code is not None):
                 self.fail(f"{self.place}: {command}\nexit code {code}, without the lines {lacks}:\n{output}")
+            for watch, change in CHANGES.items():
+                if watch in command:
+                    terminal.run(change)
             time.sleep(0.1)
 
     def stop(self):
@@ -295,14 +335,28 @@ for page in PAGES:
 
 # --- checks that need no node ---
 
-# Matches `dui`, the names of its commands, and the rest of the line.
-COMMAND = re.compile(r"(?<![\w.=:-])dui((?: [a-z]+(?![\w/.=:-]))+)([^|;#]*)")
+# Matches `dui`, the names of its commands, and the rest of the line. "dui from now on" is an output.
+COMMAND = re.compile(r"(?<![\w.=:-])dui(?! from )((?: [a-z]+(?![\w/.=:-]))+)([^|;#]*)")
 
 
 @functools.cache
 def help_of(*words):
     """The help of a command. Empty if the command does not exist."""
     return subprocess.run([binary(), *words, "--help"], capture_output=True, text=True).stdout
+
+
+def not_run():
+    """The place and the reason of each block with the word `norun`."""
+    return [(f"{path.relative_to(REPO)}:{block.line}", block.reason)
+            for path in PAGES for block in blocks(path) if "norun" in block.words]
+
+
+def print_list():
+    """Prints how many blocks run here, and lists the others."""
+    count, others = sum(block.runs for path in PAGES for block in blocks(path)), not_run()
+    print(f"{count} of {count + len(others)} blocks with commands run in this test. Other tests run these blocks:")
+    for place, reason in others:
+        print(f"{place}: {reason}")
 
 
 class Words(unittest.TestCase):
@@ -326,10 +380,13 @@ class Words(unittest.TestCase):
         for flag in re.findall(r"(?<![\w-])--[a-z][a-z-]*", rest):
             self.assertRegex(text, rf"{flag}(?![\w-])", f"{place}: `dui {words[0]}` has no such flag")
 
-    def test_a_block_that_is_not_run_says_why(self):
-        for path in PAGES:
-            for block in blocks(path):
-                self.assertTrue("norun" not in block.words or block.reason, f"{path}:{block.line}")
+    def test_a_block_that_is_not_run_names_the_test_that_runs_its_commands(self):
+        for place, reason in not_run():
+            tests = [f"bench/shows/{name}" for name in re.findall(r"the show ([\w-]+)", reason)]
+            tests += re.findall(r"[\w/-]*tests/[\w/-]+\.(?:py|rs)", reason)
+            with self.subTest(place):
+                self.assertTrue(tests, "run the block, or name the show or the test file that runs its commands")
+                self.assertEqual([test for test in tests if not (REPO / test).is_file()], [])
 
     def test_the_site_has_every_page(self):
         text = SUMMARY.read_text(encoding="utf-8")
@@ -337,4 +394,7 @@ class Words(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    if sys.argv[1:] == ["--list"]:
+        print_list()
+    else:
+        unittest.main(verbosity=2)

@@ -1,0 +1,64 @@
+"""Given: what a page assumes that its reader already has, such as a certificate or an etcd.
+
+A block with the word `given=NAME` first runs these commands, each on its host.
+"""
+
+KEY = [
+    ("ann", "dui keys generate --out cluster.key"),
+    ("ann", "scp cluster.key bo:"),
+    ("ann", "scp cluster.key cy:"),
+]
+
+NODE = "dui run --bind auto --key-file cluster.key"
+
+# Three clusters: one on the loopback of ann, "lab" with tokens on bo, and "prod" with TLS on cy.
+CLUSTERS = [
+    *KEY,
+    ("ann", "dui token generate --role admin --name ops --out ops.token >lab.tokens"),
+    ("ann", "dui token generate --role admin --name ops --out prod.token >prod.tokens"),
+    ("ann", "dui tls self-signed --name a.example,b.example --out . && chmod 644 lab.tokens prod.tokens"),
+    ("ann", "scp lab.tokens bo:"),
+    ("ann", "scp prod.tokens server.pem server.key cy:"),
+    ("bo", f"{NODE} --cluster lab --token-file lab.tokens"),
+    ("cy", f"{NODE} --cluster prod --token-file prod.tokens --tls-cert server.pem --tls-key server.key"),
+    ("ann", "dui run --name ann"),
+    ("ann", "dui put config/limit 80"),
+]
+
+# An etcd with a key, and a cluster without consistent entries.
+ETCD = [
+    ("ann", "etcd --listen-client-urls http://10.0.0.7:2379 --advertise-client-urls http://10.0.0.7:2379"),
+    ("ann", "dui run"),
+    ("ann", "etcdctl --endpoints 10.0.0.7:2379 put config/limit 80"),
+    ("ann", "dui leader"),
+]
+
+# A cluster of three voters, of which only ann is left.
+LOST_MANAGERS = [
+    *KEY,
+    *((host, f"{NODE} --name {host} --data-dir old-data --expect 3") for host in ("ann", "bo", "cy")),
+    ("ann", "(($(dui managers | grep -cw voter) == 2))"),
+    ("bo", "^\\"),
+    ("cy", "^\\"),
+    ("ann", "(($(dui members -o name --state failed | wc -l) == 2))"),
+]
+
+NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+
+
+def certificate(name, extension):
+    """The command that creates NAME.key, and NAME.pem with the signature of the authority."""
+    return (f"openssl req -new {NEW_KEY} -keyout {name}.key -subj /CN={name} | openssl x509 -req "
+            f"-CA ca.pem -CAkey ca.key -CAcreateserial -extfile <(echo {extension}) -out {name}.pem")
+
+
+# A node with certificates that dui has not created. The page has created `tokens` and the key.
+AUTHORITY = [
+    ("ann", f"openssl req -x509 {NEW_KEY} -keyout ca.key -subj /CN=authority -out ca.pem"),
+    ("ann", certificate("node", "subjectAltName=DNS:dui.example")),
+    ("ann", certificate("grafana", "extendedKeyUsage=clientAuth")),
+    ("ann", "echo read:grafana:cert | cat tokens - >all.tokens && chmod 644 all.tokens *.pem"),
+    ("ann", f"{NODE} --token-file all.tokens --tls-cert node.pem --tls-key node.key --client-ca ca.pem"),
+]
+
+GIVEN = {"key": KEY, "clusters": CLUSTERS, "etcd": ETCD, "lost-managers": LOST_MANAGERS, "authority": AUTHORITY}
