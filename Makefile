@@ -14,7 +14,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test install fuzz shows fmt clippy deny unit network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages
+.PHONY: run check test install fuzz shows fmt clippy deny unit binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages
 
 FUZZ_SECONDS ?= 60
 # This machine has the processor x86_64 or aarch64. The binary is built for it.
@@ -35,7 +35,7 @@ SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 SHOWS := make-run promises rim outsider ten-terminals storm-100 weight arrivals leave-100 kill event-100 stop-3s busy-cpus restart-no-ghost strangers fuzz \
 	find-10 doctor vanish partition sick-host reject flapping forged sealed docker image \
-	rumor-1024 detect-1000 boot-2000 idle-bytes chaos partition-24h trace \
+	rumor-1024 detect-1000 boot-2000 idle-bytes chaos partition-24h trace tuning \
 	entries-speed entries-speed-tokens bench entries-memory reconcile-million schemathesis openapi-client write-100 kill-loop disk-errors clients go-watch handlers cli \
 	etcd-e2e etcd-speed failover watch-exact million linearizable groups exclusion rolling migrate patroni \
 	route-roles other-host api-flood rotate prometheus \
@@ -53,7 +53,8 @@ install:
 check: fmt deny clippy
 	@cargo nextest run --workspace --profile check
 
-# In the order in which a mistake is cheapest to hear of.
+# In the order in which a mistake is cheapest to hear of. The steps use --workspace even
+# for one crate. With -p, dependencies get other features, and cargo builds them again.
 test: tools manifests fmt deny clippy unit network go python pages docker docs
 
 # The files in deploy, without Docker and without a cluster: two seconds.
@@ -65,8 +66,8 @@ fmt:
 
 clippy:
 	@cargo clippy --quiet --workspace --all-targets -- -D warnings
-	@cargo clippy --quiet -p dui-sim --all-targets --features bugs -- -D warnings
-	@cargo clippy --quiet -p dui-groups --all-targets --features simulation -- -D warnings
+	@cargo clippy --quiet --workspace --features dui-sim/bugs,dui-groups/simulation --profile test \
+		--test bugs --bin dui-sim --bin dui-groups -- -D warnings
 
 # Required here and in `make test`: two seconds, and five more to install it once,
 # since it comes as a binary.
@@ -78,27 +79,28 @@ deny:
 # virtual time need a build of their own.
 unit:
 	@cargo nextest run --workspace
-	@cargo nextest run -p dui-sim --features bugs --test bugs
-	@cargo nextest run -p dui-groups --features simulation
+	@cargo nextest run --workspace --features dui-sim/bugs --test bugs
+	@cargo nextest run --workspace --features dui-groups/simulation --bin dui-groups
+
+# Builds the binary for the tests below. After `unit`, there is nothing left to build.
+binary:
+	@cargo test --quiet --workspace --no-run
 
 # Hosts in namespaces, with the binary that `unit` has built.
-network:
-	@cargo build --quiet -p dui-cli
+network: binary
 	@python3 tests/network/stories.py
 	@python3 tests/network/doctor.py
 
 # The Go client against real nodes, with the binary that `unit` has built. It
 # has no dependencies, so nothing is fetched.
-go:
-	@cargo build --quiet -p dui-cli
+go: binary
 	@cd clients/go; export GOPROXY=off GOFLAGS=-mod=mod; \
 	unformatted="$$(gofmt -l .)"; test -z "$$unformatted" || { echo "gofmt: $$unformatted"; exit 1; }; \
 	go vet ./...; go test -race -count=1 ./...
 
 # The Python client: its packages, then their types and their tests against real nodes,
 # with the binary that `unit` has built.
-python:
-	@cargo build --quiet -p dui-cli
+python: binary
 	@export CARGO_TARGET_DIR="$$(realpath "$${CARGO_TARGET_DIR:-target}")" PYTHONDONTWRITEBYTECODE=1; \
 	env="$$CARGO_TARGET_DIR/python"; bin="$$env/bin"; cd clients/python; \
 	"$$bin/ruff" format --quiet --no-cache --check .; \
@@ -107,8 +109,7 @@ python:
 	"$$bin/mypy" --cache-dir "$$env/mypy" src examples; "$$bin/pytest" --quiet
 
 # Every command of the README and the pages in docs, with the binary that `unit` has built.
-pages:
-	@cargo build --quiet -p dui-cli
+pages: binary
 	@python3 tests/docs/commands.py
 
 # A static binary of the profile of tests: thin LTO would cost more than the stories
