@@ -154,10 +154,10 @@ order: static
 	@xtask/order "$${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui" crates/cli/order.txt
 	@touch crates/cli/src/main.rs
 
-# What the image has, in target/image.
+# What the image has, in target/image. Only `make order` needs the symbols of the binary.
 image-files: static
 	@out="$${CARGO_TARGET_DIR:-target}"; rm -rf "$$out/image"; mkdir -p "$$out/image/data" "$$out/image/licenses"; \
-	cp "$$out/$(STATIC_TARGET)/release/dui" "$$out/image/dui"; \
+	strip -o "$$out/image/dui" "$$out/$(STATIC_TARGET)/release/dui"; \
 	cp LICENSE "$$out/image/licenses"; \
 	xtask/notices $(STATIC_TARGET) "$$out/image/licenses"
 
