@@ -64,8 +64,8 @@ impl Drop for Up {
 #[test]
 fn three_nodes_find_each_other_one_is_killed_and_the_rest_leave() {
     let mut up = Up::start("3");
-    up.shows("  leader  ");
     up.shows("all 3 running nodes see each other");
+    up.shows("  leader  ");
     let crash = up.shows("crash  kill -9 ");
     let (pid, name) = crash["crash  kill -9 ".len()..].split_once("  # ").unwrap();
     kill(Pid::from_raw(pid.parse().unwrap()), Signal::SIGKILL).unwrap();
