@@ -1,7 +1,7 @@
 //! Caller: the client of a request, for the limits and for the log.
 //!
 //! A node that forwards a long call names the client in a header. So the client has
-//! one share of the leader's watches, whichever nodes it uses.
+//! one share of the leader's watches, even if it uses several nodes.
 
 use std::net::IpAddr;
 

@@ -26,7 +26,7 @@ pub(super) struct Strangers {
     host: Consumer,
     /// Each [`Slot`] has a clone. So the number of clones counts the requests.
     open: Arc<()>,
-    /// The requests whose answers have a head that the library may not have written.
+    /// The requests whose answers have a head that the library might not have written.
     unsent: Mutex<Vec<Arc<Slot>>>,
     has_unsent: AtomicBool,
     is_exceeded: AtomicBool,
