@@ -79,8 +79,7 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
     }
 }
 
-/// Reads events while commands run. It is a separate task, because reading the next
-/// event must not be interrupted. `members` says whether the user has selected members.
+/// Reads events while commands run. `members` says whether the user has selected members.
 async fn read(mut source: Source, members: bool, events: mpsc::Sender<Told>) -> Result<(), Error> {
     while let Some(told) = source.next().await? {
         let is_change = match told.event {

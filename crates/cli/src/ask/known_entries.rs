@@ -3,60 +3,77 @@
 //! After a gap, a node sends all of its present entries again. It says nothing about
 //! entries that were removed during the gap. So the watch compares: it reports only
 //! the entries that differ, and then those that are missing.
+//!
+//! A node that has just started may still be getting the entries from other nodes. So a
+//! missing entry counts as deleted only after [`MISSING_MAX`].
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use dui_client::{ChangeKind, Entry, SharedChange, WatchEvent, rfc3339};
+use tokio::time::Instant;
 
 use super::told::Told;
+
+/// How long the watch waits for missing entries. Each one that arrives restarts this time.
+const MISSING_MAX: Duration = Duration::from_secs(3);
 
 /// The entries that were reported, by key. Their values are not stored.
 #[derive(Debug, Default)]
 pub(super) struct KnownEntries {
     entries: BTreeMap<String, Entry>,
-    /// While the node sends its present entries: the known ones that it has not sent yet.
-    unconfirmed: Option<BTreeMap<String, Entry>>,
+    /// The entries that the node has not sent again since the last gap.
+    missing: BTreeMap<String, Entry>,
+    /// Since when the watch waits for the next missing entry. `None` while the node sends
+    /// its present entries.
+    waits_since: Option<Instant>,
     /// Whether `complete` was reported.
     was_complete: bool,
 }
 
 impl KnownEntries {
-    /// Returns the events to report in place of this one. `now_ms` is the time since
-    /// the Unix epoch.
-    pub(super) fn handle(&mut self, mut told: Told, now_ms: u64) -> Vec<Told> {
-        match &told.event {
+    /// When to call [`Self::give_up`]. `None` if the watch waits for no entry.
+    pub(super) fn due(&self) -> Option<Instant> {
+        let since = self.waits_since.filter(|_| !self.missing.is_empty())?;
+        Some(since + MISSING_MAX)
+    }
+
+    /// Returns the event, unless it was reported before.
+    pub(super) fn handle(&mut self, now: Instant, mut told: Told) -> Option<Told> {
+        let is_news = match &told.event {
             WatchEvent::Reset(_) => {
-                let unconfirmed = self.unconfirmed.get_or_insert_default();
-                unconfirmed.append(&mut self.entries);
+                self.missing.append(&mut self.entries);
+                self.waits_since = None;
                 // The changes of members during the gap are separate events.
-                if told.replayed {
-                    return Vec::new();
-                }
+                !told.replayed
             }
             WatchEvent::SharedChanged(change) => {
-                if !self.is_news(change) {
-                    return Vec::new();
-                }
-                told.replayed = self.unconfirmed.is_some();
+                told.replayed = self.waits_since.is_none();
+                self.is_news(now, change)
             }
             WatchEvent::Complete => {
-                let missing = self.unconfirmed.take().unwrap_or_default().into_values();
-                let mut events: Vec<Told> = missing.map(|entry| deleted(entry, now_ms)).collect();
-                if !std::mem::replace(&mut self.was_complete, true) {
-                    events.push(told);
-                }
-                return events;
+                self.waits_since = Some(now);
+                !std::mem::replace(&mut self.was_complete, true)
             }
-            _ => {}
-        }
-        vec![told]
+            _ => true,
+        };
+        is_news.then_some(told)
+    }
+
+    /// Reports the missing entries as deleted. `now_ms` is the time since the Unix epoch.
+    pub(super) fn give_up(&mut self, now_ms: u64) -> impl Iterator<Item = Told> + use<> {
+        let missing = std::mem::take(&mut self.missing).into_values();
+        missing.map(move |entry| deleted(entry, now_ms))
     }
 
     /// Stores a change. Returns `false` if it was reported before.
-    fn is_news(&mut self, SharedChange { change, entry }: &SharedChange) -> bool {
+    fn is_news(&mut self, now: Instant, SharedChange { change, entry }: &SharedChange) -> bool {
         let key = &entry.key;
-        let unconfirmed = self.unconfirmed.as_mut().and_then(|all| all.remove(key));
-        let before = unconfirmed.or_else(|| self.entries.remove(key));
+        let missed = self.missing.remove(key);
+        if missed.is_some() {
+            self.waits_since = self.waits_since.and(Some(now));
+        }
+        let before = missed.or_else(|| self.entries.remove(key));
         if *change != ChangeKind::Put {
             return true;
         }
@@ -94,9 +111,17 @@ mod tests {
 
     /// Passes events to a watch. Returns what it reports; `*` marks a replayed event.
     /// An event is `reset`, `gap` (a replayed reset), `complete`, or a change such as `put a 1`.
+    /// `wait` lets two seconds pass.
     fn reported(events: &[&str]) -> Vec<String> {
-        let mut known = KnownEntries::default();
-        let told = events.iter().flat_map(|text| known.handle(parse(text), 0));
+        let (mut known, mut now) = (KnownEntries::default(), Instant::now());
+        let told = events.iter().flat_map(|text| -> Vec<Told> {
+            if *text != "wait" {
+                return known.handle(now, parse(text)).into_iter().collect();
+            }
+            now += Duration::from_secs(2);
+            let is_due = known.due().is_some_and(|due| due <= now);
+            Vec::from_iter(is_due.then(|| known.give_up(0)).into_iter().flatten())
+        });
         told.map(|told| {
             let mark = if told.replayed { "*" } else { "" };
             match &told.event {
@@ -133,7 +158,7 @@ mod tests {
     fn after_a_gap_only_changed_new_and_removed_entries_are_reported() {
         let before = ["reset", "put a 1", "put b 1", "complete", "put c 1"];
         let after = [
-            "gap", "put a 1", "put c 2", "put d 1", "complete", "put a 2",
+            "gap", "put a 1", "put c 2", "put d 1", "complete", "wait", "wait", "put a 2",
         ];
         assert_eq!(
             reported(&[&before[..], &after].concat()),
@@ -152,9 +177,29 @@ mod tests {
     }
 
     #[test]
+    fn entries_that_a_new_node_gets_late_are_not_reported_as_deleted() {
+        let before = ["reset", "put a 1", "put b 1", "complete"];
+        let after = [
+            "gap", "wait", "wait", "complete", "wait", "put a 1", "wait", "put b 1", "wait", "wait",
+        ];
+        assert_eq!(
+            reported(&[&before[..], &after].concat()).len(),
+            before.len()
+        );
+    }
+
+    #[test]
     fn a_gap_in_the_present_entries_loses_no_deletion_and_repeats_none() {
         let before = ["reset", "put a 1", "put b 1", "put c 1", "complete"];
-        let after = ["expired c 1", "gap", "put a 1", "gap", "complete"];
+        let after = [
+            "expired c 1",
+            "gap",
+            "put a 1",
+            "gap",
+            "complete",
+            "wait",
+            "wait",
+        ];
         assert_eq!(
             reported(&[&before[..], &after].concat())[before.len()..],
             ["Expired c 1", "Deleted a 1*", "Deleted b 1*"]

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 
 use dui_client::{Error, EventFilter, Watch, WatchFilter, Watched};
 use jiff::Timestamp;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
 use super::client::{client, client_of_any};
 use super::follow::{Agreed, Following};
@@ -14,17 +16,28 @@ use crate::failure::Failure;
 
 /// The events that the flags select.
 pub(super) struct Source {
-    origin: Origin,
+    /// A separate task reads the events, because reading an event must not be interrupted.
+    events: mpsc::Receiver<Result<Told, Error>>,
     entries: KnownEntries,
-    ready: VecDeque<Told>,
+    deleted: VecDeque<Told>,
 }
 
 impl Source {
     pub(super) async fn open(args: &WatchArgs) -> Result<Self, Failure> {
+        let mut origin = Origin::open(args).await?;
+        let (sender, events) = mpsc::channel(1);
+        tokio::spawn(async move {
+            while let Some(next) = origin.next().await.transpose() {
+                let is_last = next.is_err();
+                if sender.send(next).await.is_err() || is_last {
+                    break;
+                }
+            }
+        });
         Ok(Self {
-            origin: Origin::open(args).await?,
+            events,
             entries: KnownEntries::default(),
-            ready: VecDeque::new(),
+            deleted: VecDeque::new(),
         })
     }
 
@@ -33,14 +46,26 @@ impl Source {
     /// # Errors
     /// Why there are no more events.
     pub(super) async fn next(&mut self) -> Result<Option<Told>, Error> {
-        while self.ready.is_empty() {
-            let Some(told) = self.origin.next().await? else {
-                break;
+        loop {
+            if let Some(told) = self.deleted.pop_front() {
+                return Ok(Some(told));
+            }
+            let next = match self.entries.due() {
+                Some(due) => timeout_at(due, self.events.recv()).await,
+                None => Ok(self.events.recv().await),
             };
-            let now_ms = Timestamp::now().as_millisecond().unsigned_abs();
-            self.ready.extend(self.entries.handle(told, now_ms));
+            let Ok(next) = next else {
+                let now_ms = Timestamp::now().as_millisecond().unsigned_abs();
+                self.deleted.extend(self.entries.give_up(now_ms));
+                continue;
+            };
+            let Some(told) = next.transpose()? else {
+                return Ok(None);
+            };
+            if let Some(told) = self.entries.handle(Instant::now(), told) {
+                return Ok(Some(told));
+            }
         }
-        Ok(self.ready.pop_front())
     }
 }
 
