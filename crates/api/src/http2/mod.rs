@@ -72,7 +72,7 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
     let only_strangers = !keep_alive || port.is_health();
     let service = service_fn(move |request: Request<Incoming>| {
         let connection = Connection {
-            is_beside_others: opening.has_open(),
+            is_beside_others: opening.is_busy(),
             ..connection.clone()
         };
         let mut request = request.map(Body::new);

@@ -121,7 +121,7 @@ impl Socket {
     }
 
     fn wait_for_reader(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        self.streams.strangers.check()?;
+        self.streams.check()?;
         self.streams.wait();
         self.patience.check(context)
     }
@@ -133,7 +133,7 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.streams.strangers.check()?;
+        self.streams.check()?;
         if self.begun.is_empty() {
             return match self.streams.is_known() {
                 true => Pin::new(&mut self.stream).poll_read(context, buffer),

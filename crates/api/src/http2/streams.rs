@@ -8,7 +8,12 @@
 //! The library keeps such an answer in memory. So this module has a time limit for
 //! it. Answers of unknown length, such as event streams, have no limit, because
 //! their clients may pause for any time.
+//!
+//! Until this time is over, the client can send further requests. Their answers wait
+//! in memory, too, so they count in the node's budget. An answer without a body has no
+//! bytes that could count there. So the number of such answers has a limit.
 
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -26,6 +31,11 @@ use crate::socket::UNREAD_INTERVAL;
 /// it must read all of them.
 const READ_BYTES_MIN: usize = 1 << 20;
 
+/// How many answers without a body can wait for a client that does not read.
+const UNSENT_HEADS_MAX: usize = 1_024;
+/// The size of the smallest head of an answer (RFC 9113, section 4.1).
+const HEAD_BYTES_MIN: usize = 10;
+
 /// The open requests of one connection.
 #[derive(Debug)]
 pub(super) struct Streams {
@@ -35,9 +45,13 @@ pub(super) struct Streams {
     /// Whether a known client has sent a request.
     is_known: AtomicBool,
     pub(super) strangers: Strangers,
-    /// How many bytes of answers the client has not read yet.
+    /// Whether a write waits because the client does not read from the socket.
+    is_blocked: AtomicBool,
+    /// An estimate of how many answers without a body wait for this write.
+    unsent_heads: AtomicUsize,
+    /// How many parts of answers the client has not read yet.
     unread: AtomicUsize,
-    /// How many bytes of answers the client has read.
+    /// How many parts of answers the client has read.
     read: AtomicUsize,
     /// How many bytes were written to the connection.
     written: AtomicUsize,
@@ -58,6 +72,8 @@ impl Streams {
             open: AtomicUsize::new(0),
             is_known: AtomicBool::new(false),
             strangers,
+            is_blocked: AtomicBool::new(false),
+            unsent_heads: AtomicUsize::new(0),
             unread: AtomicUsize::new(0),
             read: AtomicUsize::new(0),
             written: AtomicUsize::new(0),
@@ -65,8 +81,22 @@ impl Streams {
     }
 
     /// Whether a request of a known client is open.
-    pub(super) fn has_open(&self) -> bool {
+    fn has_open(&self) -> bool {
         self.open.load(Relaxed) > 0
+    }
+
+    /// Whether an earlier request still needs memory: it is open, or its answer waits
+    /// for the client.
+    pub(super) fn is_busy(&self) -> bool {
+        self.has_open() || self.unread.load(Relaxed) > 0 || self.is_blocked.load(Relaxed)
+    }
+
+    /// Returns an error if the connection has exceeded a limit and must end.
+    pub(super) fn check(&self) -> io::Result<()> {
+        if self.unsent_heads.load(Relaxed) > UNSENT_HEADS_MAX {
+            return Err(io::Error::other("too many unread answers"));
+        }
+        self.strangers.check()
     }
 
     /// Whether a known client has sent a request.
@@ -96,15 +126,21 @@ impl Streams {
     /// Counts bytes that were written to the connection.
     pub(super) fn wrote(&self, bytes: usize) {
         self.written.fetch_add(bytes, Relaxed);
+        // All requests of a connection run on one thread.
+        let unsent = self.unsent_heads.load(Relaxed);
+        let unsent = unsent.saturating_sub(bytes / HEAD_BYTES_MIN);
+        self.unsent_heads.store(unsent, Relaxed);
     }
 
     /// Handles that the client has stopped reading.
     pub(super) fn wait(&self) {
+        self.is_blocked.store(true, Relaxed);
         self.place.waits();
     }
 
     /// Handles that the client reads again.
     pub(super) fn go_on(&self) {
+        self.is_blocked.store(false, Relaxed);
         if self.has_open() {
             self.place.works();
         }
@@ -142,8 +178,11 @@ pub(super) struct Answer {
 
 impl Answer {
     pub(super) fn new(body: Body, stream: OpenStream) -> Self {
+        let streams = &stream.streams;
         if let Some(slot) = &stream.stranger {
-            stream.streams.strangers.answered(slot.clone());
+            streams.strangers.answered(slot.clone());
+        } else if body.is_end_stream() && streams.is_blocked.load(Relaxed) {
+            streams.unsent_heads.fetch_add(1, Relaxed);
         }
         // No method for strangers has an endless answer.
         let is_watched = stream.stranger.is_some() || body.size_hint().exact().is_some();
@@ -257,6 +296,27 @@ mod tests {
         let _open = streams.open_for_stranger();
         streams.go_on();
         assert!(admission.admit(HERE).is_some());
+    }
+
+    #[tokio::test]
+    async fn a_known_client_that_leaves_many_empty_answers_unread_loses_its_connection() {
+        let (_admission, streams) = only();
+        let ask = || (0..1_000).for_each(|_| drop(Answer::new(Body::empty(), streams.open())));
+        streams.wait();
+        assert!(streams.is_busy());
+        streams.go_on();
+        ask();
+        ask();
+        assert!(!streams.is_busy() && streams.check().is_ok());
+        // A client that reads slowly keeps its connection.
+        streams.wait();
+        for _ in 0..3 {
+            streams.wrote(1_000 * HEAD_BYTES_MIN);
+            ask();
+            assert!(streams.check().is_ok());
+        }
+        ask();
+        assert!(streams.check().is_err());
     }
 
     #[tokio::test(start_paused = true)]

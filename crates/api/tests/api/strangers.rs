@@ -146,6 +146,18 @@ async fn a_stranger_that_keeps_many_requests_open_loses_its_connection() {
 }
 
 #[tokio::test]
+async fn small_answers_that_a_known_client_does_not_read_count_in_the_budget() {
+    let ann = TestNode::start("ann", &[]).await;
+    let mut client = Stranger::connect(ann.settings.client_address, 1).await;
+    // Each request has ended before the next one begins. Only its answer stays.
+    for _ in 0..101 {
+        client.ask("/v1/self", None, true).await;
+        assert!(client.hears(DATA).await);
+    }
+    assert!(ann.node.handle().budget().used() >= 100 * (4 << 10));
+}
+
+#[tokio::test]
 async fn a_stranger_that_reads_its_refusals_keeps_its_connection() {
     let (_ann, address) = guarded().await;
     let http2 = Http2::connect(address).await;
