@@ -9,7 +9,7 @@ use std::future::{pending, ready};
 use std::io;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use axum::Router;
@@ -45,9 +45,12 @@ pub struct Port(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    /// The guard also decides which hosts are served. Without a guard, all hosts are
-    /// served.
-    routes: Routes,
+    /// The node that the guard protects. The guard also decides which hosts are served.
+    /// Without a guard, all hosts are served.
+    app: Option<App>,
+    /// The router is built for the first connection. That takes a sixth of the time of
+    /// a node's start, and many nodes never have a client.
+    router: LazyLock<Router, Box<dyn FnOnce() -> Router + Send>>,
     kind: Kind,
     /// How many requests an HTTP/2 connection can have open. `None`: no limit.
     streams_max: Option<u32>,
@@ -84,19 +87,29 @@ impl Port {
     /// The client port of a node: [`client_router`](crate::client_router).
     pub fn clients(app: App) -> Self {
         let streams_max = app.settings().max_concurrent_streams.map(NonZeroU32::get);
-        Self::new(routes::guarded(app), Kind::Clients, streams_max)
+        let guarded = Some(app.clone());
+        Self::new(
+            guarded,
+            || routes::unguarded(app),
+            Kind::Clients,
+            streams_max,
+        )
     }
 
     /// The health port of a node: [`health_router`](crate::health_router).
     pub fn health(app: App) -> Self {
         let asked = app.settings().max_concurrent_streams;
         let streams_max = HEALTH_STREAMS_MAX.min(asked.map_or(u32::MAX, NonZeroU32::get));
-        let router = routes::health_router(app);
-        let routes = Routes { app: None, router };
-        Self::new(routes, Kind::Health, Some(streams_max))
+        let router = || routes::health_router(app);
+        Self::new(None, router, Kind::Health, Some(streams_max))
     }
 
-    fn new(routes: Routes, kind: Kind, streams_max: Option<u32>) -> Self {
+    fn new(
+        app: Option<App>,
+        router: impl FnOnce() -> Router + Send + 'static,
+        kind: Kind,
+        streams_max: Option<u32>,
+    ) -> Self {
         let total = match kind {
             Kind::Clients => Descriptors::of_process().clients,
             Kind::Health => Descriptors::of_process().probes,
@@ -114,7 +127,8 @@ impl Port {
             per_loopback_address: REFUSED_MAX,
         };
         Self(Arc::new(Shared {
-            routes,
+            app,
+            router: LazyLock::new(Box::new(router)),
             kind,
             streams_max,
             strangers: Budget::new(STRANGERS_BYTES_MAX),
@@ -127,9 +141,14 @@ impl Port {
 
     /// Decides whether to accept a connection. `None`: it must be closed.
     pub(crate) fn admit(&self, peer: SocketAddr) -> Option<Accepted> {
-        let Shared { routes, served, .. } = &*self.0;
+        let Shared {
+            app,
+            router,
+            served,
+            ..
+        } = &*self.0;
         let is_local = peer.ip().to_canonical().is_loopback();
-        if let Some(app) = &routes.app
+        if let Some(app) = app
             && let Err(refusal) = app.policy().check_host(is_local)
         {
             return self.refuse(peer, || refusal);
@@ -138,7 +157,10 @@ impl Port {
             Some(place) => Some(Accepted {
                 port: self.clone(),
                 tls: self.tls(),
-                routes: routes.clone(),
+                routes: Routes {
+                    app: app.clone(),
+                    router: Router::clone(router),
+                },
                 place,
                 keep_alive: true,
                 head_timeout: HEAD_TIMEOUT,
@@ -163,7 +185,7 @@ impl Port {
     }
 
     fn app(&self) -> Option<&App> {
-        self.0.routes.app.as_ref()
+        self.0.app.as_ref()
     }
 
     fn tls(&self) -> Option<Tls> {
@@ -266,8 +288,7 @@ impl From<Router> for Port {
     /// refuse hosts. Such a port treats every request as one of a known client. If
     /// strangers can reach the port, use [`Port::clients`] or [`Port::health`].
     fn from(router: Router) -> Self {
-        let routes = Routes { app: None, router };
-        Self::new(routes, Kind::Clients, None)
+        Self::new(None, || router, Kind::Clients, None)
     }
 }
 

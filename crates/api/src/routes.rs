@@ -167,29 +167,27 @@ fn add(router: Router<App>, path: &str, methods: MethodRouter<App>) -> Router<Ap
 /// Serve them with [`serve`](crate::serve()), which provides the address of the
 /// client. Without this address, a request counts as one from another host.
 pub fn client_router(app: App) -> Router {
-    Router::new().fallback_service(guarded(app))
+    let router = unguarded(app.clone());
+    let app = Some(app);
+    Router::new().fallback_service(Routes { app, router })
 }
 
-/// The same routes as those of [`client_router`]. Our own server uses them without
-/// another router around the guard, because each router takes time for each request.
-pub(crate) fn guarded(app: App) -> Routes {
-    let router = client_routes()
+/// The routes of [`client_router`] without the guard. Our own server calls the guard
+/// itself, because a router around the guard would take time for each request.
+pub(crate) fn unguarded(app: App) -> Router {
+    client_routes()
         // A missing name gets the same refusal as an invalid one.
         .route("/v1/events/", post(events::unnamed).fallback(unknown_path))
         .fallback(other_path)
         .method_not_allowed_fallback(wrong_method)
-        .with_state(app.clone());
-    Routes {
-        app: Some(app),
-        router,
-    }
+        .with_state(app)
 }
 
 /// The routes for orchestrators: `/healthz`, `/startupz`, `/readyz` and `/metrics`.
 /// Clients on every host can use them.
 pub fn health_router(app: App) -> Router {
     health_routes()
-        .fallback(unknown_path)
+        .fallback(no_probe)
         .method_not_allowed_fallback(wrong_method)
         .with_state(app)
 }
@@ -248,6 +246,15 @@ async fn unknown_path(uri: Uri) -> Refusal {
     let detail = format!(
         "there is nothing at {}: /openapi.json lists every path",
         short(uri.path())
+    );
+    Refusal::new(Code::UnknownPath, detail)
+}
+
+async fn no_probe(uri: Uri) -> Refusal {
+    let detail = format!(
+        "there is nothing at {}: this is the health port, which has only {}. The API is on the client port",
+        short(uri.path()),
+        PROBES.join(", ")
     );
     Refusal::new(Code::UnknownPath, detail)
 }

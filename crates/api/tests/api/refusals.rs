@@ -79,6 +79,16 @@ async fn each_mistake_has_its_code() {
 }
 
 #[tokio::test]
+async fn the_health_port_names_its_own_paths() {
+    let ann = TestNode::start("ann", &[]).await;
+    let router = dui_api::health_router(ann.app.clone());
+    let answer = answer(router, empty("GET", "/v1/members")).await;
+    let detail = answer.problem().unwrap().detail;
+    assert!(detail.contains("health port") && detail.contains("/readyz"));
+    assert!(!detail.contains("/openapi.json"), "{detail}");
+}
+
+#[tokio::test]
 async fn a_wrong_method_is_answered_with_the_right_ones() {
     let ann = TestNode::start("ann", &[]).await;
     let answer = answer(ann.router(), empty("DELETE", "/v1/events/deploy")).await;
