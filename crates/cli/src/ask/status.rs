@@ -12,6 +12,10 @@ use crate::screen::Screen;
 use crate::table::{Cell, Layout, Record};
 use crate::text::{Paint, Text};
 
+/// A disk with less free space counts as full. A node then saves no snapshots, and
+/// leaves the remaining space to its logs.
+const FREE_BYTES_MIN: u64 = 8 << 20;
+
 /// Shows the state of a node and of its cluster.
 pub(crate) async fn status(args: StatusArgs) -> Result<(), Failure> {
     let client = client(&args.ask)?;
@@ -105,6 +109,13 @@ fn found(provider: &ProviderInfo) -> Cell {
 
 fn disk(disk: Option<&DiskUse>) -> Cell {
     match disk {
+        Some(DiskUse {
+            path,
+            free_bytes: Some(free @ ..FREE_BYTES_MIN),
+        }) => {
+            let text = format!("{path}, only {} free: writes can fail", size(*free));
+            Cell::painted(text, Paint::Bad)
+        }
         Some(DiskUse {
             path,
             free_bytes: Some(free),
@@ -209,6 +220,18 @@ mod tests {
              entries    12 (3.4 KiB of 256.0 MiB)\n\
              disk       /var/lib/dui, 12.0 GiB free\n"
         );
+    }
+
+    #[test]
+    fn a_status_warns_of_a_full_disk() {
+        let mut status = of_ann();
+        status
+            .disk
+            .iter_mut()
+            .for_each(|it| it.free_bytes = Some(0));
+        let text = picture(&status, pipe(80));
+        let told = "/var/lib/dui, only 0 bytes free: writes can fail\n";
+        assert!(text.as_str().ends_with(told), "{text:?}");
     }
 
     #[test]
