@@ -47,7 +47,7 @@ func (e *Error) Error() string {
 	case Timeout:
 		return fmt.Sprintf("the node at %s did not answer within %s: it may be overloaded or stopped; try again, or ask another node", e.Address, e.Why)
 	case Broken:
-		return fmt.Sprintf("the connection to %s broke off (%s): try again", e.Address, e.Why)
+		return fmt.Sprintf("the connection to %s broke off (%s): try again, and check that this is a client port", e.Address, e.Why)
 	case Untrusted:
 		return fmt.Sprintf("no TLS connection to %s: %s", e.Address, e.Why)
 	default:

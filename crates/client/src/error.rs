@@ -57,7 +57,9 @@ pub enum Error {
         after: Duration,
     },
     /// The connection has broken. The node may have carried out the request or not.
-    #[error("the connection to {address} broke off ({why}): try again")]
+    #[error(
+        "the connection to {address} broke off ({why}): try again, and check that this is a client port"
+    )]
     Broken {
         /// The base URL.
         address: String,

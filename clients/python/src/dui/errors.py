@@ -77,7 +77,7 @@ class Timeout(NoAnswer):
 class Broken(NoAnswer):
     """The connection has broken. The node may have carried out the request or not."""
 
-    text = "the connection to {address} broke off ({why}): try again"
+    text = "the connection to {address} broke off ({why}): try again, and check that this is a client port"
 
 
 class NotUnderstood(NoAnswer):

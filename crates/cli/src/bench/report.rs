@@ -242,7 +242,7 @@ put      2     1           1.00ms  2.00ms  2.00ms  2.00ms  2.00ms
 get      0     0           -       -       -       -       -
 all      2     1           1.00ms  2.00ms  2.00ms  2.00ms  2.00ms
 
-1 failed (broken): the connection to a broke off (gone): try again
+1 failed (broken): the connection to a broke off (gone): try again, and check that this is a client port
 "
         );
     }
