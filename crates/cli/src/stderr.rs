@@ -6,7 +6,7 @@
 //! are dropped. Later, a line with their number is written in their place.
 //!
 //! To wake the thread takes more time than to write a line. So after a few writes
-//! in one second, the thread waits for more lines before each write.
+//! in quick succession, the thread waits for more lines before each write.
 //!
 //! If a disk is full, it may accept only a part of a line. The thread writes the
 //! rest when there is space again. So every line is complete in the end.
@@ -30,10 +30,10 @@ const QUEUE_BYTES_MAX: usize = 512 * 1024;
 const WRITE_BYTES_MAX: usize = 4096;
 /// Time until a failed write is tried again.
 const RETRY: Duration = Duration::from_secs(1);
-/// How many writes in one second do not wait for more lines.
+/// How many writes in quick succession do not wait for more lines.
 const PROMPT_WRITES_MAX: u32 = 8;
-/// How long each further write in this second waits for more lines.
-const GATHER: Duration = Duration::from_millis(100);
+/// How long each further write waits for more lines.
+const GATHER: Duration = Duration::from_millis(200);
 /// If the buffer has become larger than this, its memory is freed when it is empty.
 const KEPT_BYTES_MAX: usize = 16 * 1024;
 
@@ -120,8 +120,7 @@ impl Lines {
         let writer = Writer {
             file,
             shared: shared.clone(),
-            second: Instant::now(),
-            writes: 0,
+            paid_until: Instant::now(),
         };
         thread::Builder::new()
             .name("dui-stderr".into())
@@ -199,10 +198,8 @@ impl Shared {
 struct Writer {
     file: File,
     shared: Arc<Shared>,
-    /// When the current second began.
-    second: Instant,
-    /// How many writes there were in the current second.
-    writes: u32,
+    /// When the writes so far would have ended if each had taken [`GATHER`].
+    paid_until: Instant,
 }
 
 impl Writer {
@@ -218,11 +215,12 @@ impl Writer {
             buffer.clear();
         }
         while self.shared.take(&mut buffer) && self.write(&buffer) {
+            let bytes = buffer.len();
             buffer.clear();
             if buffer.capacity() > KEPT_BYTES_MAX {
                 buffer = Vec::new();
             }
-            if self.gathers(Instant::now()) {
+            if self.gathers(Instant::now(), bytes) {
                 self.shared.pause(GATHER);
             }
         }
@@ -230,15 +228,13 @@ impl Writer {
         self.shared.done.notify_all();
     }
 
-    /// Counts a write. Returns whether there were so many in this second that the
-    /// thread must wait for more lines.
-    fn gathers(&mut self, now: Instant) -> bool {
-        if now.duration_since(self.second) >= Duration::from_secs(1) {
-            self.second = now;
-            self.writes = 0;
-        }
-        self.writes += 1;
-        self.writes >= PROMPT_WRITES_MAX
+    /// Counts a write. Returns whether there were so many lately that the
+    /// thread must wait for more lines. After a large write, it does not wait, because the
+    /// queue could overflow meanwhile.
+    fn gathers(&mut self, now: Instant, bytes: usize) -> bool {
+        let latest = now + GATHER * PROMPT_WRITES_MAX;
+        self.paid_until = latest.min(self.paid_until.max(now) + GATHER);
+        self.paid_until == latest && bytes < QUEUE_BYTES_MAX / 8
     }
 
     /// Writes all lines, even if this takes long. Returns `false` if the process
@@ -339,27 +335,27 @@ mod tests {
 
     /// This happens when hundreds of nodes start on one machine.
     #[test]
-    fn forty_lines_in_a_second_take_sixteen_writes() {
+    fn forty_lines_in_a_second_take_twelve_writes() {
         let start = Instant::now();
         let mut writer = Writer {
             file: tempfile::tempfile().unwrap(),
             shared: Arc::default(),
-            second: start,
-            writes: 0,
+            paid_until: start,
         };
         let (mut writes, mut ready) = (0, start);
         for line in 0..40 {
             let now = start + Duration::from_millis(25) * line;
             if now >= ready {
                 writes += 1;
-                ready = if writer.gathers(now) {
+                ready = if writer.gathers(now, 200) {
                     now + GATHER
                 } else {
                     now
                 };
             }
         }
-        assert_eq!(writes, 16);
+        assert_eq!(writes, 12);
+        assert!(!writer.gathers(ready, QUEUE_BYTES_MAX / 2));
     }
 
     #[test]

@@ -88,7 +88,9 @@ impl Driver {
         while shell.fatal.is_none() {
             let next = shell.next_timer();
             if armed_for != Some(next) {
-                timer.as_mut().reset(clock::instant_of(next));
+                // After a `reset` to a later time, tokio would still wake up the
+                // thread at the earlier time.
+                timer.set(sleep_until(clock::instant_of(next)));
                 armed_for = Some(next);
             }
             let wake = {

@@ -237,7 +237,7 @@ impl Discovery {
         self.catch(now, provider, [sighting.address], true);
         self.beacon_heard = true;
         let same = sighting.known && sighting.same_view;
-        self.trickle.heard();
+        self.trickle.heard(now.mono, rng);
         if same {
             self.plans.remove(sighting.address);
             return;
@@ -352,15 +352,14 @@ impl Discovery {
     // --- time ---
 
     /// When the next call of [`Discovery::on_time`] is due, and for which
-    /// timer.
-    pub(crate) fn deadline(&self) -> (Mono, Timer) {
+    /// timer. If no peer is lost, the node does not wake up to try one.
+    pub(crate) fn deadline(&self, departures: u64) -> (Mono, Timer) {
         let plan = self.plans.deadline().map(|at| (at, Timer::Greeting));
         let beacon = (self.trickle.deadline(), Timer::Beacon);
-        let lost = (self.lost_at, Timer::LostPeer);
-        plan.into_iter()
-            .chain([beacon, lost])
-            .min()
-            .unwrap_or(beacon)
+        let seen = self.seen_lost.as_ref();
+        let may_be_lost = seen.is_none_or(|(of, lost)| *of != departures || !lost.is_empty());
+        let lost = may_be_lost.then_some((self.lost_at, Timer::LostPeer));
+        plan.into_iter().chain(lost).fold(beacon, Ord::min)
     }
 
     /// The tasks that are due now. `departures` grows whenever an address may
@@ -410,7 +409,10 @@ impl Discovery {
             }
         }
         if now >= self.lost_at {
-            self.lost_at = now + LOST_INTERVAL;
+            // Each node keeps its own moment within the interval. Otherwise all
+            // nodes that one beacon wakes up would try at the same time.
+            let late = (now - self.lost_at).as_nanos() % LOST_INTERVAL.as_nanos();
+            self.lost_at = now + LOST_INTERVAL - Duration::from_nanos(late as u64);
             calls.extend(self.try_lost(departures, alive, lives, rng));
         }
         calls
@@ -529,6 +531,24 @@ mod tests {
             latest.iter().all(|greet| calls.contains(greet)),
             "{calls:?}"
         );
+    }
+
+    #[test]
+    fn a_node_wakes_up_for_lost_peers_only_if_there_may_be_one() {
+        let mut rng = ChaCha12Rng::seed_from_u64(1);
+        let mut discovery = Discovery::new(Mono::ZERO, at(1), Vec::new(), &mut rng);
+        let (id, address) = (NodeId(2), at(2));
+        discovery.met(Known { id, address });
+        let mut wakes_for_lost = |departures, lives| {
+            let timers = (0..20).map(|_| {
+                let (at, timer) = discovery.deadline(departures);
+                discovery.on_time(at, departures, 2, |_| lives, &mut rng);
+                timer
+            });
+            timers.filter(|timer| *timer == Timer::LostPeer).count()
+        };
+        assert_eq!(wakes_for_lost(0, true), 1, "only the first search");
+        assert!(wakes_for_lost(1, false) > 4);
     }
 
     /// Otherwise each node would search its whole view once a second while

@@ -7,6 +7,9 @@
 //! At its start a node sends a burst of beacons. The burst ends when the node
 //! receives a beacon or meets a member.
 //!
+//! A node does not wake up only to begin an interval. It begins the interval when
+//! the next beacon arrives, or when its own beacon could be due.
+//!
 //! Source: RFC 6206. There, a message with different content shortens the
 //! interval. Here, a beacon with another view does not, because its receivers
 //! greet the sender. Otherwise all nodes would send beacons all the time while
@@ -67,14 +70,15 @@ impl Trickle {
 
     pub(crate) fn deadline(&self) -> Mono {
         if self.is_over() {
-            self.ends_at
+            self.ends_at + self.next_interval() / 2
         } else {
             self.speak_at
         }
     }
 
     /// A beacon has arrived.
-    pub(crate) fn heard(&mut self) {
+    pub(crate) fn heard(&mut self, now: Mono, rng: &mut ChaCha12Rng) {
+        self.advance(now, rng);
         self.heard += 1;
     }
 
@@ -85,6 +89,7 @@ impl Trickle {
 
     /// Returns `true` if a beacon is due now.
     pub(crate) fn on_time(&mut self, now: Mono, rng: &mut ChaCha12Rng) -> bool {
+        self.advance(now, rng);
         if now < self.deadline() {
             return false;
         }
@@ -99,10 +104,6 @@ impl Trickle {
                 }
             }
             return speaks;
-        }
-        if self.is_over() {
-            self.begin(now, (self.interval * 2).min(INTERVAL_MAX), rng);
-            return false;
         }
         if now > self.speak_at + LATE && !self.put_off {
             self.put_off = true;
@@ -119,16 +120,30 @@ impl Trickle {
         self.spoken || (self.in_burst().is_none() && self.heard >= ENOUGH)
     }
 
+    fn next_interval(&self) -> Duration {
+        (self.interval * 2).min(INTERVAL_MAX)
+    }
+
+    /// Begins the next interval if this one has ended. If the node runs late, the
+    /// interval begins late enough that its beacon is not overdue.
+    fn advance(&mut self, now: Mono, rng: &mut ChaCha12Rng) {
+        if self.is_over() && now >= self.ends_at {
+            let interval = self.next_interval();
+            let start = self.ends_at.max(now.saturating_sub(interval / 2));
+            self.begin(start, interval, rng);
+        }
+    }
+
     fn in_burst(&self) -> Option<Duration> {
         BURST.get(self.burst).copied()
     }
 
-    fn begin(&mut self, now: Mono, interval: Duration, rng: &mut ChaCha12Rng) {
+    fn begin(&mut self, start: Mono, interval: Duration, rng: &mut ChaCha12Rng) {
         let half = interval / 2;
         let jitter = Duration::from_nanos(rng.next_u64() % half.as_nanos() as u64);
         self.interval = interval;
-        self.speak_at = now + half + jitter;
-        self.ends_at = now + interval;
+        self.speak_at = start + half + jitter;
+        self.ends_at = start + interval;
         self.spoken = false;
         self.put_off = false;
         self.heard = 0;
@@ -157,7 +172,7 @@ mod tests {
                     }
                     for (place, other) in town.iter_mut().enumerate() {
                         if place != speaker {
-                            other.heard();
+                            other.heard(now, &mut rng);
                         }
                     }
                 }
@@ -185,25 +200,31 @@ mod tests {
             assert!(trickle.on_time(at, &mut rng));
         }
         let mut trickle = Trickle::new(Mono::ZERO);
-        trickle.heard();
+        trickle.heard(Mono::ZERO, &mut rng);
         assert!(trickle.on_time(BURST[0], &mut rng));
         assert!(!trickle.on_time(BURST[1], &mut rng));
         assert!(trickle.in_burst().is_none());
     }
 
     #[test]
-    fn a_node_that_has_heard_enough_wakes_up_once_in_an_interval() {
+    fn a_node_that_has_heard_enough_does_not_wake_up() {
         let mut rng = ChaCha12Rng::from_seed([1; 32]);
         let mut trickle = Trickle::new(Mono::ZERO);
         while trickle.in_burst().is_some() {
             trickle.on_time(trickle.deadline(), &mut rng);
         }
+        let mut now = trickle.ends_at - trickle.interval;
         for _ in 0..10 {
-            (0..ENOUGH).for_each(|_| trickle.heard());
-            let (before, at) = (trickle.ends_at, trickle.deadline());
-            assert!(!trickle.on_time(at, &mut rng));
-            assert!(trickle.ends_at > before, "the next interval has begun");
+            (0..ENOUGH).for_each(|_| trickle.heard(now, &mut rng));
+            // The beacons of others arrive early in the next interval.
+            now = trickle.ends_at + INTERVAL_MIN / 2;
+            assert!(trickle.deadline() > now);
         }
+        // Without further beacons, the node sends its own in the next interval.
+        let latest = trickle.ends_at + INTERVAL_MAX;
+        assert!(!trickle.on_time(trickle.deadline(), &mut rng));
+        assert!(trickle.deadline() < latest);
+        assert!(trickle.on_time(trickle.deadline(), &mut rng));
     }
 
     /// The beacons that arrived meanwhile are still in the socket.
@@ -218,7 +239,7 @@ mod tests {
             }
             let now = late(&trickle);
             assert!(!trickle.on_time(now, &mut rng));
-            (0..others).for_each(|_| trickle.heard());
+            (0..others).for_each(|_| trickle.heard(now, &mut rng));
             // If the node runs late again, it sends the beacon. Otherwise other
             // nodes would never find a slow machine.
             assert_eq!(trickle.on_time(late(&trickle), &mut rng), speaks);

@@ -66,7 +66,9 @@ use refusals::Refusals;
 use rumors::Rumors;
 use streams::Streams;
 
-/// If a wake-up is later than this, the process was suspended meanwhile.
+/// If a wake-up is later than this, the process was suspended meanwhile. A node
+/// wakes up at least once in a probe interval, so it notices each suspension that is
+/// longer than both times together.
 const SLEPT_AFTER: Duration = Duration::from_millis(1_500);
 /// If a wake-up is later than this, the process got too little CPU time.
 const LATE_AFTER: Duration = Duration::from_millis(20);

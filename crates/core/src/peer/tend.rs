@@ -40,10 +40,11 @@ impl Peer {
 
     pub(super) fn schedule_wake(&mut self, now: Now) {
         let quiet = self.leave.is_begun() || self.examinations.examiner;
+        let departures = self.membership.table().departures();
         let parts = [
             Some(self.membership.deadline()),
             self.rumors.gossip.deadline(),
-            (!quiet).then(|| self.discovery.deadline()),
+            (!quiet).then(|| self.discovery.deadline(departures)),
             self.member_sync.deadline().map(|at| (at, Timer::Reconcile)),
             self.streams.deadline().map(|at| (at, Timer::Ring)),
             self.leave.deadline().map(|at| (at, Timer::Leave)),

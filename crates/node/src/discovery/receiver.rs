@@ -4,9 +4,10 @@
 //! answer it. When hundreds of nodes start one after another, each node would wake
 //! up hundreds of times for nothing. So after many packets within a second, the
 //! socket no longer wakes the node. The node then reads the socket when it wakes up
-//! for another reason, and at least every 100 ms. During a flood the node reads more
-//! often, because the kernel drops packets when the socket is full. When the socket
-//! is empty, it wakes the node again.
+//! for another reason, and at the latest after 100 ms. If packets keep coming, this
+//! time grows to 300 ms. During a flood the node reads more often, because the kernel
+//! drops packets when the socket is full. After a wait without a packet, the socket
+//! wakes the node again.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -25,8 +26,10 @@ use crate::udp;
 /// node.
 const WAKES_MAX: u32 = 8;
 const WAKES_SPAN: Duration = Duration::from_secs(1);
-/// While the socket does not wake the node, the node reads it at least this often.
+/// When the socket no longer wakes the node, the node reads it after this time. Each
+/// further wait is longer by this time, up to [`LOOK_INTERVAL_MAX`].
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const LOOK_INTERVAL_MAX: Duration = Duration::from_millis(300);
 /// It is read sooner if more packets than this are expected until then. With the
 /// usual settings of the system, a socket has room for about 300.
 const LOOK_PACKETS: u32 = 64;
@@ -45,7 +48,8 @@ pub(super) struct Receiver {
 #[derive(Debug)]
 enum Wakes {
     Packet(AsyncFd<Arc<UdpSocket>>),
-    Time(Pin<Box<Sleep>>),
+    /// The timer, and the length of its wait.
+    Time(Pin<Box<Sleep>>, Duration),
 }
 
 impl Receiver {
@@ -80,12 +84,16 @@ impl Receiver {
                         Err(_) => continue,
                     }
                 }
-                Wakes::Time(at) => match self.socket.recv_from(buffer) {
+                Wakes::Time(at, waited) => match self.socket.recv_from(buffer) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        if at.as_mut().poll(context).is_pending() {
+                        // If the node is awake for another reason, the timer starts
+                        // again. So a busy node does not wake up for it.
+                        let is_early = self.since.elapsed() < LOOK_INTERVAL;
+                        if is_early && at.as_mut().poll(context).is_pending() {
                             return Poll::Pending;
                         }
-                        self.look_again();
+                        let wait_max = LOOK_INTERVAL_MAX.min(*waited + LOOK_INTERVAL);
+                        self.look_again(wait_max);
                         continue;
                     }
                     result => result,
@@ -109,12 +117,12 @@ impl Receiver {
         }
         self.received += 1;
         if self.received >= WAKES_MAX && matches!(self.wakes, Wakes::Packet(_)) {
-            self.wakes = Wakes::Time(Box::pin(sleep(LOOK_INTERVAL)));
+            self.wakes = Wakes::Time(Box::pin(sleep(LOOK_INTERVAL)), LOOK_INTERVAL);
         }
     }
 
     /// Handles that the socket was empty when the node read it.
-    fn look_again(&mut self) {
+    fn look_again(&mut self, wait_max: Duration) {
         let received = std::mem::take(&mut self.received);
         let took = std::mem::replace(&mut self.since, Instant::now()).elapsed();
         let quiet = received == 0;
@@ -122,8 +130,8 @@ impl Receiver {
         self.wakes = match watched {
             Some(Ok(socket)) => Wakes::Packet(socket),
             _ => {
-                let wait = took * LOOK_PACKETS / received.max(1);
-                Wakes::Time(Box::pin(sleep(wait.min(LOOK_INTERVAL))))
+                let wait = wait_max.min(took * LOOK_PACKETS / received.max(1));
+                Wakes::Time(Box::pin(sleep(wait)), wait)
             }
         };
     }
@@ -174,11 +182,20 @@ mod tests {
         let took = late(LOOK_INTERVAL / 2, &mut receiver, &sender).await;
         assert!(took >= LOOK_INTERVAL, "{took:?}");
 
-        let silence = timeout(LOOK_INTERVAL * 3, next(&mut receiver)).await;
+        let silence = timeout(LOOK_INTERVAL_MAX * 2, next(&mut receiver)).await;
         assert!(silence.is_err());
         assert!(matches!(receiver.wakes, Wakes::Packet(_)));
         sender.send(b"again").unwrap();
         assert_eq!(next(&mut receiver).await, 5);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn while_packets_keep_coming_the_node_reads_them_more_rarely() {
+        let (mut receiver, sender) = after(WAKES_MAX).await;
+        for intervals in [1, 2, 3, 3] {
+            let took = late(LOOK_INTERVAL / 2, &mut receiver, &sender).await;
+            assert_eq!(took.as_millis() / LOOK_INTERVAL.as_millis(), intervals);
+        }
     }
 
     #[tokio::test(start_paused = true)]
