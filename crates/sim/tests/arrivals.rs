@@ -24,6 +24,14 @@ fn an_arrival_costs_each_node_the_same_at_every_size() {
     }
 }
 
+/// In such a wave, all views differ all the time. Reconciliations would not change that.
+#[test]
+fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
+    let (packets, complete) = arrive(World::new(1), 400, ms(20), QUICK);
+    assert!(packets < 1.9, "{packets}");
+    assert!(complete < secs(2), "{complete:?}");
+}
+
 /// More packets would make a slow machine even slower, and it would never catch up.
 #[test]
 fn nodes_that_run_late_send_no_more_than_others() {

@@ -43,11 +43,11 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 const STORM_RUMORS: usize = 8;
 const STORM_SPAN: Duration = Duration::from_millis(100);
 /// The same number of arrivals within this time is a wave. In a wave, arrivals wait for
-/// one another, so that fewer packets wake up the members: one
-/// [`Tuning::storm_batch`] for each 50 members.
+/// one another, so that fewer packets wake up the members. They wait one
+/// [`Tuning::storm_batch`] for each 40 members.
 const WAVE_SPAN: Duration = Duration::from_secs(1);
-const MEMBERS_FOR_BATCH: usize = 50;
-const BATCHES_MAX: usize = 5;
+const MEMBERS_FOR_BATCH: usize = 40;
+const BATCHES_MAX: usize = 15;
 /// How many times a pull without an answer is repeated. Each repetition asks
 /// the next node that has named the rumor, because one node may be blocked or
 /// reachable only by stream. To wait for the next id would take longer.
@@ -170,6 +170,16 @@ impl Gossip {
     pub(crate) fn is_neighbour(&mut self, id: NodeId, live: &[NodeId]) -> bool {
         self.rings.look(live);
         self.rings.full().contains(&id)
+    }
+
+    /// How long arrivals wait for one another. `None` if there is no wave, or if its
+    /// last arrival is older than two such waits.
+    pub(crate) fn wave(&self, now: Mono) -> Option<Duration> {
+        let [_, arrivals] = &self.latest;
+        let batches = BATCHES_MAX.min(self.rings.members() / MEMBERS_FOR_BATCH);
+        let wait = self.tuning.storm_batch * batches as u32;
+        let goes_on = arrivals.back().is_some_and(|last| now < *last + wait * 2);
+        (goes_on && are_many(arrivals, now, WAVE_SPAN)).then_some(wait)
     }
 
     // --- members ---
@@ -332,13 +342,14 @@ impl Gossip {
     /// `arrives`: the rumor is an arrival.
     fn schedule_flush(&mut self, now: Mono, arrives: bool) {
         let [rumors, arrivals] = &mut self.latest;
+        note(rumors, now);
         // In a storm, send fewer and fuller packets.
-        let mut batches = usize::from(note(rumors, now, STORM_SPAN));
-        if arrives && note(arrivals, now, WAVE_SPAN) {
-            let for_members = self.rings.members() / MEMBERS_FOR_BATCH;
-            batches = batches.max(for_members.min(BATCHES_MAX));
+        let mut wait = self.tuning.storm_batch * u32::from(are_many(rumors, now, STORM_SPAN));
+        if arrives {
+            note(arrivals, now);
+            wait = self.wave(now).unwrap_or(wait);
         }
-        let at = now + self.tuning.storm_batch * batches as u32;
+        let at = now + wait;
         self.flush_at = Some(self.flush_at.map_or(at, |planned| planned.min(at)));
     }
 
@@ -437,13 +448,16 @@ impl Gossip {
     }
 }
 
-/// Notes one more of the latest rumors. Returns whether [`STORM_RUMORS`] of them came
-/// within this time.
-fn note(latest: &mut VecDeque<Mono>, now: Mono, span: Duration) -> bool {
+/// Notes one more of the latest rumors.
+fn note(latest: &mut VecDeque<Mono>, now: Mono) {
     latest.push_back(now);
     if latest.len() > STORM_RUMORS {
         latest.pop_front();
     }
+}
+
+/// Whether [`STORM_RUMORS`] of the latest rumors came within this time.
+fn are_many(latest: &VecDeque<Mono>, now: Mono, span: Duration) -> bool {
     let first = latest.front().filter(|_| latest.len() == STORM_RUMORS);
     first.is_some_and(|first| now.saturating_sub(*first) < span)
 }
@@ -524,13 +538,13 @@ mod tests {
     /// Each packet wakes up its receiver, so fewer packets are better.
     #[test]
     fn members_that_arrive_one_after_another_share_packets_in_a_large_cluster() {
-        // In the large cluster, five members arrive during one wait.
-        for (members, sent) in [(40, 7 + 60), (600, 7 + 60 / 5)] {
+        // In the large cluster, 13 members arrive during one wait.
+        for (members, sent) in [(30, 7 + 78), (600, 7 + 78 / 13)] {
             let (mut gossip, live) = gossip_among(members);
             let mut now = Mono::ZERO;
             let mut times = 0;
             // The first seven arrivals are too few for a wave.
-            for n in 0..7 + 60 {
+            for n in 0..7 + 78 {
                 now += Duration::from_millis(25);
                 gossip.spread(now, arrival(1_000 + n), None);
                 times += usize::from(!gossip.on_time(now, &live).is_empty());

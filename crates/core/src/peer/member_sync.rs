@@ -8,6 +8,10 @@
 //! difference in the answer, and begins. After one reconciliation, both nodes
 //! have the same data. A [newcomer](super::newcomer) does not wait for a probe.
 //!
+//! While many members arrive one after another, all views differ, because some rumors
+//! are always on their way. A reconciliation would then find only what gossip is about
+//! to deliver. So a node with a nearly complete view reconciles rarely in such a wave.
+//!
 //! This file compares members and events. Entries have a
 //! [synchronization](crate::entries) of their own.
 
@@ -34,6 +38,14 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of members or events in the answer to one message.
 const ITEMS_MAX: usize = 512;
 const DIFFERING_MAX: usize = 64;
+/// In a wave, a reconciliation follows the last one after this many waits of gossip.
+const WAVE_WAITS: u32 = 16;
+/// If gossip waits less than this, few rumors are on their way. Then a reconciliation is
+/// short, and completes the view sooner than gossip.
+const WAVE_WAIT_MIN: Duration = Duration::from_millis(80);
+/// A view is nearly complete if the last reconciliation has added at most one of this
+/// many members.
+const LACKED_SHARE: usize = 8;
 /// Bytes of one key in a list.
 const KEY_BYTES: usize = 30;
 
@@ -49,6 +61,10 @@ enum Difference {
 #[derive(Debug)]
 pub(super) struct MemberSync {
     differing: BTreeMap<NodeId, Difference>,
+    /// When this node began its last reconciliation.
+    opened_at: Option<Mono>,
+    /// Number of new members in the records of others since then.
+    lacked: usize,
     pub(super) newcomer: Newcomer,
     bugs: Bugs,
     pub(super) acts: Acts,
@@ -75,6 +91,8 @@ impl MemberSync {
     pub(super) fn new(bugs: Bugs) -> Self {
         Self {
             differing: BTreeMap::new(),
+            opened_at: None,
+            lacked: 0,
             newcomer: Newcomer::new(bugs),
             bugs,
             acts: Acts::new(),
@@ -160,8 +178,26 @@ impl MemberSync {
 
     // --- reconciliation ---
 
+    /// Whether to leave a difference to gossip. `wave`: how long arrivals wait for one
+    /// another now. `known`: number of members in our view.
+    pub(super) fn leaves_to_gossip(&self, now: Mono, wave: Option<Duration>, known: usize) -> bool {
+        let last = self
+            .opened_at
+            .zip(wave.filter(|wait| *wait >= WAVE_WAIT_MIN));
+        let is_recent = last.is_some_and(|(at, wait)| now < at + wait * WAVE_WAITS);
+        is_recent && self.lacked <= known / LACKED_SHARE && !self.bugs.has(Bug::Impatient)
+    }
+
+    /// The record of another node named a new member. `known`: number of members in our
+    /// view.
+    pub(super) fn named(&mut self, now: Mono, known: usize) {
+        self.lacked += 1;
+        self.newcomer.named(now, known);
+    }
+
     /// Sends fingerprints of our members and events to a member.
-    pub(super) fn open(&mut self, held: Held<'_>, with: NodeId) {
+    pub(super) fn open(&mut self, held: Held<'_>, now: Mono, with: NodeId) {
+        (self.opened_at, self.lacked) = (Some(now), 0);
         let members = reconcile::open(held.membership.table());
         let events = reconcile::open(held.events.keys().as_slice());
         if let Some(entry) = held.membership.table().get(with) {

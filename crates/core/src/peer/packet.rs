@@ -368,9 +368,13 @@ impl Peer {
             && self.member_sync.newcomer.is_active()
             && self.membership.live().len() > KNOWS_MANY;
         let asks = probe.ping.is_some() || greeted;
-        if self
-            .member_sync
-            .handle_digest(now.mono, from, equal, seq, asks)
+        let (wave, known) = (
+            self.rumors.gossip.wave(now.mono),
+            self.membership.live().len(),
+        );
+        let sync = &mut self.member_sync;
+        if sync.handle_digest(now.mono, from, equal, seq, asks)
+            && !sync.leaves_to_gossip(now.mono, wave, known)
         {
             self.reconcile_with(now, from);
         }
@@ -385,7 +389,7 @@ impl Peer {
             leading: &self.leading,
             packer: &self.outbox.packer,
         };
-        self.member_sync.open(held, with);
+        self.member_sync.open(held, now.mono, with);
         self.drain_member_sync(now);
         let members = &self.membership;
         self.entries.compare_with(Moment { now, members }, with);

@@ -155,7 +155,7 @@ impl Peer {
         self.drain_acts(now);
         if unknown && live && heard == Heard::News {
             let known = self.membership.live().len();
-            self.member_sync.newcomer.named(now.mono, known);
+            self.member_sync.named(now.mono, known);
         }
         if unknown && !live && info.id != self.config.id && !self.membership.is_forgotten(info.id) {
             // The sender says that this node is gone. Greet it, because it may
