@@ -4,6 +4,10 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
+use terminal_size::{Width, terminal_size_of};
+
+use crate::text::{cut, width};
+
 /// A progress bar on stderr. It shows nothing if stderr is not a terminal.
 pub(crate) struct Bar {
     terminal: bool,
@@ -11,6 +15,7 @@ pub(crate) struct Bar {
 }
 
 const SHOW_EVERY: Duration = Duration::from_millis(200);
+/// The length of the bar itself, if the terminal is wide enough.
 const COLUMNS: usize = 30;
 
 impl Bar {
@@ -28,14 +33,38 @@ impl Bar {
             return;
         }
         self.shown = Some(Instant::now());
-        let full = (done.clamp(0.0, 1.0) * COLUMNS as f64) as usize;
-        let bar = "━".repeat(full) + &" ".repeat(COLUMNS - full);
-        let _ = write!(io::stderr(), "\r\x1b[K{before:<7}{bar} {after}");
+        let size = terminal_size_of(io::stderr());
+        let columns = size.map_or(usize::MAX, |(Width(columns), _)| columns.into());
+        let line = line(before, done, &after.to_string(), columns);
+        let _ = write!(io::stderr(), "\r\x1b[K{line}");
     }
 
     pub(crate) fn clear(&self) {
         if self.shown.is_some() {
             let _ = write!(io::stderr(), "\r\x1b[K");
         }
+    }
+}
+
+/// The text of the line. It leaves the last column empty. A line that continues in
+/// the next row could not be erased.
+fn line(before: &str, done: f64, after: &str, columns: usize) -> String {
+    let (before, room) = (format!("{before:<7}"), columns.saturating_sub(1));
+    let length = COLUMNS.min(room.saturating_sub(width(&before) + 1 + width(after)));
+    let full = (done.clamp(0.0, 1.0) * length as f64) as usize;
+    let bar = "━".repeat(full) + &" ".repeat(length - full);
+    cut(&format!("{before}{bar} {after}"), room)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn on_a_narrow_terminal_the_bar_is_shorter_and_the_texts_stay() {
+        let at = |columns| line("fill", 0.5, "100000 keys", columns);
+        assert_eq!(width(&at(200)), 7 + COLUMNS + 12);
+        assert_eq!(at(40), "fill   ━━━━━━━━━━           100000 keys");
+        assert_eq!(at(12), "fill    10…");
     }
 }
