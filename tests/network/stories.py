@@ -457,7 +457,7 @@ class Stories(Story):
         named, known = {"Host": "dui.town"}, {"Authorization": "Bearer c2VjcmV0"}
         closed, by_token, is_open = [], ["--token-file", listed], ["--api-insecure"]
         for flags, headers, status in (
-            (closed, {}, 403), (closed, known, 403),
+            (closed, {}, 403), (closed, known, 403), (["--insecure"], {}, 403),
             (by_token, {}, 401), (by_token, known, 200), (by_token, named | known, 200),
             (is_open, {}, 200), (is_open, named, 403),
         ):

@@ -143,6 +143,12 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
     }
 }
 
+/// How many of the connections of the client port can be watches. The others are
+/// reserved for short requests.
+fn watchers_max(connections: usize) -> usize {
+    connections / 3 * 2
+}
+
 /// Logs the flags that switch off a protection.
 fn tell_open(settings: &Settings, keys: &Keyring) {
     if settings.insecure.value && keys.primary().is_none() {
@@ -327,8 +333,7 @@ impl Running {
             health_address: probes.address,
             drain: settings.drain.value,
         };
-        // The other connections of the client port are reserved for short requests.
-        let watchers_max = Descriptors::of_process().clients / 3 * 2;
+        let watchers_max = watchers_max(Descriptors::of_process().clients);
         let app = dui_api::App::with_watchers(handle.clone(), api, watchers_max);
         app.set_build(version());
         tokio::spawn(dui_api::tell_status(app.clone()));
@@ -519,5 +524,20 @@ fn describe(options: &Options) -> String {
     match names.collect::<Vec<_>>().as_slice() {
         [] => "none".into(),
         names => names.join(","),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dui_node::{Consumer, Shares};
+
+    use super::*;
+
+    #[test]
+    fn one_principal_can_have_ten_thousand_watches() {
+        // The client port has this many connections with `ulimit -n 20000`, or more.
+        let limit = watchers_max(16_384);
+        let (mut shares, ann) = (Shares::default(), Consumer::Named("ann".into()));
+        assert!((0..10_000).all(|_| shares.take(Some(&ann), 1, limit).is_ok()));
     }
 }

@@ -1,9 +1,14 @@
 //! TLS: a node with certificates, commands that trust it, and new files.
 
-use std::os::unix::fs::chown;
+use std::fs::Permissions;
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::time::{Duration, UNIX_EPOCH};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use nix::sys::signal::Signal;
 use nix::unistd::Uid;
 use serde_json::Value;
 
@@ -113,11 +118,39 @@ fn new_files_count_without_a_restart_once_they_fit_each_other() {
 }
 
 #[test]
-fn a_node_names_its_files_that_belong_to_another_user() {
-    // Only root can change the owner of a file.
-    if !Uid::effective().is_root() {
-        return;
+fn a_node_warns_of_an_open_key_and_of_a_certificate_that_expires_soon_also_after_sighup() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = Files(directory.path().to_owned());
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
+    let tomorrow = UNIX_EPOCH.elapsed().unwrap() + Duration::from_secs(86_400);
+    params.not_after = rcgen::date_time_ymd(1970, 1, 1) + tomorrow;
+    let certificate = params.self_signed(&key).unwrap();
+    for (name, label, bytes) in [
+        ("server.pem", "CERTIFICATE", certificate.der().to_vec()),
+        ("server.key", "PRIVATE KEY", key.serialize_der()),
+    ] {
+        let text = STANDARD.encode(bytes);
+        let pem = format!("-----BEGIN {label}-----\n{text}\n-----END {label}-----\n");
+        std::fs::write(files.path(name), pem).unwrap();
+        std::fs::set_permissions(files.path(name), Permissions::from_mode(0o644)).unwrap();
     }
+    let flags = files.flags();
+    let flags: Vec<_> = flags[..4].iter().map(String::as_str).collect();
+    let ann = Node::start_without_terminal(&Cluster::new("expires").run(&flags));
+    ann.says("tls_key_open", |_| true);
+    let first = ann.says("certificate_expires", |_| true);
+    ann.signal(Signal::SIGHUP);
+    ann.says("certificate_expires", |line| *line != first);
+}
+
+#[test]
+fn a_node_names_its_files_that_belong_to_another_user() {
+    let is_root = Uid::effective().is_root();
+    assert!(
+        is_root,
+        "this test needs root to change the owner of a file"
+    );
     let directory = tempfile::tempdir().unwrap();
     let files = Files::make(directory.path(), "files");
     let key = files.path("cluster.key");

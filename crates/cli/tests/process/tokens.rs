@@ -1,9 +1,13 @@
 //! Tokens: a node that requires them, and commands that send them.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use crate::cluster::{Cluster, Node, dui, output, stderr, stdout};
+use nix::sys::signal::Signal;
+
+use crate::cluster::{Cluster, Node, PATIENCE, dui, eventually, output, stderr, stdout};
 
 /// A directory with the token file of a node, and with the tokens of its clients.
 struct Tokens {
@@ -45,6 +49,80 @@ impl Tokens {
 fn ask(node: &Node, token: &Path, arguments: &[&str]) -> Output {
     let token = ["--token-file", token.to_str().unwrap()];
     node.ask(&[arguments, &token].concat())
+}
+
+/// Sends a request without a body, with the token in this file. Returns the whole answer.
+fn send(node: &Node, token: Option<&Path>, request: &str) -> String {
+    let token = token.map(|path| std::fs::read_to_string(path).unwrap());
+    let token = token.map(|token| format!("authorization: Bearer {}\r\n", token.trim()));
+    let token = token.unwrap_or_default();
+    let head = format!("{request} HTTP/1.1\r\nhost: localhost\r\n{token}connection: close\r\n\r\n");
+    let mut stream = TcpStream::connect(node.field("client")).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.write_all(head.as_bytes()).unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    answer
+}
+
+#[test]
+fn each_command_of_an_operator_is_logged_with_its_name_and_its_refusal() {
+    let tokens = Tokens::new();
+    tokens.write(&[&tokens.make("admin", "ops")]);
+    let ann = Cluster::new("audit").start("ann", &["--token-file", &tokens.list()]);
+    for (command, request) in [
+        ("forget", "POST /v1/members/nobody/forget"),
+        ("promote", "POST /v1/managers/nobody/promote"),
+        ("demote", "POST /v1/managers/nobody/demote"),
+        ("move", "POST /v1/leader?wrong=1"),
+        ("recover", "POST /v1/recover?wrong=1"),
+        ("restore", "PUT /v1/restore?wrong=1"),
+    ] {
+        let answer = send(&ann, Some(&tokens.path("ops")), request);
+        let line = ann.says("audit", |line| line["command"] == command);
+        assert_eq!(line["principal"], "ops");
+        assert_eq!(line["request"], request);
+        let code = format!("\"code\":{}", line["result"]);
+        assert!(answer.contains(&code), "{line}: {answer}");
+    }
+}
+
+#[test]
+fn a_client_above_the_rate_of_requests_is_told_when_to_try_again() {
+    let tokens = Tokens::new();
+    tokens.write(&[&tokens.make("read", "grafana")]);
+    let flags = ["--token-file", &tokens.list(), "--requests-per-second", "1"];
+    let ann = Cluster::new("rate").start("ann", &flags);
+    let refused = eventually("a request is refused", || {
+        let answer = send(&ann, Some(&tokens.path("grafana")), "GET /v1/self");
+        answer.starts_with("HTTP/1.1 429").then_some(answer)
+    });
+    assert!(refused.contains("retry-after: "), "{refused}");
+}
+
+#[test]
+fn sighup_makes_a_node_read_its_token_file_again_although_it_has_not_changed() {
+    let tokens = Tokens::new();
+    tokens.write(&[&tokens.make("read", "grafana")]);
+    let run = Cluster::new("sighup").run(&["--token-file", &tokens.list()]);
+    let ann = Node::start_without_terminal(&run);
+    let first = ann.says("tokens_read", |_| true);
+    ann.signal(Signal::SIGHUP);
+    ann.says("tokens_read", |line| *line != first);
+}
+
+#[test]
+fn each_flag_that_ends_a_protection_is_named_in_the_log_and_by_the_api() {
+    for (flag, on, off) in [
+        ("--insecure", "insecure", "api_insecure"),
+        ("--api-insecure", "api_insecure", "insecure"),
+    ] {
+        let ann = Cluster::new("open").start("ann", &[flag]);
+        assert!(ann.said(on) && !ann.said(off), "{flag}");
+        let this = send(&ann, None, "GET /v1/self");
+        assert!(this.contains(&format!("\"{on}\":true")), "{this}");
+        assert!(this.contains(&format!("\"{off}\":false")), "{this}");
+    }
 }
 
 #[test]
