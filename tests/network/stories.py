@@ -36,7 +36,10 @@ class Stories(Story):
             with self.subTest(way):
                 cluster = self.together(hosts, "--discovery", way)
                 name = way.split(":")[0]
-                line = self.provider(cluster.live[1], name)
+                # If this node has started last, it has not received a beacon yet.
+                node = cluster.live[1]
+                self.eventually(f"{name} has a result", lambda: self.provider(node, name)["state"] != "waiting")
+                line = self.provider(node, name)
                 if name == "file":
                     self.assertIn("line 3: 'nonsense'", line["error"])
                 else:
