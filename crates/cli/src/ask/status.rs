@@ -3,6 +3,7 @@
 use dui_client::{
     DiskUse, Leader, MemberCounts, MemberState, NodeStatus, ProviderInfo, ProviderState,
 };
+use dui_node::SPARE_BYTES;
 
 use super::client::client;
 use super::cluster;
@@ -11,10 +12,6 @@ use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::table::{Cell, Layout, Record};
 use crate::text::{Paint, Text};
-
-/// A disk with less free space counts as full. A node then saves no snapshots, and
-/// leaves the remaining space to its logs.
-const FREE_BYTES_MIN: u64 = 8 << 20;
 
 /// Shows the state of a node and of its cluster.
 pub(crate) async fn status(args: StatusArgs) -> Result<(), Failure> {
@@ -111,7 +108,7 @@ fn disk(disk: Option<&DiskUse>) -> Cell {
     match disk {
         Some(DiskUse {
             path,
-            free_bytes: Some(free @ ..FREE_BYTES_MIN),
+            free_bytes: Some(free @ ..SPARE_BYTES),
         }) => {
             let text = format!("{path}, only {} free: writes can fail", size(*free));
             Cell::painted(text, Paint::Bad)

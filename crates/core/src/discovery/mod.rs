@@ -409,8 +409,8 @@ impl Discovery {
             }
         }
         if now >= self.lost_at {
-            // Each node keeps its own moment within the interval. Otherwise all
-            // nodes that one beacon wakes up would try at the same time.
+            // Each node keeps its own moment within the interval. One beacon wakes up
+            // many nodes, and they must not all try at the same time.
             let late = (now - self.lost_at).as_nanos() % LOST_INTERVAL.as_nanos();
             self.lost_at = now + LOST_INTERVAL - Duration::from_nanos(late as u64);
             calls.extend(self.try_lost(departures, alive, lives, rng));
