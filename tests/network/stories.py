@@ -105,6 +105,29 @@ class Stories(Story):
         net.heal(self.bridge)
         cluster.wait_all_see_all(20)
 
+    def test_a_voter_that_comes_back_after_a_partition_does_not_depose_the_leader(self):
+        cluster = self.cluster(self.hosts(), data=True)
+        for _ in cluster.hosts:
+            cluster.start("--expect", "3", role="manager")
+        before = cluster.wait("all know the leader", cluster.leader, 30)
+        leader = next(node for node in cluster.live if node.id == before["id"])
+
+        def all_have_the_log():
+            managers = leader.get("/v1/managers")["managers"]
+            voters = [manager for manager in managers if manager["part"] in ("leader", "voter")]
+            return len(voters) == 3 and len({manager.get("matched") for manager in voters}) == 1
+
+        self.eventually("all three vote", all_have_the_log, 30)
+        cut_off, other = [node for node in cluster.live if node is not leader]
+        net.partition([cut_off.host], [leader.host, other.host], table=self.bridge)
+        cluster.wait("the voter sees the others failed", lambda: len(cut_off.events("member_failed")) >= 2, 60)
+        # This record is missing at the voter, so the voter must answer the leader to catch up.
+        leader.put("/v1/consistent/meanwhile", b"1")
+        net.heal(self.bridge)
+        cluster.wait_all_see_all(20)
+        self.eventually("the voter has caught up, and the leader still leads", all_have_the_log, 30)
+        self.assertEqual(leader.get("/v1/leader")["revision"], before["revision"])
+
     def test_a_host_whose_udp_is_blocked_stays_and_hears_the_news(self):
         hosts = self.hosts(4)
         cluster = self.together(hosts)

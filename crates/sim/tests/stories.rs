@@ -148,6 +148,15 @@ fn is_proven_dead(town: &Town, viewer: &str, member: &str) -> bool {
     member.is_some_and(|member| member.crashed)
 }
 
+/// Whether the viewer's first event about a failure has the proof of a crash.
+fn is_told_of_a_crash(town: &Town, viewer: &str) -> Option<bool> {
+    let mut events = town.events(viewer).iter();
+    events.find_map(|(_, event)| match event {
+        Event::MemberFailed(member) => Some(member.crashed),
+        _ => None,
+    })
+}
+
 /// Managers need this difference to decide whether a voter without a disk can return.
 #[test]
 fn a_crash_is_told_apart_from_silence() {
@@ -160,6 +169,7 @@ fn a_crash_is_told_apart_from_silence() {
         };
         let took = town.until(secs(5), all);
         assert!(took.is_some(), "all know that it is dead, seed {seed}");
+        assert_eq!(is_told_of_a_crash(&town, "n0"), Some(true), "seed {seed}");
 
         // At first the dead node is only silent. The next attempt to reach it
         // proves that it is dead.
@@ -168,6 +178,7 @@ fn a_crash_is_told_apart_from_silence() {
         town.kill("n3").run(secs(20));
         assert_eq!(town.belief("n0", "n3"), Some(MemberState::Failed));
         assert!(!is_proven_dead(&town, "n0", "n3"), "silence is no proof");
+        assert_eq!(is_told_of_a_crash(&town, "n0"), Some(false), "seed {seed}");
         town.world.network.evidence = true;
         let took = town.until(secs(60), all);
         assert!(took.is_some(), "the proof is told, seed {seed}");

@@ -116,14 +116,19 @@ impl Membership {
         if subject.id == self.table.me() {
             return self.refute_above(now, subject.incarnation);
         }
-        let heard = self.end_life(now, subject, MemberState::Failed, by);
-        let entry = self.table.get_mut(subject.id);
-        let entry = entry.filter(|entry| cause == Cause::Crash && entry.subject() == subject);
-        if entry.is_some_and(Entry::prove_crash) {
+        let heard = self.end_life(now, subject, Some(cause), by);
+        if self.note_cause(subject, Some(cause)) {
             Heard::News
         } else {
             heard
         }
+    }
+
+    /// Notes why a member has failed. Returns `true` if this is a new proof of a crash.
+    fn note_cause(&mut self, subject: Subject, cause: Option<Cause>) -> bool {
+        let entry = self.table.get_mut(subject.id);
+        let entry = entry.filter(|entry| cause == Some(Cause::Crash) && entry.subject() == subject);
+        entry.is_some_and(Entry::prove_crash)
     }
 
     /// A member has announced that it leaves.
@@ -136,7 +141,7 @@ impl Membership {
             return Heard::Ahead;
         }
         self.retired.left(now.mono, subject);
-        self.end_life(now, subject, MemberState::Left, subject.id)
+        self.end_life(now, subject, None, subject.id)
     }
 
     /// An operator has removed a member for good.
@@ -265,7 +270,9 @@ impl Membership {
         self.claims.has(old) || (self.is_live(old) && self.is_live(heir))
     }
 
-    fn end_life(&mut self, now: Now, subject: Subject, state: MemberState, by: NodeId) -> Heard {
+    /// `cause` is the cause of a failure; `None` if the member has left.
+    fn end_life(&mut self, now: Now, subject: Subject, cause: Option<Cause>, by: NodeId) -> Heard {
+        let state = cause.map_or(MemberState::Left, |_| MemberState::Failed);
         self.claims.take(subject.id);
         let Some(entry) = self.table.get(subject.id) else {
             return Heard::Old;
@@ -284,6 +291,8 @@ impl Membership {
         }
         self.table
             .set_state(now, subject.id, subject.incarnation, state);
+        // The event must already have the proof, because managers decide by it.
+        self.note_cause(subject, cause);
         self.settle(subject.id);
         let left = state == MemberState::Left;
         if left {

@@ -24,7 +24,7 @@ mod views;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use dui_core::{ClusterName, Event, ForgetReason, Member, NodeId, Now, Role};
+use dui_core::{ClusterName, Event, ForgetReason, Member, MemberState, NodeId, Now, Role};
 
 use crate::bootstrap::{Bootstrap, Record};
 use crate::ids::ClusterId;
@@ -337,9 +337,15 @@ impl Manager {
         self.wake_at = Some(self.wake_at.map_or(at, |set| set.min(at)));
     }
 
-    /// Handles that a member is gone. If it was the leader, the voters campaign.
+    /// Handles that a member is gone. If it was the leader, and it has crashed or left,
+    /// the voters campaign without a pre-vote.
+    ///
+    /// A leader that is only silent may still lead the others, because this node may be
+    /// the one that is cut off. Then Raft's own election with its pre-vote decides.
     fn handle_gone(&mut self, member: &Member) {
-        if self.group.lost_leader(member.id, self.setup.me) || self.has_locks() {
+        let is_only_silent = member.state == MemberState::Failed && !member.crashed;
+        let campaigns = !is_only_silent && self.group.lost_leader(member.id, self.setup.me);
+        if campaigns || self.has_locks() {
             self.wake_in(Duration::ZERO);
         }
     }

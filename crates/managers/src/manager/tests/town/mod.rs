@@ -25,7 +25,7 @@ mod outputs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use dui_core::{Event, LeaderNews, MemberState, NodeId, Now};
+use dui_core::{Event, LeaderNews, Member, MemberState, NodeId, Now};
 
 use super::super::{Facts, Input, Manager, Setup, Ticket, Written};
 use crate::bugs::{Bug, Bugs};
@@ -114,6 +114,8 @@ struct Node {
     manager: Manager,
     began: Duration,
     knows: BTreeMap<NodeId, MemberState>,
+    /// The members that this node shows as failed, although they are only cut off.
+    silent: BTreeSet<NodeId>,
     news: Option<LeaderNews>,
     view: Option<(ClusterId, u64)>,
     /// The group that this manager runs.
@@ -123,6 +125,15 @@ struct Node {
     election_timeout: ElectionTimeout,
     campaigns: bool,
     shows_membership: bool,
+}
+
+impl Node {
+    /// A member as this node sees it. There is no crash evidence for a silent member.
+    fn member(&self, id: NodeId, state: MemberState) -> Member {
+        let mut member = member(id, state);
+        member.crashed &= !self.silent.contains(&id);
+        member
+    }
 }
 
 /// What remains when a process ends.
@@ -265,6 +276,7 @@ impl Town {
         let node = Node {
             manager,
             began: self.now,
+            silent: BTreeSet::new(),
             knows: BTreeMap::from([(id, MemberState::Alive)]),
             news: None,
             view: None,
@@ -427,11 +439,17 @@ impl Town {
 
     fn learn(&mut self, id: NodeId, other: NodeId, state: MemberState) {
         let now = self.clock(id);
+        let is_silent = state == MemberState::Failed && self.nodes.contains_key(&other);
         let node = self.nodes.get_mut(&id).unwrap();
+        if is_silent {
+            node.silent.insert(other);
+        } else {
+            node.silent.remove(&other);
+        }
         if node.knows.insert(other, state) == Some(state) {
             return;
         }
-        let member = member(other, state);
+        let member = node.member(other, state);
         let event = match state {
             MemberState::Alive => Event::MemberAlive(member),
             MemberState::Suspect => Event::MemberSuspect(member),
@@ -504,7 +522,7 @@ impl Town {
         let knows = node.knows.iter();
         Facts {
             observed: Observed {
-                members: knows.map(|(id, state)| member(*id, *state)).collect(),
+                members: knows.map(|(id, state)| node.member(*id, *state)).collect(),
                 news: node.news.clone(),
                 ..Observed::default()
             },

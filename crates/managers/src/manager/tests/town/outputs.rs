@@ -69,6 +69,9 @@ impl Town {
             }
             Output::PutAside(_) => {}
             Output::SetCampaigning(campaigns) => node.campaigns = campaigns,
+            Output::Campaign(leader) if node.silent.contains(&leader) => {
+                self.complain("a voter campaigns without a pre-vote against a silent leader");
+            }
             Output::Campaign(leader) => {
                 let group = self.groups.get_mut(&node.group.as_ref()?.cluster)?;
                 group.leader.take_if(|leads| *leads == leader);
