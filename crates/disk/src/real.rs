@@ -132,8 +132,8 @@ impl Directory {
 
     fn compare(&self, name: &str, held: &Held) -> io::Result<()> {
         let file = self.path.join(name);
-        match fs::symlink_metadata(&file) {
-            Ok(found) if (found.dev(), found.ino()) == held.inode => Ok(()),
+        match inode_of(&file) {
+            Ok(inode) if inode == held.inode => Ok(()),
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Err(io::Error::other(Missing { file, here: true })),
         }
@@ -237,6 +237,24 @@ impl Disk for Directory {
                 .saturating_mul(found.blocks_available())),
         }
     }
+}
+
+/// The device and the inode to which a name leads. A symbolic link is not followed.
+///
+/// This does not ask for the times of the file. After such a request, Linux 6.13 and
+/// later give the next write a new time. Then the next sync must write the inode, too.
+fn inode_of(path: &Path) -> io::Result<(u64, u64)> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
+        match statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::INO) {
+            Ok(it) => return Ok((makedev(it.stx_dev_major, it.stx_dev_minor), it.stx_ino)),
+            // An old kernel or an old seccomp profile does not know the call.
+            Err(rustix::io::Errno::NOSYS) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    fs::symlink_metadata(path).map(|found| (found.dev(), found.ino()))
 }
 
 impl DiskFile for File {
