@@ -195,14 +195,15 @@ struct Pace {
 }
 
 impl Pace {
-    /// How long a group waits at most: a quarter of a sync. A fast disk hardly waits,
-    /// because there the CPU is the limit.
+    /// How long a group waits at most: a quarter of a sync. With a fast disk it does
+    /// not wait, because there the CPU is the limit.
     fn wait(&self) -> Duration {
+        const SYNC_MIN: Duration = Duration::from_millis(1);
         const WAIT_MAX: Duration = Duration::from_millis(5);
-        match self.expected {
-            ..=2 => Duration::ZERO,
-            _ => (self.sync / 4).min(WAIT_MAX),
+        if self.expected <= 2 || self.sync < SYNC_MIN {
+            return Duration::ZERO;
         }
+        (self.sync / 4).min(WAIT_MAX)
     }
 }
 
@@ -613,8 +614,8 @@ mod tests {
     fn a_group_never_waits_for_a_single_client_and_for_others_as_the_disk_allows() {
         for (expected, sync_us, wait_us) in [
             (2, 4_000, 0),
-            (3, 200, 50),
-            (64, 200, 50),
+            (3, 1_000, 250),
+            (64, 900, 0),
             (64, 4_000, 1_000),
             (64, 1_000_000, 5_000),
         ] {
