@@ -6,8 +6,16 @@
 //! node starts more threads. New connections are divided among them, and the first
 //! thread is free for the main loop. Each additional thread takes more than half a
 //! megabyte. So it ends after it was idle for a while.
+//!
+//! The first connections have begun on the node's own thread. If they are busy, they
+//! move to the other threads, too. Otherwise, they would interrupt the main loop for
+//! each request, and all clients together would get a tenth fewer answers.
 
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
@@ -15,8 +23,13 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use crate::socket::Stage;
+
 /// Up to this many connections, the node starts no more threads.
 const OWN_CONNECTIONS_MAX: usize = 8;
+/// A connection leaves the node's own thread after this many requests beside many
+/// other connections. A quiet connection stays, so that it keeps no thread alive.
+const BUSY_REQUESTS: u64 = 32;
 /// How many threads are started in addition. More would not help, because all of
 /// them wait for the node's main loop.
 const THREADS_MAX: usize = 3;
@@ -33,7 +46,12 @@ pub(crate) struct HttpThreads {
     threads: Vec<HttpThread>,
     /// Which thread gets the next connection.
     turn: usize,
+    /// Whether there are too many connections for the node's own thread.
+    is_crowded: Arc<AtomicBool>,
 }
+
+/// The remaining work of a connection.
+pub(crate) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Each open connection has a copy of this value. The thread runs as long as there
 /// is a copy.
@@ -49,9 +67,39 @@ struct HttpThread {
 }
 
 impl HttpThreads {
+    /// Sets the number of open connections.
+    pub(crate) fn count(&self, open: usize) {
+        let is_crowded = open >= OWN_CONNECTIONS_MAX;
+        self.is_crowded.store(is_crowded, Ordering::Relaxed);
+    }
+
+    /// Serves a connection on the node's own thread. Returns its remaining work if it
+    /// must move to another thread. Only connections with HTTP/1.1 move.
+    pub(crate) fn until_busy(
+        &self,
+        work: Work,
+        stage: Arc<Stage>,
+    ) -> impl Future<Output = Option<Work>> + use<> {
+        let is_crowded = self.is_crowded.clone();
+        let (mut work, mut before) = (Some(work), 0);
+        poll_fn(move |context| {
+            if !is_crowded.load(Ordering::Relaxed) {
+                before = stage.requests();
+            } else if stage.requests() - before >= BUSY_REQUESTS {
+                stage.moved();
+                return Poll::Ready(work.take());
+            }
+            match &mut work {
+                Some(work) => work.as_mut().poll(context).map(|()| None),
+                None => Poll::Ready(None),
+            }
+        })
+    }
+
     /// The runtime that serves the next connection. `None` means the node's own
     /// runtime.
     pub(crate) fn next(&mut self, open: usize) -> Option<(&Handle, InUse)> {
+        self.count(open);
         if open < OWN_CONNECTIONS_MAX {
             return None;
         }

@@ -14,12 +14,13 @@ use futures_util::future::OptionFuture;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 
 use crate::connection::{Closing, Connection};
-use crate::http_threads::{HttpThreads, InUse};
+use crate::http_threads::{HttpThreads, InUse, Work};
 use crate::port::{Accepted, Port};
 use crate::session::Session;
+use crate::socket::Stage;
 use crate::tls::{Begun, Stream, handshake};
 use crate::{http1, http2};
 
@@ -29,6 +30,10 @@ const GRACE: Duration = Duration::from_secs(2);
 /// The system closes a connection if the other host has not confirmed any data for
 /// this long.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(120);
+
+/// The tasks of the connections. A task returns work if its connection moves to
+/// another thread.
+type Connections = JoinSet<Option<Work>>;
 
 /// Serves `port` at `listener` until `shutdown` resolves. A router can be passed as
 /// well, and gets the limits of a client port.
@@ -62,21 +67,16 @@ pub async fn serve_moving(
     loop {
         tokio::select! {
             () = &mut shutdown => break,
-            Some(_) = connections.join_next() => {}
+            Some(ended) = connections.join_next() => resume(&mut connections, &mut threads, ended),
             Some(next) = moves.recv() => listener = next,
             () = threads.end_idle() => {}
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
-                    // The port is full. So close the connection at once.
-                    let Some(accepted) = port.admit(peer) else { continue };
-                    let closing = Closing::new(closing.clone());
-                    match threads.next(connections.len()) {
-                        None => connections.spawn(connection(stream, peer, accepted, closing)),
-                        Some((runtime, in_use)) => {
-                            let moved = moved(stream, peer, accepted, closing, in_use);
-                            connections.spawn_on(moved, runtime)
-                        }
-                    };
+                    // If the port is full, the connection is closed at once.
+                    if let Some(accepted) = port.admit(peer) {
+                        let closing = Closing::new(closing.clone());
+                        spawn(&mut connections, &mut threads, (stream, peer), accepted, closing);
+                    }
                 }
                 Err(error) => {
                     // The client has already disconnected, or there was no file
@@ -90,10 +90,62 @@ pub async fn serve_moving(
     }
     drop(listener);
     close.send_replace(true);
-    let finished = async { while connections.join_next().await.is_some() {} };
+    let finished = async {
+        while let Some(ended) = connections.join_next().await {
+            resume(&mut connections, &mut threads, ended);
+        }
+    };
     if tokio::time::timeout(GRACE, finished).await.is_err() {
         tracing::debug!(left = connections.len(), "connections cut off");
     }
+}
+
+/// Starts the task of a connection.
+///
+/// This function is neither generic nor async. So this crate compiles the whole HTTP
+/// server, and optimizes it for speed. Otherwise, the calling crate would compile it
+/// with its own settings, and the binary is optimized for size.
+#[inline(never)]
+fn spawn(
+    connections: &mut Connections,
+    threads: &mut HttpThreads,
+    (stream, peer): (TcpStream, SocketAddr),
+    accepted: Accepted,
+    closing: Closing,
+) {
+    let stage = Arc::<Stage>::default();
+    match threads.next(connections.len()) {
+        None => {
+            let work = Box::pin(connection(stream, peer, accepted, closing, stage.clone()));
+            connections.spawn(threads.until_busy(work, stage))
+        }
+        Some((runtime, in_use)) => {
+            let work = moved(stream, peer, accepted, closing, stage);
+            connections.spawn_on(finish(Box::pin(work), Some(in_use)), runtime)
+        }
+    };
+}
+
+/// Handles that a task has ended. If its connection is still open, another task
+/// continues to serve it.
+fn resume(
+    connections: &mut Connections,
+    threads: &mut HttpThreads,
+    ended: Result<Option<Work>, JoinError>,
+) {
+    let Ok(Some(work)) = ended else {
+        return threads.count(connections.len());
+    };
+    match threads.next(connections.len()) {
+        None => connections.spawn(finish(work, None)),
+        Some((runtime, in_use)) => connections.spawn_on(finish(work, Some(in_use)), runtime),
+    };
+}
+
+/// Serves a connection until it ends.
+async fn finish(work: Work, _in_use: Option<InUse>) -> Option<Work> {
+    work.await;
+    None
 }
 
 /// Moves the connection to the runtime that polls this future, and serves it there.
@@ -102,11 +154,11 @@ async fn moved(
     peer: SocketAddr,
     accepted: Accepted,
     closing: Closing,
-    _in_use: InUse,
+    stage: Arc<Stage>,
 ) {
     let moved = stream.into_std().and_then(TcpStream::from_std);
     match moved {
-        Ok(stream) => connection(stream, peer, accepted, closing).await,
+        Ok(stream) => connection(stream, peer, accepted, closing, stage).await,
         Err(error) => tracing::debug!(%peer, %error, "connection not taken over"),
     }
 }
@@ -137,7 +189,13 @@ async fn begin(
     }
 }
 
-async fn connection(stream: TcpStream, peer: SocketAddr, accepted: Accepted, mut closing: Closing) {
+async fn connection(
+    stream: TcpStream,
+    peer: SocketAddr,
+    accepted: Accepted,
+    mut closing: Closing,
+    stage: Arc<Stage>,
+) {
     // The connection also works without these options, but it is slower.
     let _ = stream.set_nodelay(true);
     let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(UNCONFIRMED_MAX));
@@ -161,7 +219,7 @@ async fn connection(stream: TcpStream, peer: SocketAddr, accepted: Accepted, mut
         head_timeout: accepted.head_timeout,
         connection: Connection {
             closing,
-            stage: Arc::default(),
+            stage,
             place: place.clone(),
             encrypted: begun.stream.is_encrypted(),
             certificate: begun.certificate,
@@ -256,6 +314,44 @@ mod tests {
         busy.client.read_to_string(&mut answer).await.unwrap();
         assert!(answer.ends_with("done"), "{answer}");
         busy.server.await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn beside_many_connections_a_busy_one_moves_to_another_thread_and_a_quiet_one_stays() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let own = std::thread::current().id();
+        let place = move || async move {
+            let is_here = std::thread::current().id() == own;
+            if is_here { "here." } else { "away." }
+        };
+        let router = Router::new().route("/", get(place));
+        let server = tokio::spawn(serve(listener, router, std::future::pending()));
+        let is_here = async |client: &mut TcpStream| {
+            let request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+            client.write_all(request).await.unwrap();
+            let mut answer = Vec::new();
+            while !answer.ends_with(b"here.") && !answer.ends_with(b"away.") {
+                assert_ne!(client.read_buf(&mut answer).await.unwrap(), 0);
+            }
+            answer.ends_with(b"here.")
+        };
+        let mut busy = TcpStream::connect(address).await.unwrap();
+        let mut quiet = TcpStream::connect(address).await.unwrap();
+        for _ in 0..100 {
+            assert!(is_here(&mut busy).await && is_here(&mut quiet).await);
+        }
+        let mut others = Vec::new();
+        for _ in 0..20 {
+            others.push(TcpStream::connect(address).await.unwrap());
+        }
+        assert!(!is_here(&mut others[19]).await);
+        for _ in 0..100 {
+            is_here(&mut busy).await;
+        }
+        assert!(!is_here(&mut busy).await);
+        assert!(is_here(&mut quiet).await);
+        server.abort();
     }
 
     #[tokio::test]

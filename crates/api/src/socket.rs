@@ -10,7 +10,7 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -45,6 +45,10 @@ pub(crate) struct Stage {
     /// Whether the answer is an event stream without an end.
     endless: AtomicBool,
     client_done: Notify,
+    requests: AtomicU64,
+    /// Whether another thread serves the connection now, and the socket has not
+    /// followed yet.
+    has_moved: AtomicBool,
 }
 
 /// The node waits for the head of a request, or is reading it.
@@ -60,6 +64,17 @@ impl Stage {
     /// Handles that the head of a request was read.
     pub(crate) fn request(&self) {
         self.set(WORK);
+        self.requests.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// How many requests the connection has had.
+    pub(crate) fn requests(&self) -> u64 {
+        self.requests.load(Ordering::Relaxed)
+    }
+
+    /// Handles that another thread serves the connection from now on.
+    pub(crate) fn moved(&self) {
+        self.has_moved.store(true, Ordering::Relaxed);
     }
 
     /// Handles that the answer to the request is ready.
@@ -148,6 +163,15 @@ impl Socket {
         let _ = timeout(LINGER, ending).await;
     }
 
+    /// Lets the current thread wait for the socket, after the connection has moved.
+    fn follow(&mut self, context: &Context<'_>) {
+        self.stage.has_moved.store(false, Ordering::Relaxed);
+        // After an error, the old thread goes on waiting for the socket. That is only slower.
+        let _ = self.stream.register_here();
+        // A write may wait at the old thread, which will not report the socket again.
+        context.waker().wake_by_ref();
+    }
+
     /// Whether these bytes are the library's own answer to an unreadable head.
     fn rejects(&mut self) -> bool {
         self.rejected |= self.stage.is(HEAD);
@@ -218,6 +242,9 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.stage.has_moved.load(Ordering::Relaxed) {
+            self.follow(context);
+        }
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_pending() {

@@ -14,7 +14,7 @@ use dui_core::{Fatal, Input};
 use tokio::io::Ready;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::yield_now;
+use tokio::task::{JoinHandle, yield_now};
 use tokio::time::{Instant, sleep_until};
 
 use crate::clock;
@@ -63,9 +63,18 @@ enum Wake<'a> {
 }
 
 impl Driver {
+    /// Starts the driver's task.
+    ///
+    /// This function is not async. So this crate compiles the driver, and optimizes it
+    /// for speed. Otherwise, the calling crate would compile it with its own settings.
+    #[inline(never)]
+    pub(crate) fn spawn(self: Box<Self>) -> JoinHandle<Option<Fatal>> {
+        tokio::spawn(self.run())
+    }
+
     /// Runs the node until it has to stop, or until the core reports an error after
     /// which it cannot continue.
-    pub(crate) async fn run(self) -> Option<Fatal> {
+    async fn run(self: Box<Self>) -> Option<Fatal> {
         let Self {
             mut shell,
             mut home,
@@ -73,7 +82,7 @@ impl Driver {
             mut requests,
             mut follower,
             mut stop,
-        } = self;
+        } = *self;
         let mut buffer = udp::receive_buffer();
         let timer = sleep_until(Instant::now());
         tokio::pin!(timer);

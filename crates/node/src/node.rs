@@ -169,7 +169,7 @@ impl Node {
             },
         };
         let seed = clock::entropy().map_err(StartError::Entropy)?;
-        let mut peer = peer(config, clock::now(), seed);
+        let mut peer = Box::new(peer(config, clock::now(), seed));
         peer.load(clock::now(), kept);
 
         let interface = location.interface();
@@ -198,7 +198,7 @@ impl Node {
             options.leave_timeout,
         );
         shell.know(&state.known);
-        let driver = Driver {
+        let driver = Box::new(Driver {
             // On loopback, the address never changes.
             follower: (!interface.ip().is_loopback())
                 .then(|| Follower::start(rules, location, watch_network(), shell.known())),
@@ -207,7 +207,7 @@ impl Node {
             stream_events,
             requests,
             stop: stopping,
-        };
+        });
         let waits = setup.expect.filter(|_| manager).map(|expect| Waits {
             me: id,
             expect,
@@ -219,7 +219,7 @@ impl Node {
             options.compaction,
         );
         let (managers, messages) = ManagersState::new(waits, Replica::new(id, policy));
-        let driver = tokio::spawn(driver.run());
+        let driver = driver.spawn();
         let mut runner = None;
         let rpc = takes_part.then(|| {
             let cluster = setup.cluster.clone();
@@ -235,7 +235,7 @@ impl Node {
             let (core, history) = (core.clone(), history.clone());
             let managers = (managers.clone(), messages);
             let task = Runner::new(setup, (store, written), core, rpc, managers, history);
-            runner = Some(tokio::spawn(task.run()));
+            runner = Some(Box::new(task).spawn());
         }
         let handle = Handle {
             core,

@@ -41,7 +41,8 @@ pub(crate) struct DataDir {
 /// The core, and everything that carries out its outputs.
 #[derive(Debug)]
 pub(crate) struct Shell {
-    peer: Peer,
+    /// The core has 7 KiB. Without the box, each move of the shell would copy them.
+    peer: Box<Peer>,
     udp: Arc<PeerSocket>,
     pub(crate) streams: Streams,
     pub(crate) discovery: Discovery,
@@ -74,7 +75,7 @@ pub(crate) struct Shell {
 
 impl Shell {
     pub(crate) fn new(
-        peer: Peer,
+        peer: Box<Peer>,
         udp: Arc<PeerSocket>,
         streams: Streams,
         discovery: Discovery,

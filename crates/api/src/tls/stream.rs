@@ -1,6 +1,7 @@
 //! Stream: a connection that may be encrypted.
 
 use std::io::{self, IoSlice};
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -48,6 +49,19 @@ impl Stream {
             Self::Plain(stream) => stream.take_error(),
             Self::Tls(stream) => stream.get_ref().0.take_error(),
         }
+    }
+
+    /// Registers the socket with the current runtime instead of its old one.
+    ///
+    /// # Errors
+    /// If the process has no free file descriptor. Then nothing has changed.
+    pub(crate) fn register_here(&mut self) -> io::Result<()> {
+        let socket = match self {
+            Self::Plain(stream) => stream,
+            Self::Tls(stream) => stream.get_mut().0,
+        };
+        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
     }
 
     /// Whether the client has closed its side. This reads no data.

@@ -29,9 +29,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 pub(crate) fn see(replica: &Arc<Replica>, seen: Seen, group: Option<Group>) {
     replica.see(seen, |term| {
         let group = Arc::new(group?);
-        let leading = lead(replica.clone(), group.clone(), term);
+        let (replica, led) = (replica.clone(), group.clone());
         let task = tokio::spawn(async move {
-            if let Err(reason) = leading.await {
+            // This future is large. In a box, it needs no stack space in the caller.
+            if let Err(reason) = Box::pin(lead(replica, led, term)).await {
                 tracing::debug!(target: "dui", event = "entries_not_led", term, %reason);
             }
         });

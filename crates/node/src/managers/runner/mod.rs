@@ -21,6 +21,7 @@ use dui_managers::manager::{
 };
 use futures_core::Stream;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
@@ -110,8 +111,14 @@ impl Runner {
         }
     }
 
+    /// Starts the runner's task. As with the driver, this crate compiles it.
+    #[inline(never)]
+    pub(crate) fn spawn(self: Box<Self>) -> JoinHandle<()> {
+        tokio::spawn(self.run())
+    }
+
     /// Runs until the node stops.
-    pub(crate) async fn run(mut self) {
+    async fn run(mut self: Box<Self>) {
         self.take(Input::Begin).await;
         while !self.core.is_stopped() {
             match self.next().await {
@@ -215,7 +222,8 @@ impl Runner {
             while next.is_none()
                 && let Some(output) = self.manager.poll_output()
             {
-                next = self.carry_out(output).await.map(Input::Done);
+                // This future is large, and most inputs cause no output.
+                next = Box::pin(self.carry_out(output)).await.map(Input::Done);
             }
         }
     }
