@@ -52,6 +52,7 @@ mod up;
 mod version;
 mod words;
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use args::{Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, TokenCommand};
@@ -75,14 +76,33 @@ fn main() {
     // probes must not wait for sixty steps.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .event_interval(8)
+        .max_io_events_per_tick(256)
         .enable_all()
         .build();
     match runtime {
         // The process ends inside of `end`. Otherwise, the runtime would be
         // dropped. That would wait for operations on files, which may never end.
-        Ok(runtime) => runtime.block_on(async { end(dispatch(command).await) }),
+        Ok(runtime) => end(runtime.block_on(start(command))),
         Err(error) => end(Err(Failure::failed(format!("cannot start: {error}")))),
     }
+}
+
+/// The work of a command. Its result is the exit code.
+type Work = Pin<Box<dyn Future<Output = Result<u8, Failure>>>>;
+
+/// Creates the future of a command. A node does not use [`dispatch`], because that
+/// future needs ten more pages of the stack.
+fn start(command: Command) -> Work {
+    match command {
+        Command::Run(args) => boxed(|| run::run(args)),
+        command => boxed(|| dispatch(command)),
+    }
+}
+
+/// Puts a future in a box. Only this call needs stack space for the future.
+#[inline(never)]
+fn boxed<F: Future<Output = Result<u8, Failure>> + 'static>(work: impl FnOnce() -> F) -> Work {
+    Box::pin(work())
 }
 
 fn end(outcome: Result<u8, Failure>) -> ! {
@@ -98,9 +118,7 @@ fn end(outcome: Result<u8, Failure>) -> ! {
 
 async fn dispatch(command: Command) -> Result<u8, Failure> {
     match command {
-        // Only this future is in a box, so that the other commands do not need its
-        // stack space.
-        Command::Run(args) => return Box::pin(run::run(args)).await,
+        Command::Run(_) => return start(command).await,
         Command::Up(args) => return Box::pin(up::up(args)).await,
         Command::Status(args) => ask::status(args).await,
         Command::Members(args) => while_read(args.watch, ask::members(args)).await,

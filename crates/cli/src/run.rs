@@ -53,21 +53,38 @@ const LAST_WRITE: Duration = Duration::from_secs(1);
 
 /// Runs a node until it must stop. Returns the exit code.
 pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
-    let mut signals = Signals::install(Children::Orphans)?;
-    stderr::start().map_err(|error| Failure::failed(format!("cannot write a log: {error}")))?;
+    let (mut signals, mut held) = Signals::hold(Children::Orphans)?;
+    let no_log = |error| Failure::failed(format!("cannot write a log: {error}"));
+    stderr::hold().map_err(no_log)?;
+    // These two threads would make the time until `ready` a fifth longer. So they start
+    // after that, or as soon as the start has to wait.
+    let mut start_threads = || {
+        held.release()
+            .and_then(|()| stderr::start().map_err(no_log))
+    };
+    if args.start.print_config {
+        start_threads()?;
+    }
     if let Some(parent) = args.start.parent {
         end_with(parent, Signal::SIGTERM)?;
     }
     let args = Arc::new(args);
+    let stopped = async {
+        start_threads()?;
+        signals.leave().await;
+        Ok(0)
+    };
     let opened = tokio::select! {
+        biased;
         opened = open(&args) => opened?,
         // The node has not contacted other nodes yet, so it can end at once.
-        () = signals.leave() => return Ok(0),
+        code = stopped => return code,
     };
     let Some((node, settings, log)) = opened else {
         return Ok(0);
     };
     let node = Running::start(node, &settings, &signals);
+    start_threads()?;
     supervisor::ready(node.handle.clone());
     if let Some(path) = settings.key_file.value.clone() {
         tokio::spawn(rotation::follow(node.handle.clone(), path, signals.clone()));

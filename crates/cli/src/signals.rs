@@ -9,7 +9,7 @@
 //! for which there is no handler. But a blocked signal is stored until a thread
 //! reads it.
 
-use std::io;
+use std::fmt::Display;
 use std::process;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -59,11 +59,16 @@ impl Signals {
     /// # Errors
     /// An error of the system.
     pub(crate) fn install(children: Children) -> Result<Self, Failure> {
-        let signals = Self::start(children);
-        signals.map_err(|error| Failure::failed(format!("cannot handle signals: {error}")))
+        let (signals, mut held) = Self::hold(children)?;
+        held.release()?;
+        Ok(signals)
     }
 
-    fn start(children: Children) -> io::Result<Self> {
+    /// The same as [`Self::install`], but signals wait until [`Held::release`].
+    ///
+    /// # Errors
+    /// An error of the system.
+    pub(crate) fn hold(children: Children) -> Result<(Self, Held), Failure> {
         // If the id of this process is not 1, only the code that has started a
         // process waits for it.
         let reaps = children == Children::Orphans && process::id() == 1;
@@ -77,7 +82,7 @@ impl Signals {
         if reaps {
             awaited.add(Signal::SIGCHLD);
         }
-        awaited.thread_block()?;
+        awaited.thread_block().map_err(not_handled)?;
         let (leave, leaving) = watch::channel(false);
         let (reload, reloading) = watch::channel(());
         let signals = Self {
@@ -90,10 +95,7 @@ impl Signals {
             leaving_since: None,
             reload,
         };
-        thread::Builder::new()
-            .name("dui-signals".into())
-            .spawn(move || waiter.run(&awaited))?;
-        Ok(signals)
+        Ok((signals, Held(Some((waiter, awaited)))))
     }
 
     /// Resolves when the process must leave its cluster and end.
@@ -111,6 +113,29 @@ impl Signals {
             std::future::pending().await
         }
     }
+}
+
+/// The thread for signals, before it has started. Until then, the kernel stores them.
+pub(crate) struct Held(Option<(Waiter, SigSet)>);
+
+impl Held {
+    /// Starts the thread, unless it already runs. Call this before anything can block.
+    ///
+    /// # Errors
+    /// An error of the system.
+    pub(crate) fn release(&mut self) -> Result<(), Failure> {
+        if let Some((waiter, awaited)) = self.0.take() {
+            let named = thread::Builder::new().name("dui-signals".into());
+            named
+                .spawn(move || waiter.run(&awaited))
+                .map_err(not_handled)?;
+        }
+        Ok(())
+    }
+}
+
+fn not_handled(error: impl Display) -> Failure {
+    Failure::failed(format!("cannot handle signals: {error}"))
 }
 
 /// The thread that waits for signals.

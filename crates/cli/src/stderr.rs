@@ -8,17 +8,21 @@
 //! To wake the thread takes more time than to write a line. So after a few writes
 //! in quick succession, the thread waits for more lines before each write.
 //!
+//! A node starts the thread only when it is ready. Until then, a pipe gets the lines
+//! directly if it has room for them. All other lines wait in the queue.
+//!
 //! If a disk is full, it may accept only a part of a line. The thread writes the
 //! rest when there is space again. So every line is complete in the end.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, FileTypeExt, OpenOptionsExt};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use nix::fcntl::OFlag;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 
@@ -44,16 +48,26 @@ static STDERR: OnceLock<Lines> = OnceLock::new();
 /// # Errors
 /// If the system cannot start a thread.
 pub(crate) fn start() -> io::Result<()> {
-    let file = File::from(io::stderr().as_fd().try_clone_to_owned()?);
-    // This can only fail if the thread was started before.
-    let _ = STDERR.set(Lines::start(file)?);
+    hold()?;
+    STDERR.get().map_or(Ok(()), Lines::start)
+}
+
+/// From now on, log lines cannot block this process. They may wait until [`start`].
+///
+/// # Errors
+/// If the process has no free file descriptor.
+pub(crate) fn hold() -> io::Result<()> {
+    if STDERR.get().is_none() {
+        let file = File::from(io::stderr().as_fd().try_clone_to_owned()?);
+        STDERR.get_or_init(|| Lines::new(file));
+    }
     Ok(())
 }
 
-/// Writes a line, which must end with a line break. After [`start`], this never
+/// Writes a line, which must end with a line break. After [`hold`], this never
 /// waits.
 pub(crate) fn write(line: &str) {
-    match STDERR.get() {
+    match STDERR.get().filter(|lines| !lines.0.state().has_failed) {
         Some(lines) => lines.add(line),
         // If stderr is closed, the exit code still shows the failure.
         None => drop(io::stderr().write_all(line.as_bytes())),
@@ -89,6 +103,10 @@ struct Shared {
 }
 
 struct State {
+    /// The file, until the thread has started.
+    file: Option<File>,
+    /// The same file until then, if it is a pipe. A write to it never waits.
+    pipe: Option<File>,
     /// The lines that the thread has not taken yet.
     queue: Vec<u8>,
     /// How many lines were dropped since the last line in the queue.
@@ -99,37 +117,65 @@ struct State {
     /// Whether the process is ending. Then the thread must write the rest soon.
     ending: bool,
     ended: bool,
+    /// Whether the thread could not start. Then the process ends with this error.
+    has_failed: bool,
 }
 
 impl Default for State {
     fn default() -> Self {
         Self {
+            file: None,
+            pipe: None,
             queue: Vec::new(),
             dropped: 0,
             tell_dropped: |count| format!("dui: {count} lines dropped\n"),
             idle: false,
             ending: false,
             ended: false,
+            has_failed: false,
         }
     }
 }
 
 impl Lines {
-    fn start(file: File) -> io::Result<Self> {
-        let shared = Arc::new(Shared::default());
+    fn new(file: File) -> Self {
+        let lines = Self(Arc::default());
+        let mut state = lines.0.state();
+        state.pipe = own_pipe(&file);
+        state.file = Some(file);
+        drop(state);
+        lines
+    }
+
+    /// Starts the thread, unless it already runs.
+    fn start(&self) -> io::Result<()> {
+        let mut state = self.0.state();
+        let Some(file) = state.file.take() else {
+            return Ok(());
+        };
+        state.pipe = None;
+        drop(state);
         let writer = Writer {
             file,
-            shared: shared.clone(),
+            shared: self.0.clone(),
             paid_until: Instant::now(),
         };
-        thread::Builder::new()
-            .name("dui-stderr".into())
-            .spawn(move || writer.work())?;
-        Ok(Self(shared))
+        let named = thread::Builder::new().name("dui-stderr".into());
+        let started = named.spawn(move || writer.work());
+        self.0.state().has_failed = started.is_err();
+        started.map(drop)
     }
 
     fn add(&self, line: &str) {
         let mut state = self.0.state();
+        // A pipe takes such a line completely, or not at all.
+        let is_next = state.queue.is_empty() && line.len() <= WRITE_BYTES_MAX;
+        if let Some(pipe) = &mut state.pipe
+            && is_next
+            && pipe.write(line.as_bytes()).is_ok()
+        {
+            return;
+        }
         let fits = state.queue.len() + line.len() <= QUEUE_BYTES_MAX || state.queue.is_empty();
         // If lines were dropped, their number must be written before the next line.
         // So drop this line as well.
@@ -148,10 +194,12 @@ impl Lines {
 
     fn finish(&self, wait_max: Duration) {
         let deadline = Instant::now() + wait_max;
+        // Without a thread, the lines in the queue are lost.
+        let _ = self.start();
         let mut state = self.0.state();
         state.ending = true;
         self.0.work.notify_one();
-        while !state.ended {
+        while !state.ended && !state.has_failed {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return;
@@ -270,6 +318,20 @@ fn whole_lines(lines: &[u8]) -> usize {
         .map_or(lines.len(), |end| end + 1)
 }
 
+/// Opens the file again if it is a pipe, for writes that never wait. Other processes
+/// share the first descriptor, so its mode must not change.
+fn own_pipe(file: &File) -> Option<File> {
+    let is_pipe = file.metadata().is_ok_and(|it| it.file_type().is_fifo());
+    let mut options = File::options();
+    let options = options.write(true).custom_flags(OFlag::O_NONBLOCK.bits());
+    is_pipe.then(|| options.open(path_of(file)).ok())?
+}
+
+/// A path that opens the same file again.
+fn path_of(file: &File) -> String {
+    format!("/proc/self/fd/{}", file.as_raw_fd())
+}
+
 /// Whether the last line of the file is incomplete. An earlier process may have
 /// ended while the disk was full.
 fn ends_within_a_line(file: &File) -> bool {
@@ -280,7 +342,7 @@ fn ends_within_a_line(file: &File) -> bool {
         let end = end.ok_or(ErrorKind::Unsupported)?;
         // Open the file again, because the descriptor itself may only allow
         // writing.
-        let file = File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
+        let file = File::open(path_of(file))?;
         let mut last = [0];
         file.read_exact_at(&mut last, end)?;
         Ok(last[0])
@@ -299,10 +361,35 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(20);
 
+    fn started(file: File) -> Lines {
+        let lines = Lines::new(file);
+        lines.start().unwrap();
+        lines
+    }
+
+    #[test]
+    fn before_the_thread_starts_a_pipe_gets_what_fits_and_the_rest_keeps_its_order() {
+        let (mut reader, writer) = io::pipe().unwrap();
+        let lines = Lines::new(OwnedFd::from(writer).into());
+        lines.add("first\n");
+        assert!(lines.0.state().queue.is_empty());
+        // These lines do not fit into a pipe, and nobody reads it yet.
+        let line = |number: usize| format!("{number:>199}\n");
+        let all: Vec<String> = (0..1_000).map(line).collect();
+        all.iter().for_each(|line| lines.add(line));
+        let mut begin = [0; 8_192];
+        reader.read_exact(&mut begin).unwrap();
+        lines.add("last\n");
+        let reading = thread::spawn(move || io::read_to_string(begin.chain(reader)));
+        lines.finish(PATIENCE);
+        let text = reading.join().unwrap().unwrap();
+        assert!(text == format!("first\n{}last\n", all.concat()));
+    }
+
     #[test]
     fn lines_that_nobody_takes_are_counted_in_their_place() {
         let (mut reader, writer) = io::pipe().unwrap();
-        let lines = Lines::start(OwnedFd::from(writer).into()).unwrap();
+        let lines = started(OwnedFd::from(writer).into());
         let line = |number: usize| format!("{number:>199}\n");
         let all = 3 * QUEUE_BYTES_MAX / line(0).len();
         (0..all).for_each(|number| lines.add(&line(number)));
@@ -369,7 +456,7 @@ mod tests {
             std::fs::write(place.path(), before).unwrap();
             let mut options = std::fs::OpenOptions::new();
             let file = options.append(true).open(place.path()).unwrap();
-            let lines = Lines::start(file).unwrap();
+            let lines = started(file);
             lines.add("whole\n");
             lines.finish(PATIENCE);
             assert_eq!(std::fs::read_to_string(place.path()).unwrap(), after);
@@ -380,7 +467,7 @@ mod tests {
     fn a_reader_that_is_gone_keeps_nobody_from_ending() {
         let (reader, writer) = io::pipe().unwrap();
         drop(reader);
-        let lines = Lines::start(OwnedFd::from(writer).into()).unwrap();
+        let lines = started(OwnedFd::from(writer).into());
         lines.add("lost\n");
         let began = Instant::now();
         lines.finish(PATIENCE);
