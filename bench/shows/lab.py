@@ -239,11 +239,19 @@ def binary():
     return str(path)
 
 
+def test_build():
+    """Builds the programs and examples as `make test` does. Returns their directory.
+
+    A build of one package would give the dependencies other features, and compile them again.
+    """
+    need("cargo", "install Rust from https://rustup.rs")
+    subprocess.run(["make", "--silent", "binary"], cwd=REPO, check=True)
+    return target() / "debug"
+
+
 def test_binary():
     """Builds a dynamic test binary of this repository."""
-    need("cargo", "install Rust from https://rustup.rs")
-    subprocess.run(["cargo", "build", "--quiet", "-p", "dui-cli"], cwd=REPO, check=True)
-    return str(target() / "debug" / "dui")
+    return str(test_build() / "dui")
 
 
 def target():
@@ -251,11 +259,9 @@ def target():
     return pathlib.Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
 
 
-def example(package, name, *flags):
-    """Builds an example of a crate, in the same way as tests. `flags` are more flags for cargo."""
-    need("cargo", "install Rust from https://rustup.rs")
-    subprocess.run(["cargo", "build", "--quiet", "-p", package, "--example", name, *flags], cwd=REPO, check=True)
-    return target() / "debug" / "examples" / name
+def example(name):
+    """Builds an example of a crate."""
+    return test_build() / "examples" / name
 
 
 def go_example(name):
