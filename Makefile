@@ -41,7 +41,7 @@ SHOWS := make-run promises rim outsider ten-terminals storm-100 weight arrivals 
 	route-roles other-host api-flood rotate prometheus \
 	bootstrap bootstrap-200 leader-up leader-kill restarts manager-kills views-ten managers-35 \
 	many-lives upgrade times \
-	matrix compose swarm-one deploy-stories helm deb docs
+	matrix compose swarm-one deploy-stories helm kubernetes deb docs
 
 run:
 	@cargo run -p dui-cli -- up

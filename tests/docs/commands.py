@@ -10,8 +10,7 @@ Each page has three hosts on one network: ann, bo and cy, with the addresses 10.
 after the language. They are not visible on the page:
 
     sh,norun REASON     does not run here, because another test runs the same commands.
-                        REASON names that test: "the show NAME", or the path of its file.
-                        If REASON begins with "needs Kubernetes", no test runs the commands
+                        REASON names that test: "the show NAME", or the path of its file
     sh,bo               runs on the host bo instead of ann; also sh,cy
     sh,second           runs in a second terminal on ann
     sh,each             runs on all three hosts
@@ -386,9 +385,7 @@ class Words(unittest.TestCase):
             tests = [f"bench/shows/{name}" for name in re.findall(r"the show ([\w-]+)", reason)]
             tests += re.findall(r"[\w/-]*tests/[\w/-]+\.(?:py|rs)", reason)
             with self.subTest(place):
-                # No test has a Kubernetes cluster.
-                self.assertTrue(tests or reason.startswith("needs Kubernetes"),
-                                "run the block, or name the show or the test file that runs its commands")
+                self.assertTrue(tests, "run the block, or name the show or the test file that runs its commands")
                 self.assertEqual([test for test in tests if not (REPO / test).is_file()], [])
 
     def test_the_site_has_every_page(self):
