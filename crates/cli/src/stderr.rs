@@ -141,7 +141,8 @@ impl Lines {
     fn new(file: File) -> Self {
         let lines = Self(Arc::default());
         let mut state = lines.0.state();
-        state.pipe = own_pipe(&file);
+        // Without the pipe, the first lines only come a moment later.
+        state.pipe = own_pipe(&file).ok();
         state.file = Some(file);
         drop(state);
         lines
@@ -320,11 +321,13 @@ fn whole_lines(lines: &[u8]) -> usize {
 
 /// Opens the file again if it is a pipe, for writes that never wait. Other processes
 /// share the first descriptor, so its mode must not change.
-fn own_pipe(file: &File) -> Option<File> {
-    let is_pipe = file.metadata().is_ok_and(|it| it.file_type().is_fifo());
+fn own_pipe(file: &File) -> io::Result<File> {
+    if !file.metadata()?.file_type().is_fifo() {
+        return Err(ErrorKind::Unsupported.into());
+    }
     let mut options = File::options();
     let options = options.write(true).custom_flags(OFlag::O_NONBLOCK.bits());
-    is_pipe.then(|| options.open(path_of(file)).ok())?
+    options.open(path_of(file))
 }
 
 /// A path that opens the same file again.
