@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 
 use dui_client::{ConsistentChange, Forgotten, Problem, Revision, SharedChange, View};
+use utoipa::openapi::path::Operation;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{
-    Content, KnownFormat, ObjectBuilder, Ref, RefOr, Response, ResponseBuilder, Schema,
+    Content, KnownFormat, ObjectBuilder, Ref, RefOr, Required, Response, ResponseBuilder, Schema,
     SchemaFormat, Server, Type,
 };
 use utoipa::{IntoResponses, OpenApi, PartialSchema, ToSchema};
@@ -73,6 +74,18 @@ impl PartialSchema for Octets {
 }
 
 impl ToSchema for Octets {}
+
+/// Marks a body of bytes as optional, unless this operation refuses an empty one.
+pub(crate) fn allow_empty_body(operation: &mut Operation) {
+    const NEED_BYTES: [&str; 3] = ["campaignInElection", "proclaimInElection", "restoreBackup"];
+    let id = operation.operation_id.as_deref().unwrap_or_default();
+    if let Some(RefOr::T(body)) = &mut operation.request_body
+        && body.content.contains_key("application/octet-stream")
+        && !NEED_BYTES.contains(&id)
+    {
+        body.required = Some(Required::False);
+    }
+}
 
 const UNAUTHORIZED: (&str, &str) = (
     "401",

@@ -21,7 +21,7 @@ use crate::consistent::{elections, lease, locks, txn};
 use crate::etcd::Call;
 use crate::flat::flatten;
 use crate::guard::Routes;
-use crate::openapi::{Always, frame, health_port};
+use crate::openapi::{Always, allow_empty_body, frame, health_port};
 use crate::permission::{Needs, Restricted};
 use crate::recover::BACKUP_BYTES_MAX;
 use crate::refusal::{Refusal, short};
@@ -220,6 +220,7 @@ fn document() -> utoipa::openapi::OpenApi {
         if let Some(operation) = item.and_then(|item| (described.operation)(item).as_mut()) {
             let extensions = operation.extensions.get_or_insert_default();
             extensions.insert("x-dui-role".into(), described.needs.role().as_str().into());
+            allow_empty_body(operation);
         }
     }
     for path in PROBES {
@@ -441,6 +442,22 @@ mod tests {
             }
         }
         assert!(bodies >= 7, "{bodies} were checked");
+    }
+
+    #[test]
+    fn a_body_is_required_only_where_an_empty_one_is_refused() {
+        let paths = &json()["paths"];
+        for (path, method, required) in [
+            ("/v1/events/{name}", "post", false),
+            ("/v1/queries/{name}", "post", false),
+            ("/v1/shared/{key}", "put", false),
+            ("/v1/elections/{name}/campaign", "post", true),
+            ("/v1/restore", "put", true),
+            ("/v1/batch", "post", true),
+        ] {
+            let body = &paths[path][method]["requestBody"];
+            assert_eq!(body["required"], required, "{path}");
+        }
     }
 
     #[test]
