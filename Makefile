@@ -149,7 +149,7 @@ static:
 	@PATH='$(LINKER_PATH)' RUSTFLAGS='$(STATIC_FLAGS)' CFLAGS='$(STATIC_CFLAGS)' cargo build --release --target $(STATIC_TARGET) -p dui-cli
 	@xtask/stamp "$${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui" "$(COMMIT)"
 
-# After a change of compiler, or when the show `weight` has grown; about a minute.
+# After a change of compiler, or when the show `weight` has grown; about two minutes.
 order: static
 	@xtask/order "$${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui" crates/cli/order.txt
 	@touch crates/cli/src/main.rs
