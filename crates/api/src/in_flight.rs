@@ -4,7 +4,7 @@
 //! until the client has received the answer. Small requests do not count, so that a
 //! node can still report its state if its budget is used up. An HTTP/2 connection
 //! can have any number of open requests. So each request after the first one also
-//! takes a fixed amount.
+//! takes a fixed amount, and only a much smaller body or answer is free.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -30,6 +30,9 @@ pub(crate) const FREE_BYTES: usize = 16 << 10;
 /// answer.
 pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 
+/// Replaces [`FREE_BYTES`] for a request that takes [`REQUEST_BYTES`].
+const INCLUDED_BYTES: usize = 512;
+
 /// What one request takes from the budget. It is returned when the last clone is
 /// dropped.
 #[derive(Clone, Debug)]
@@ -38,6 +41,8 @@ pub(crate) struct InFlight(Arc<Share>);
 #[derive(Debug)]
 struct Share {
     account: Account,
+    /// The number of bytes in the body, and in the answer, that do not count.
+    free: usize,
     /// The size of the answer, as far as it is known.
     answer: AtomicUsize,
 }
@@ -50,11 +55,16 @@ impl InFlight {
         client: Option<Consumer>,
         connection: Option<&Connection>,
     ) -> Result<Self, Refusal> {
+        let is_beside_others = connection.is_some_and(|connection| connection.is_beside_others);
         let in_flight = Self(Arc::new(Share {
             account: budget.request(client),
+            free: match is_beside_others {
+                true => INCLUDED_BYTES,
+                false => FREE_BYTES,
+            },
             answer: AtomicUsize::new(0),
         }));
-        if connection.is_some_and(|connection| connection.is_beside_others) {
+        if is_beside_others {
             in_flight.take(REQUEST_BYTES)?;
         }
         Ok(in_flight)
@@ -78,7 +88,7 @@ impl InFlight {
 
     /// Takes more bytes for a body that has grown from `counted` to `length` bytes.
     pub(crate) fn body(&self, counted: usize, length: usize) -> Result<(), Refusal> {
-        let counted = counted.max(FREE_BYTES);
+        let counted = counted.max(self.0.free);
         if length > counted {
             self.take(length - counted)?;
         }
@@ -88,7 +98,7 @@ impl InFlight {
     /// Takes the bytes of a stream's next message. They count until the client has
     /// received the message.
     pub(crate) fn message(&self, bytes: Bytes) -> Result<Bytes, BudgetFull> {
-        if bytes.len() <= FREE_BYTES {
+        if bytes.len() <= self.0.free {
             return Ok(bytes);
         }
         let account = self.0.account.another();
@@ -104,7 +114,7 @@ impl InFlight {
     /// Makes sure that the request has taken enough for an answer with this many
     /// bytes.
     fn answer(&self, bytes: usize) -> Result<(), Refusal> {
-        let room = self.0.answer.load(Ordering::Relaxed).max(FREE_BYTES);
+        let room = self.0.answer.load(Ordering::Relaxed).max(self.0.free);
         if bytes > room {
             self.take(bytes - room)?;
         }

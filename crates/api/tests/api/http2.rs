@@ -1,6 +1,7 @@
 //! HTTP/2: a port serves it together with HTTP/1.1, even if clients send their
 //! first bytes slowly.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use axum::body::Body;
 use axum::http::{Method, Request, Response, StatusCode, Version};
 use dui_api::{App, Port, Tls, Tokens, serve};
 use dui_client::{Client, WatchFilter};
+use futures_util::stream::{self, StreamExt};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
@@ -18,6 +20,7 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -285,6 +288,23 @@ async fn an_answer_of_http_2_that_nobody_reads_counts_until_it_is_given_up() {
     assert!(budget.used() > 1 << 19);
     drop(unread);
     eventually("it is given back", async || budget.used() == 0).await;
+}
+
+#[tokio::test]
+async fn small_bodies_count_if_their_connection_has_many_open_requests() {
+    const REQUESTS: usize = 100;
+    const BYTES: usize = 15 << 10;
+    let ann = TestNode::start("ann", &[]).await;
+    let budget = ann.node.handle().budget().clone();
+    let http2 = Http2::connect(ann.settings.client_address).await;
+    let mut requests = JoinSet::new();
+    for _ in 0..REQUESTS {
+        let part = stream::iter([Ok::<_, Infallible>(vec![b'v'; BYTES])]);
+        let unfinished = Body::from_stream(part.chain(stream::pending()));
+        let put = Request::put("http://127.0.0.1/v1/shared/key").body(unfinished);
+        requests.spawn(http2.0.clone().send_request(put.unwrap()));
+    }
+    eventually("they count", async || budget.used() > REQUESTS * BYTES).await;
 }
 
 #[tokio::test]
