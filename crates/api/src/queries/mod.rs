@@ -101,6 +101,8 @@ pub(crate) async fn query(
 /// Send this request again soon, even while the program works on an answer. The
 /// node keeps queries for a program only for half a minute after its last request.
 /// If several programs ask for queries of one name, each query goes to one of them.
+/// The node keeps queries for at most 1,024 names. It refuses a further name with
+/// `overloaded`.
 #[utoipa::path(
     post, path = "/v1/queries/{name}/next", operation_id = "takeQuery", tag = "queries",
     params(("name" = String, Path, description = "As in `/v1/queries/{name}`"), NextOptions),
@@ -119,7 +121,7 @@ pub(crate) async fn next(
     check(&name)?;
     let wait = time(options.timeout.as_deref(), WAIT)?;
     let next = app.taken().next(app.handle(), &name, wait);
-    let query = Permit::new(&app, client).wait_for(next).await?;
+    let query = Permit::new(&app, client).wait_for(next).await??;
     Ok(Json(NextQuery { query }))
 }
 

@@ -9,13 +9,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use dui_client::AskedQuery;
+use dui_client::{AskedQuery, Code};
 use dui_node::{Handle, Queries, Query};
 use tokio::runtime;
+use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
+
+use crate::refusal::Refusal;
 
 /// How long queries are kept after the last request of a program.
 const KEPT: Duration = Duration::from_secs(30);
+/// For how many names queries are kept at the same time.
+const NAMES_MAX: usize = 1_024;
 
 /// The queries that programs answer over HTTP.
 #[derive(Debug, Default)]
@@ -33,6 +38,8 @@ struct Line {
     queries: Arc<tokio::sync::Mutex<Queries>>,
     /// How many [`Hold`]s the line has.
     holds: usize,
+    /// The task that has the hold of the request that has ended last.
+    keeper: Option<AbortHandle>,
 }
 
 /// Keeps a line. The line ends when its last hold is dropped.
@@ -42,23 +49,29 @@ struct Hold {
 }
 
 /// A request that waits for a query. Its hold lasts for [`KEPT`] after the request
-/// has ended, even if the request was cancelled.
+/// has ended, even if the request was cancelled. When a later request ends, its hold
+/// replaces this one.
 struct Waiting {
     queries: Arc<tokio::sync::Mutex<Queries>>,
     hold: Option<Hold>,
 }
 
 impl Taken {
-    /// Waits for the next query of this name. `None` if none arrives in time.
+    /// Waits for the next query of this name. `None` if none arrives in time. Refuses a
+    /// new name if there are too many.
     pub(super) async fn next(
         self: &Arc<Self>,
         handle: &Handle,
         name: &str,
         wait: Duration,
-    ) -> Option<AskedQuery> {
-        let waiting = self.wait_in_line(handle, name);
+    ) -> Result<Option<AskedQuery>, Refusal> {
+        let waiting = self.wait_in_line(handle, name)?;
         let query = timeout(wait, async { waiting.queries.lock().await.next().await }).await;
-        let query = query.ok().flatten()?;
+        Ok(query.ok().flatten().map(|query| self.hand_out(query)))
+    }
+
+    /// Keeps a query until the program answers it.
+    fn hand_out(&self, query: Query) -> AskedQuery {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let asked = AskedQuery {
             id: number.to_string(),
@@ -70,7 +83,7 @@ impl Taken {
         let mut open = lock(&self.open);
         open.retain(|_, query| !query.time_left().is_zero());
         open.insert(number, query);
-        Some(asked)
+        asked
     }
 
     /// Answers a query. Returns `false` if its time is over, or if no program has
@@ -80,32 +93,45 @@ impl Taken {
         query.is_some_and(|query| query.answer(payload))
     }
 
-    fn wait_in_line(self: &Arc<Self>, handle: &Handle, name: &str) -> Waiting {
+    fn wait_in_line(self: &Arc<Self>, handle: &Handle, name: &str) -> Result<Waiting, Refusal> {
         let mut lines = lock(&self.lines);
+        if lines.len() >= NAMES_MAX && !lines.contains_key(name) {
+            let detail = format!(
+                "programs have asked this node for queries of {NAMES_MAX} names within {KEPT:?}: use fewer names, and put the rest into the payload"
+            );
+            return Err(Refusal::new(Code::Overloaded, detail));
+        }
         let line = lines.entry(name.into()).or_insert_with(|| Line {
             queries: Arc::new(handle.answer_queries(Some(name.into())).into()),
             holds: 0,
+            keeper: None,
         });
         line.holds += 1;
-        Waiting {
+        Ok(Waiting {
             queries: line.queries.clone(),
             hold: Some(Hold {
                 taken: self.clone(),
                 name: name.into(),
             }),
-        }
+        })
     }
 }
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        let hold = self.hold.take();
+        let (Some(hold), Ok(runtime)) = (self.hold.take(), runtime::Handle::try_current()) else {
+            return;
+        };
+        let (taken, name) = (hold.taken.clone(), hold.name.clone());
         // If the runtime ends, it drops the task, and so the hold ends early.
-        if let Ok(runtime) = runtime::Handle::try_current() {
-            runtime.spawn(async move {
-                sleep(KEPT).await;
-                drop(hold);
-            });
+        let keeper = runtime.spawn(async move {
+            sleep(KEPT).await;
+            drop(hold);
+        });
+        let replace = |line: &mut Line| line.keeper.replace(keeper.abort_handle());
+        let former = lock(&taken.lines).get_mut(&name).and_then(replace);
+        if let Some(former) = former {
+            former.abort();
         }
     }
 }
@@ -135,8 +161,8 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn the_line_of_a_cancelled_request_ends() {
+    /// A node with its own runtime, and a runtime with virtual time for the test.
+    fn start() -> (Node, [runtime::Runtime; 2]) {
         let options = Options {
             cluster: format!("taken-{}", std::process::id()).parse().unwrap(),
             peer_port: Port {
@@ -146,13 +172,34 @@ mod tests {
             discovery: vec![Provider::Static(Vec::new())],
             ..Options::default()
         };
-        // The node has its own runtime, so that the test can use virtual time.
         let mut builder = runtime::Builder::new_current_thread();
         let real = builder.enable_all().build().unwrap();
         let node = real.block_on(Node::start(options)).unwrap();
+        (node, [real, builder.start_paused(true).build().unwrap()])
+    }
+
+    #[test]
+    fn many_requests_leave_few_names_and_one_task_for_each() {
+        let (node, [_real, paused]) = start();
+        let (handle, taken) = (node.handle(), Arc::new(Taken::default()));
+        let ask = async |name: usize| taken.next(&handle, &name.to_string(), Duration::ZERO).await;
+        paused.block_on(async {
+            for request in 0..3 * NAMES_MAX {
+                assert!(ask(request % NAMES_MAX).await.is_ok());
+            }
+            assert!(ask(NAMES_MAX).await.is_err());
+            sleep(KEPT / 2).await;
+            assert_eq!(paused.metrics().num_alive_tasks(), NAMES_MAX);
+            sleep(KEPT).await;
+            assert!(ask(NAMES_MAX).await.is_ok());
+        });
+    }
+
+    #[test]
+    fn the_line_of_a_cancelled_request_ends() {
+        let (node, [_real, paused]) = start();
         let (handle, taken) = (node.handle(), Arc::new(Taken::default()));
         let cancel = || assert!(taken.next(&handle, "load", KEPT).now_or_never().is_none());
-        let paused = builder.start_paused(true).build().unwrap();
         paused.block_on(async {
             cancel();
             sleep(KEPT / 2).await;
