@@ -82,6 +82,7 @@ pub use app::{App, Settings, WATCHERS_MAX};
 pub use auth::{BadLine, BadToken, Role, Token, Tokens, UnknownRole};
 pub use cluster::tell_status;
 pub use doctor::diagnosis;
+pub use log_limit::LogLimit;
 pub use port::Port;
 pub use routes::{client_router, health_router};
 pub use serve::{serve, serve_moving};

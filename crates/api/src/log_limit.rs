@@ -1,14 +1,27 @@
 //! Log limit: logs many events of the same kind in one line.
+//!
+//! Each source of events, such as an address, gets one line a minute. So a source with
+//! many events does not hide another one. If there are too many sources, the further
+//! ones share one line.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Time between two lines.
+/// Time between two lines of one source.
 const INTERVAL: Duration = Duration::from_secs(60);
+/// How many sources have their own lines.
+const SOURCES_MAX: usize = 16;
 
 /// Counts events of one kind until the next line is logged.
-#[derive(Debug, Default)]
-pub(crate) struct LogLimit(Mutex<Lines>);
+#[derive(Debug)]
+pub struct LogLimit<Source = ()>(Mutex<Sources<Source>>);
+
+#[derive(Debug)]
+struct Sources<Source> {
+    own: BTreeMap<Source, Lines>,
+    others: Lines,
+}
 
 #[derive(Debug, Default)]
 struct Lines {
@@ -17,20 +30,45 @@ struct Lines {
     events: u64,
 }
 
-impl LogLimit {
+impl<Source> Default for LogLimit<Source> {
+    fn default() -> Self {
+        Self(Mutex::new(Sources {
+            own: BTreeMap::new(),
+            others: Lines::default(),
+        }))
+    }
+}
+
+impl<Source: Ord> LogLimit<Source> {
     /// Counts an event. If it is time for a line, returns how many events there
     /// were since the last one. The caller then logs the line.
-    pub(crate) fn note(&self, now: Instant) -> Option<u64> {
-        let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        lines.events += 1;
-        let is_due = lines
-            .last_at
-            .is_none_or(|last_at| now.duration_since(last_at) >= INTERVAL);
-        if !is_due {
-            return None;
+    pub fn note(&self, now: Instant, source: Source) -> Option<u64> {
+        let mut sources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Sources { own, others } = &mut *sources;
+        if !own.contains_key(&source) && own.len() == SOURCES_MAX {
+            // The shared line reports the events that these sources have left.
+            let ended = own.extract_if(.., |_, lines| lines.is_due(now));
+            others.events += ended.map(|(_, lines)| lines.events).sum::<u64>();
+            if own.len() == SOURCES_MAX {
+                return others.note(now);
+            }
         }
-        lines.last_at = Some(now);
-        Some(std::mem::take(&mut lines.events))
+        own.entry(source).or_default().note(now)
+    }
+}
+
+impl Lines {
+    fn is_due(&self, now: Instant) -> bool {
+        self.last_at
+            .is_none_or(|last_at| now.duration_since(last_at) >= INTERVAL)
+    }
+
+    fn note(&mut self, now: Instant) -> Option<u64> {
+        self.events += 1;
+        self.is_due(now).then(|| {
+            self.last_at = Some(now);
+            std::mem::take(&mut self.events)
+        })
     }
 }
 
@@ -41,10 +79,20 @@ mod tests {
     #[test]
     fn the_first_event_has_a_line_and_the_next_line_counts_those_without() {
         let (limit, start) = (LogLimit::default(), Instant::now());
-        assert_eq!(limit.note(start), Some(1));
-        assert_eq!(limit.note(start), None);
-        assert_eq!(limit.note(start + INTERVAL / 2), None);
-        assert_eq!(limit.note(start + INTERVAL), Some(3));
-        assert_eq!(limit.note(start + INTERVAL), None);
+        assert_eq!(limit.note(start, "prober"), Some(1));
+        assert_eq!(limit.note(start, "prober"), None);
+        assert_eq!(limit.note(start + INTERVAL / 2, "prober"), None);
+        assert_eq!(limit.note(start + INTERVAL / 2, "client"), Some(1));
+        assert_eq!(limit.note(start + INTERVAL, "prober"), Some(3));
+        assert_eq!(limit.note(start + INTERVAL, "prober"), None);
+    }
+
+    #[test]
+    fn a_thousand_sources_cause_few_lines_and_new_ones_replace_them() {
+        let (limit, start) = (LogLimit::default(), Instant::now());
+        for (minute, sources) in [(0, 0..1_000), (1, 1_000..2_000)] {
+            let lines = sources.filter_map(|source| limit.note(start + INTERVAL * minute, source));
+            assert_eq!(lines.count(), SOURCES_MAX + 1);
+        }
     }
 }

@@ -7,7 +7,7 @@
 
 use std::future::{pending, ready};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
@@ -62,7 +62,7 @@ struct Shared {
     log: LogLimit,
     /// Limits the log lines about clients that use TLS on a port without it, or
     /// plain HTTP on a port with TLS.
-    protocols: LogLimit,
+    protocols: LogLimit<IpAddr>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -227,7 +227,8 @@ impl Port {
     /// Logs that a client uses TLS and this port does not, or the other way round.
     /// `spoken` is what the client uses: `http` or `tls`.
     pub(crate) fn note_protocol(&self, peer: SocketAddr, spoken: &'static str) {
-        let Some(times) = self.0.protocols.note(Instant::now()) else {
+        let address = peer.ip().to_canonical();
+        let Some(times) = self.0.protocols.note(Instant::now(), address) else {
             return;
         };
         let remedy = if spoken == "tls" {
@@ -235,7 +236,6 @@ impl Port {
         } else {
             "this port has TLS: the client has to use https://"
         };
-        let address = peer.ip().to_canonical();
         tracing::warn!(
             target: "dui", event = "wrong_protocol", spoken, %address, times, remedy,
         );
@@ -275,7 +275,7 @@ impl Port {
             return tracing::debug!(%error, "connection not accepted");
         }
         self.0.served.make_room();
-        if self.0.log.note(Instant::now()).is_some() {
+        if self.0.log.note(Instant::now(), ()).is_some() {
             tracing::warn!(
                 target: "dui", event = "accept_failed", %error, remedy = FILES_REMEDY,
             );

@@ -34,7 +34,7 @@ pub(crate) struct Failures([Reason; 5]);
 #[derive(Debug, Default)]
 struct Reason {
     count: AtomicU64,
-    log: LogLimit,
+    log: LogLimit<Option<IpAddr>>,
 }
 
 impl Failures {
@@ -62,7 +62,7 @@ impl Failures {
             return;
         };
         reason.count.fetch_add(1, Ordering::Relaxed);
-        if let Some(times) = reason.log.note(Instant::now()) {
+        if let Some(times) = reason.log.note(Instant::now(), client) {
             tracing::warn!(
                 target: "dui", event = "auth_failed", reason = code,
                 address = client.map(display), why, times,

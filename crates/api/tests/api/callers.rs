@@ -113,13 +113,18 @@ async fn a_failed_login_is_counted_and_logged_with_its_address() {
         let from = "10.0.0.9:50000".parse().unwrap();
         answer_to(ann.router(), request.unwrap(), from).await;
     }
+    let guess = Body::from(r#"{"name":"admin","password":"guess"}"#);
+    let other = Request::post("/v3/auth/authenticate").body(guess).unwrap();
+    answer_to(ann.router(), other, "10.0.0.8:50000".parse().unwrap()).await;
     let text = log.0.lock().unwrap().clone();
-    let line = r#"event="auth_failed" reason="wrong_token" address=10.0.0.9 "#;
-    assert!(text.contains(line), "{text}");
+    for address in ["10.0.0.9", "10.0.0.8"] {
+        let line = format!(r#"event="auth_failed" reason="wrong_token" address={address} "#);
+        assert_eq!(text.matches(&line).count(), 1, "{text}");
+    }
     let metrics = Request::get("/metrics").header("authorization", "Bearer read");
     let metrics = metrics.body(Body::empty()).unwrap();
     let page = crate::nodes::answer(dui_api::health_router(ann.app.clone()), metrics).await;
     let page = String::from_utf8(page.body).unwrap();
-    let counted = "dui_auth_failures_total{reason=\"wrong_token\"} 2\n";
+    let counted = "dui_auth_failures_total{reason=\"wrong_token\"} 3\n";
     assert!(page.contains(counted), "{page}");
 }
