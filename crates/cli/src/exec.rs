@@ -16,15 +16,17 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
-use nix::unistd::{Pid, getpgid, getsid};
+use nix::unistd::{Pid, getpgid, getsid, read};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::process::{Child, ChildStdin, Command};
+use tokio::process::{Child, ChildStderr, ChildStdin, Command};
 use tokio::time::{sleep, timeout};
 
 /// The time between SIGTERM and SIGKILL.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 /// The variable with the key of the lock for which a command runs.
 pub(crate) const LOCK: &str = "DUI_LOCK";
+/// How many bytes are kept of what a command writes to stderr.
+const STDERR_BYTES_MAX: usize = 1_024;
 
 /// A command, with its input and its variables.
 #[derive(Debug)]
@@ -36,6 +38,15 @@ pub(crate) struct Job {
     pub(crate) input: Vec<u8>,
     /// How long the command may take.
     pub(crate) time_max: Duration,
+}
+
+/// What a command has written.
+#[derive(Debug, Default)]
+pub(crate) struct Written {
+    /// The first bytes.
+    pub(crate) stdout: Vec<u8>,
+    /// The last bytes, at most [`STDERR_BYTES_MAX`].
+    pub(crate) stderr: Vec<u8>,
 }
 
 /// How a command has ended.
@@ -75,49 +86,60 @@ impl Job {
     /// # Errors
     /// If the command cannot be started.
     pub(crate) async fn run(self, cancelled: impl Future<Output = ()>) -> io::Result<End> {
-        let done = self.complete(Stdio::inherit(), 0, cancelled).await;
+        let done = self.complete(Stdio::inherit, 0, cancelled).await;
         done.map(|(end, _)| end)
     }
 
     /// Runs the command, and returns its output. If it writes more than
-    /// `bytes_max`, the rest is lost, and its next write fails.
+    /// `bytes_max` to stdout, the rest is lost, and its next write fails.
     ///
     /// # Errors
     /// If the command cannot be started.
-    pub(crate) async fn output(self, bytes_max: usize) -> io::Result<(End, Vec<u8>)> {
-        self.complete(Stdio::piped(), bytes_max, pending()).await
+    pub(crate) async fn output(self, bytes_max: usize) -> io::Result<(End, Written)> {
+        self.complete(Stdio::piped, bytes_max, pending()).await
     }
 
     async fn complete(
         mut self,
-        stdout: Stdio,
+        output: fn() -> Stdio,
         bytes_max: usize,
         cancelled: impl Future<Output = ()>,
-    ) -> io::Result<(End, Vec<u8>)> {
-        let (mut child, mut group) = self.start(stdout)?;
+    ) -> io::Result<(End, Written)> {
+        let (mut child, mut group) = self.start(output)?;
         let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
-        let mut output = Vec::new();
+        let mut stderr = child.stderr.take();
+        let mut written = Written::default();
         let ended = async {
             if let Some(stdout) = stdout {
                 let mut first = stdout.take(bytes_max as u64);
-                first.read_to_end(&mut output).await?;
+                first.read_to_end(&mut written.stdout).await?;
             }
             child.wait().await
         };
         let end = tokio::select! {
             ended = ended => {
                 group.release();
-                return Ok((ended?.into(), output));
+                ended?.into()
             }
             never = feed(stdin, &self.input) => match never {},
+            never = follow(stderr.as_mut(), &mut written.stderr) => match never {},
             () = sleep(self.time_max) => End::Late(self.time_max),
             () = cancelled => End::Cancelled,
         };
-        group.end(&mut child).await;
-        Ok((end, output))
+        if matches!(end, End::Late(_) | End::Cancelled) {
+            group.end(&mut child).await;
+        }
+        if let Some(stderr) = stderr {
+            // A process in the background may keep the pipe open. So do not wait for its
+            // end. One call reads all that a pipe holds.
+            let mut rest = vec![0; 64 << 10];
+            let length = read(stderr, &mut rest).unwrap_or(0);
+            keep_last(&mut written.stderr, &rest[..length]);
+        }
+        Ok((end, written))
     }
 
-    fn start(&mut self, stdout: Stdio) -> io::Result<(Child, Group)> {
+    fn start(&mut self, output: fn() -> Stdio) -> io::Result<(Child, Group)> {
         for (name, value) in &self.variables {
             // A key can contain a zero byte, but a variable cannot.
             self.command.env(name, value.replace('\0', "\\0"));
@@ -125,7 +147,8 @@ impl Job {
         let child = self
             .command
             .stdin(Stdio::piped())
-            .stdout(stdout)
+            .stdout(output())
+            .stderr(output())
             .process_group(0)
             .spawn()?;
         let group = Group::of(&child);
@@ -141,6 +164,22 @@ async fn feed(stdin: Option<ChildStdin>, input: &[u8]) -> Infallible {
         // `stdin` is dropped here, so the input ends.
     }
     pending().await
+}
+
+/// Reads stderr, and keeps its last bytes. This function never returns.
+async fn follow(stderr: Option<&mut ChildStderr>, last: &mut Vec<u8>) -> Infallible {
+    if let Some(stderr) = stderr {
+        let mut part = vec![0; 8 << 10];
+        while let Ok(length @ 1..) = stderr.read(&mut part).await {
+            keep_last(last, &part[..length]);
+        }
+    }
+    pending().await
+}
+
+fn keep_last(last: &mut Vec<u8>, part: &[u8]) {
+    last.extend(part);
+    last.drain(..last.len().saturating_sub(STDERR_BYTES_MAX));
 }
 
 /// The processes of a running command. They are stopped when this value is dropped.
@@ -273,9 +312,20 @@ mod tests {
     #[tokio::test]
     async fn a_command_that_writes_without_end_can_write_only_so_much() {
         let (end, output) = job("cat; echo more").output(100).await.unwrap();
-        assert_eq!((end, &output[..]), (End::Code(0), &b"{}\nmore\n"[..]));
+        assert_eq!((end, output.stdout), (End::Code(0), "{}\nmore\n".into()));
         let (end, output) = job("exec yes").output(100).await.unwrap();
-        assert!(end != End::Code(0) && output.len() == 100, "{end}");
+        assert!(end != End::Code(0) && output.stdout.len() == 100, "{end}");
+    }
+
+    #[tokio::test]
+    async fn the_end_of_stderr_is_kept_although_another_process_has_it_open() {
+        let script = "yes | head -c 300000 >&2; sleep 30 >/dev/null & echo $!; printf last >&2";
+        let (end, output) = job(script).output(100).await.unwrap();
+        let background = String::from_utf8(output.stdout).unwrap();
+        let background = Pid::from_raw(background.trim().parse().unwrap());
+        nix::sys::signal::kill(background, Signal::SIGKILL).unwrap();
+        assert_eq!((end, output.stderr.len()), (End::Code(0), STDERR_BYTES_MAX));
+        assert!(output.stderr.ends_with(b"y\nlast"));
     }
 
     #[tokio::test]

@@ -1,16 +1,25 @@
 //! Handler: runs the command of `dui run --handler` to answer queries.
 //!
 //! The command reads the payload of the query from stdin. Its output is the answer.
+//! Its stderr may repeat the payload, which comes from another node. So that text
+//! reaches the log only as a field of an event.
 
+use std::sync::Arc;
+use std::time::Instant;
+
+use dui_api::LogLimit;
 use dui_node::{Handle, QUERY_BYTES_MAX, Query};
 use tokio::task::JoinSet;
 
-use crate::exec::{End, Job};
+use crate::exec::{End, Job, Written};
 use crate::parent;
 use crate::signals::Signals;
 
 /// How many commands can run at the same time. Further queries wait.
 const TOGETHER_MAX: usize = 8;
+
+/// Limits the log lines for each name of a query and each reason.
+type Failures = LogLimit<(String, String)>;
 
 /// Why this process cannot run commands. `None` if it can.
 pub(crate) fn refusal() -> Option<&'static str> {
@@ -28,11 +37,12 @@ pub(crate) fn refusal() -> Option<&'static str> {
 pub(crate) async fn answer_queries(node: Handle, command: String, mut signals: Signals) {
     let mut queries = node.answer_queries(None);
     let mut running = JoinSet::new();
+    let failures = Arc::new(Failures::default());
     loop {
         tokio::select! {
             query = queries.next(), if running.len() < TOGETHER_MAX => match query {
                 Some(query) => {
-                    running.spawn(answer(command.clone(), query));
+                    running.spawn(answer(command.clone(), query, failures.clone()));
                 }
                 None => break,
             },
@@ -43,7 +53,7 @@ pub(crate) async fn answer_queries(node: Handle, command: String, mut signals: S
     running.shutdown().await;
 }
 
-async fn answer(command: String, query: Query) {
+async fn answer(command: String, query: Query, failures: Arc<Failures>) {
     let job = Job {
         command: parent::child(["sh", "-c", &command]),
         variables: vec![
@@ -56,18 +66,31 @@ async fn answer(command: String, query: Query) {
         input: query.payload.clone(),
         time_max: query.time_left(),
     };
-    let reason = match job.output(QUERY_BYTES_MAX + 1).await {
-        Ok((_, answer)) if answer.len() > QUERY_BYTES_MAX => {
+    let (end, Written { stdout, stderr }) = match job.output(QUERY_BYTES_MAX + 1).await {
+        Ok((end, written)) => (Ok(end), written),
+        Err(error) => (Err(error), Written::default()),
+    };
+    let stderr = String::from_utf8_lossy(stderr.trim_ascii());
+    let stderr = Some(&*stderr).filter(|text| !text.is_empty());
+    let reason = match end {
+        Ok(_) if stdout.len() > QUERY_BYTES_MAX => {
             format!("it wrote more than {QUERY_BYTES_MAX} bytes")
         }
-        Ok((End::Code(0), answer)) => {
+        Ok(End::Code(0)) => {
+            tracing::debug!(target: "dui", event = "handler_answered", query = query.name, stderr);
             // This may be too late. Then the node that has sent the query reports
             // it.
-            query.answer(answer);
+            query.answer(stdout);
             return;
         }
-        Ok((end, _)) => format!("it ended with {end}"),
+        // Each query has another time left, so the reason does not name it.
+        Ok(End::Late(_)) => "it got SIGTERM, because the time of the query was over".into(),
+        Ok(end) => format!("it ended with {end}"),
         Err(error) => format!("it cannot be started: {error}"),
     };
-    tracing::warn!(target: "dui", event = "handler_failed", query = query.name, reason);
+    if let Some(times) = failures.note(Instant::now(), (query.name.clone(), reason.clone())) {
+        tracing::warn!(
+            target: "dui", event = "handler_failed", query = query.name, reason, stderr, times,
+        );
+    }
 }

@@ -4,17 +4,31 @@
 //! The child asks the system to kill it when its parent dies. Otherwise, the
 //! command could continue without supervision. The child also unblocks all signals,
 //! because it has inherited the blocked signals of this process. Without that,
-//! SIGTERM would have no effect on the command. Then the child becomes the command.
+//! SIGTERM would have no effect on the command. If this process has raised its limit of
+//! open files, the child lowers the limit again. Then the child becomes the command.
 
 use std::ffi::{OsStr, OsString};
+use std::io;
 use std::os::unix::process::CommandExt;
+use std::sync::OnceLock;
 
 use nix::sys::prctl;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::getppid;
 use tokio::process::Command;
 
 use crate::failure::Failure;
+
+/// The soft limit of open files for commands, if this process has a higher one.
+static FILES: OnceLock<u64> = OnceLock::new();
+
+/// Raises the limit of open files for this process, but not for its commands.
+pub(crate) fn raise_own_file_limit() -> io::Result<()> {
+    let former = dui_node::raise_file_limit()?;
+    FILES.get_or_init(|| former);
+    Ok(())
+}
 
 /// Creates the child that becomes this command. `command` has the program and its
 /// arguments.
@@ -24,17 +38,24 @@ pub(crate) fn child(command: impl IntoIterator<Item: AsRef<OsStr>>) -> Command {
     let parent = std::process::id().to_string();
     child
         .arg0("dui")
-        .args(["lock", "-", "--parent", &parent, "--"])
+        .args(["lock", "-", "--parent", &parent])
+        .args(FILES.get().map(|files| format!("--files={files}")))
+        .arg("--")
         .args(command);
     child
 }
 
-/// Replaces this process by the command. Returns only if that fails.
-pub(crate) fn become_command(parent: i32, command: &[OsString]) -> Failure {
+/// Replaces this process by the command. Returns only if that fails. `files`: the
+/// soft limit of open files for the command.
+pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsString]) -> Failure {
     if let Err(failure) = end_with(parent, Signal::SIGKILL) {
         return failure;
     }
     let _ = SigSet::empty().thread_set_mask();
+    if let (Some(soft), Ok((_, hard))) = (files, getrlimit(Resource::RLIMIT_NOFILE)) {
+        // If this fails, the command runs with the higher limit.
+        let _ = setrlimit(Resource::RLIMIT_NOFILE, soft, hard);
+    }
     let (program, arguments) = match command {
         [program, arguments @ ..] => (program.as_os_str(), arguments),
         [] => (OsStr::new(""), command),

@@ -20,7 +20,7 @@ use dui_api::{Tls, Tokens};
 use dui_node::core::Keyring;
 use dui_node::{
     Descriptors, FILES_REMEDY, Handle, HostIp, LeaveOutcome, Location, Node, Options, Port,
-    Provider, raise_file_limit,
+    Provider,
 };
 use nix::sys::signal::Signal;
 use tokio::net::TcpListener;
@@ -31,7 +31,7 @@ use crate::args::{Cli, RunArgs};
 use crate::failure::{CONFIG, FAILED, Failure};
 use crate::listeners::{self, Listeners, Mover};
 use crate::log::{ALWAYS, Log, name_node};
-use crate::parent::end_with;
+use crate::parent::{end_with, raise_own_file_limit};
 use crate::screen::Screen;
 use crate::settings::{Loaded, LogFormat, Settings, as_variables, load_for, print, print_location};
 use crate::signals::{Children, Signals};
@@ -137,9 +137,7 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
     }
     let log = Log::new(settings.log_format.value, settings.log_level.value);
     log.install();
-    // Only `dui run` needs this. Other commands start programs, which would inherit
-    // the limit.
-    if let Err(error) = raise_file_limit() {
+    if let Err(error) = raise_own_file_limit() {
         tracing::warn!(
             target: "dui", event = "file_limit_not_raised", %error, remedy = FILES_REMEDY,
         );

@@ -51,9 +51,9 @@ impl Descriptors {
     }
 }
 
-/// Raises the soft limit of open files to the hard one, and returns the new limit.
-/// Call this only in a program that starts no other programs: they would inherit
-/// the limit, and those that use `select` fail above 1,024.
+/// Raises the soft limit of open files to the hard one, and returns the former soft
+/// limit. If you start other programs, give them the former limit: those that use
+/// `select` fail above 1,024.
 ///
 /// # Errors
 /// An error of the system. The limit is then unchanged.
@@ -62,7 +62,7 @@ pub fn raise_file_limit() -> io::Result<u64> {
     if soft < hard {
         setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
     }
-    Ok(hard)
+    Ok(soft)
 }
 
 #[cfg(test)]

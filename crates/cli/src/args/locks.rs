@@ -25,6 +25,9 @@ pub(crate) struct LockArgs {
     /// ends when its parent ends: see the module `parent`.
     #[arg(long, hide = true, value_name = "PID", requires = "command")]
     pub(crate) parent: Option<i32>,
+    /// The soft limit of open files for that command.
+    #[arg(long, hide = true, value_name = "N", requires = "parent")]
+    pub(crate) files: Option<u64>,
     /// This process guards the processes of a command until this time: see the
     /// module `guard`.
     #[arg(long, hide = true, value_name = "MS")]

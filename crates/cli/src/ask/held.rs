@@ -28,7 +28,7 @@ const TTL_MIN: Duration = Duration::from_secs(2);
 pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     let LockArgs { name, hold, .. } = args;
     if let Some(parent) = args.parent {
-        return Err(become_command(parent, &hold.command));
+        return Err(become_command(parent, args.files, &hold.command));
     }
     if let Some(ends_ms) = args.guard {
         return Err(guard::stand(&name, ends_ms));

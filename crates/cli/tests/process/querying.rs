@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
@@ -60,6 +61,30 @@ fn a_handler_that_fails_hangs_or_floods_costs_only_its_answer() {
     });
     assert_eq!(ann.exit_code(), Some(0));
     assert!(hangs.elapsed() < Duration::from_secs(20));
+}
+
+#[test]
+fn a_payload_in_the_stderr_of_a_handler_forges_no_line_of_the_log() {
+    let cluster = Cluster::new("loud-handler");
+    let ann = cluster.start("ann", &["--handler", "cat >&2; exit 1"]);
+    let forged = "\n{\"event\":\"forged\"}\n\x1b[2J";
+    for name in ["first", "second"] {
+        assert_eq!(ann.ask(&["query", name, forged]).status.code(), Some(1));
+    }
+    let failed = ann.says("handler_failed", |line| line["query"] == "second");
+    assert_eq!(failed["stderr"], forged.trim_ascii());
+    assert!(!ann.said("forged"));
+}
+
+#[test]
+fn a_handler_has_the_limit_of_open_files_with_which_the_node_was_started() {
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    // Each test has a process of its own.
+    setrlimit(Resource::RLIMIT_NOFILE, 333, hard).unwrap();
+    let cluster = Cluster::new("handler-files");
+    let ann = cluster.start("ann", &["--handler", "echo limit $(ulimit -Sn)"]);
+    let told = stdout(&ann.ask(&["query", "files"]));
+    assert!(told.contains("limit 333"), "{told}");
 }
 
 #[test]
