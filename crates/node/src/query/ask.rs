@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::QUERY_TIME_MAX;
-use super::desk::Query;
+use super::desk::{Desk, Query};
 use super::wire::{Question, Reply};
 use crate::core_handle::{CoreHandle, HandleError};
 use crate::handle::Handle;
@@ -54,7 +54,14 @@ pub enum NoAnswer {
 #[derive(Debug)]
 pub struct Queries {
     received: mpsc::Receiver<Query>,
+    desk: Arc<Desk>,
     core: CoreHandle,
+}
+
+impl Drop for Queries {
+    fn drop(&mut self) {
+        self.desk.close(&mut self.received);
+    }
 }
 
 impl Queries {
@@ -74,6 +81,7 @@ impl Handle {
     pub fn answer_queries(&self, name: Option<String>) -> Queries {
         Queries {
             received: self.desk.open(name),
+            desk: self.desk.clone(),
             core: self.core.clone(),
         }
     }

@@ -57,10 +57,14 @@ impl Desk {
     /// without another program.
     pub(super) fn open(&self, name: Option<String>) -> mpsc::Receiver<Query> {
         let (queries, received) = mpsc::channel(WAITING_MAX);
-        let mut programs = self.programs();
-        programs.retain(|program| !program.queries.is_closed());
-        programs.push(Program { name, queries });
+        self.programs().push(Program { name, queries });
         received
+    }
+
+    /// Removes the program that receives these queries, and frees its memory.
+    pub(super) fn close(&self, received: &mut mpsc::Receiver<Query>) {
+        received.close();
+        self.programs().retain(|it| !it.queries.is_closed());
     }
 
     /// Passes a query to its program, and returns the program's answer.
@@ -151,6 +155,14 @@ mod tests {
         program(&desk, Some("load"), "load");
         assert_eq!(asked(&desk, "load").await, Reply::Answer("load".into()));
         assert_eq!(asked(&desk, "mood").await, Reply::Answer("any".into()));
+    }
+
+    #[test]
+    fn a_program_that_has_ended_leaves_nothing_behind() {
+        let desk = Desk::default();
+        let (mut ended, _other) = (desk.open(None), desk.open(None));
+        desk.close(&mut ended);
+        assert_eq!(desk.programs().len(), 1);
     }
 
     #[tokio::test(start_paused = true)]
