@@ -96,9 +96,10 @@ impl InFlight {
     }
 
     /// Takes the bytes of a stream's next message. They count until the client has
-    /// received the message.
-    pub(crate) fn message(&self, bytes: Bytes) -> Result<Bytes, BudgetFull> {
-        if bytes.len() <= self.0.free {
+    /// received the message. `lasts`: the stream may last for days. Its small messages
+    /// never count, so that a full budget does not end a watch.
+    pub(crate) fn message(&self, bytes: Bytes, lasts: bool) -> Result<Bytes, BudgetFull> {
+        if bytes.len() <= if lasts { FREE_BYTES } else { self.0.free } {
             return Ok(bytes);
         }
         let account = self.0.account.another();

@@ -29,6 +29,7 @@ pub(super) struct Answer {
     body: Body,
     protocol: Protocol,
     in_flight: Option<InFlight>,
+    is_stream: bool,
     /// Checks whether the client's token is still valid. Only streams need this. If
     /// a client reads slowly, the next frame is always ready. Then there is no
     /// pause in which the stream could end.
@@ -85,6 +86,7 @@ impl Answer {
             body,
             protocol,
             in_flight,
+            is_stream,
             permit: is_stream.then(|| client.permit()).flatten(),
             length: Length::Short(client),
             _slots: slots,
@@ -97,7 +99,7 @@ impl Answer {
             return Some(Ok(frame));
         };
         match frame.into_data() {
-            Ok(message) => match in_flight.message(message) {
+            Ok(message) => match in_flight.message(message, self.is_stream) {
                 Ok(message) => Some(Ok(Frame::data(message))),
                 Err(full) => self.end(&overloaded(full)),
             },
