@@ -25,8 +25,9 @@ use tokio::time::{sleep, timeout};
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 /// The variable with the key of the lock for which a command runs.
 pub(crate) const LOCK: &str = "DUI_LOCK";
-/// How many bytes are kept of what a command writes to stderr.
-const STDERR_BYTES_MAX: usize = 1_024;
+/// How many bytes are kept of what a command writes to stderr. A field of the log has
+/// room for them.
+const STDERR_BYTES_MAX: usize = 400;
 
 /// A command, with its input and its variables.
 #[derive(Debug)]
