@@ -1,6 +1,7 @@
 """The API: clients open many connections, send half requests, and do not read their responses."""
 
 import concurrent.futures
+import contextlib
 import http.client
 import json
 import os
@@ -115,10 +116,12 @@ def warm(node):
 @case(2, "the soft limit of open files is raised to the hard one, in the node alone")
 def raised(stage):
     with_files(stage, 256, 4_096)
-    node = started(stage)
+    node = started(stage, "--handler", "ulimit -Sn")
     limits = pathlib.Path(f"/proc/{node.process.pid}/limits").read_text()
     soft, hard = next(line.split()[3:5] for line in limits.splitlines() if "open files" in line)
     stage.must((soft, hard) == ("4096", "4096"), f"started with 256 of 4,096, it has {soft} of {hard}")
+    answer = node.post("/v1/queries/files")["answers"][0]["payload"].strip()
+    stage.must(answer == "256", f"its handler has {answer}")
 
 
 @case(2, "a host without the key that opens 520 connections to each port keeps nobody from anything", namespace=False)
@@ -152,6 +155,31 @@ def silenced(stage):
     cluster.read()
     failed = [line["event"] for line in node.lines if line["level"] in ("warn", "error")]
     stage.must(not failed, f"nothing failed{lab.listed(failed)}")
+    close(held)
+
+
+@case(2, "hosts that the client port refuses share 16 connections, which are soon closed")
+def refused_hosts(stage):
+    hosts = net.hosts(stage, 7)
+    cluster = net.HostCluster(stage, hosts[:1], key=stage.key_file())
+    node = started(stage, cluster=cluster)
+
+    def accepted():
+        """The connections of the client port for which the node has a descriptor."""
+        rows = [line.split() for line in pathlib.Path(f"/proc/{node.process.pid}/net/tcp").read_text().splitlines()]
+        listens = "0A"
+        return sum(row[1].endswith(f":{7777:X}") and row[3] != listens and row[9] != "0" for row in rows[1:])
+
+    held = []
+    for host in hosts[1:]:
+        with host.entered():
+            held += connected((hosts[0].ip, 7777), 50)
+    # The node has accepted all of them when it answers a later one.
+    with hosts[1].entered():
+        status, _, _ = ask((hosts[0].ip, 7777), "/v1/self")
+    kept = accepted()
+    stage.must(status == 403 and 0 < kept <= 16, f"{len(held)} connections of 6 hosts: {kept} are open; one more gets {status}")
+    net.wait_for("all of them are closed", lambda: accepted() == 0, 5)
     close(held)
 
 
@@ -246,6 +274,62 @@ def unread(stage):
     stays_small(stage, node, "unread answers", attack, 110)
     results = node.post("/v1/batch", reads)["results"]
     stage.must(all(one["status"] == 200 for one in results), "alone, the largest batch is answered")
+
+
+def http2_frame(kind, flags, stream, payload=b""):
+    return struct.pack(">I", len(payload))[1:] + struct.pack(">BBI", kind, flags, stream) + payload
+
+
+def unfinished_streams(to, count, body):
+    """Opens this number of requests on one connection of HTTP/2 (RFC 9113). Each sends
+    this body, and does not end. Returns the socket.
+    """
+    data, headers, settings, window_update, end_headers = 0, 1, 4, 8, 4
+    fields = {":method": "PUT", ":scheme": "http", ":path": "/v1/shared/key", ":authority": "127.0.0.1"}
+    head = b"".join(b"\0" + b"".join(bytes([len(text)]) + text.encode() for text in field) for field in fields.items())
+    one = socket.create_connection(to, timeout=5)
+    one.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + http2_frame(settings, 0, 0))
+    window = 65_535
+    # The node ends the connection if it has refused too many requests.
+    with one.makefile("rb") as frames, contextlib.suppress(ConnectionError, struct.error):
+        for stream in range(1, 2 * count, 2):
+            while window < len(body):
+                length, kind, _, of = struct.unpack(">IBBI", b"\0" + frames.read(9))
+                payload = frames.read(length)
+                window += int.from_bytes(payload, "big") if (kind, of) == (window_update, 0) else 0
+            one.sendall(http2_frame(headers, end_headers, stream, head) + http2_frame(data, 0, stream, body))
+            window -= len(body)
+    return one
+
+
+@case(3, "thousands of small, unfinished requests of HTTP/2 keep to the budget, which is a flag")
+def small_streams(stage):
+    for flags, budget_mib in ((), 64), (("--request-memory", "16MiB"), 16):
+        node = started(stage, *flags)
+        warm(node)
+        count = budget_mib * 200 // 16
+        attack = lambda: [unfinished_streams(address(node.client), count, b"v" * 16_000) for _ in range(16)]
+        stays_small(stage, node, f"{16 * count:,} requests, {budget_mib} MiB", attack, budget_mib * 110 // 64)
+        stage.end_processes()
+
+
+@case(3, "a client that asks for queries of ever new names needs little memory")
+def query_names(stage):
+    node = started(stage)
+    warm(node)
+
+    def ask_for(first):
+        connection = http.client.HTTPConnection(*address(node.client), timeout=10)
+        for number in range(first, first + 2_000):
+            connection.request("POST", f"/v1/queries/{number}/next?timeout=1ms")
+            connection.getresponse().read()
+        return connection
+
+    def attack():
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            return list(pool.map(ask_for, range(0, 16_000, 2_000)))
+
+    stays_small(stage, node, "16,000 names", attack, 16)
 
 
 @case(3, "12 restores at a time need little memory")

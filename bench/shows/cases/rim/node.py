@@ -202,11 +202,11 @@ def disk_frozen(case):
         case.must(answered == 500 and slowest < 1.0 and torn == 0, "the node goes on, and its log is complete")
 
 
-@case(7, "signals work while a pipe is read as key or configuration that nobody writes")
+@case(7, "signals work while a pipe is read as key, configuration or tokens that nobody writes")
 def pipes_as_files(case):
     fifo = case.dir / "fifo"
     os.mkfifo(fifo, 0o600)
-    for flag in ("--key-file", "--config"):
+    for flag in ("--key-file", "--config", "--token-file"):
         for numbers, right in (([signal.SIGTERM], 0), ([signal.SIGINT], 0), ([signal.SIGQUIT], 131)):
             node = case.spawn([case.binary, "run", flag, str(fifo)])
             until("it waits for the pipe", lambda: "dui-signals" in threads(node.pid), 5)
