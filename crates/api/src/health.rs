@@ -14,7 +14,7 @@ use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use dui_client::{Code, Health, Problem};
-use dui_node::core::{Member, MemberState};
+use dui_node::core::MemberState;
 use dui_node::{LeaderState, LeaderStatus};
 
 use crate::answer::Json;
@@ -81,9 +81,8 @@ pub(crate) async fn ready(State(app): State<App>) -> Answer {
         return Err(Refusal::new(Code::NotReady, reason));
     }
     let leadership = ask_within(LIVE_TIMEOUT, app.handle().leader()).await?;
-    let members = ask_within(LIVE_TIMEOUT, app.handle().members()).await?;
-    let alive = |member: &&Member| member.state == MemberState::Alive;
-    let others = members.iter().filter(alive).count() > 1;
+    let members = ask_within(LIVE_TIMEOUT, app.handle().state_counts()).await?;
+    let others = members.of(MemberState::Alive) > 1;
     Err(Refusal::new(Code::NotReady, lacking(&leadership, others)))
 }
 
@@ -120,7 +119,7 @@ pub(crate) async fn metrics(
     let handle = app.handle();
     let scraped = metrics::Scraped {
         counters: ask(handle.counters()).await?,
-        members: ask(handle.members()).await?,
+        members: ask(handle.state_counts()).await?,
         this: ask(handle.this()).await?,
         shared: ask(handle.shared()).await?,
         leadership: ask(handle.leader()).await?,

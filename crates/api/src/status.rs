@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use dui_client::{DiskUse, MemberCounts, NodeStatus, SharedUse};
-use dui_node::core::{Member, MemberState, Role};
+use dui_node::core::{MemberState, Role, StateCounts};
 
 use crate::answer::Json;
 use crate::app::App;
@@ -25,7 +25,7 @@ pub(crate) async fn of(app: &App) -> Result<NodeStatus, Refusal> {
     let handle = app.handle();
     let this = ask(handle.this()).await?;
     let health = ask(handle.status()).await?;
-    let members = ask(handle.members()).await?;
+    let members = ask(handle.state_counts()).await?;
     let found = ask(handle.discovery()).await?;
     let shared = ask(handle.shared()).await?;
     let leadership = ask(handle.leader()).await?;
@@ -49,7 +49,7 @@ pub(crate) async fn of(app: &App) -> Result<NodeStatus, Refusal> {
         build: app.build().into(),
         cluster: this.cluster.to_string(),
         leader: convert::leader(&leadership),
-        members: counts(&members),
+        members: counts(members),
         key: this.key.map(|key| key.to_string()),
         providers: convert::discovery(&handle.providers(), &found).providers,
         shared: SharedUse {
@@ -61,11 +61,8 @@ pub(crate) async fn of(app: &App) -> Result<NodeStatus, Refusal> {
     })
 }
 
-fn counts(members: &[Member]) -> MemberCounts {
-    let of = |state: MemberState| {
-        let these = members.iter().filter(|member| member.state == state);
-        these.count() as u64
-    };
+fn counts(members: StateCounts) -> MemberCounts {
+    let of = |state| members.of(state) as u64;
     MemberCounts {
         alive: of(MemberState::Alive),
         suspect: of(MemberState::Suspect),

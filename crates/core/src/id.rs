@@ -195,10 +195,19 @@ impl Label {
         }
     }
 
+    /// The bytes have the same order as the text, and need no check of the encoding.
+    fn as_bytes(&self) -> &[u8] {
+        match self {
+            Self::Short { len, bytes } => &bytes[..usize::from(*len)],
+            Self::Long(text) => text.as_bytes(),
+        }
+    }
+
     fn as_str(&self) -> &str {
         match self {
-            Self::Short { len, bytes } => std::str::from_utf8(&bytes[..usize::from(*len)])
-                .expect("a label is made of a whole text"),
+            Self::Short { .. } => {
+                std::str::from_utf8(self.as_bytes()).expect("a label is made of a whole text")
+            }
             Self::Long(text) => text,
         }
     }
@@ -206,7 +215,7 @@ impl Label {
 
 impl PartialEq for Label {
     fn eq(&self, other: &Self) -> bool {
-        self.as_str() == other.as_str()
+        self.as_bytes() == other.as_bytes()
     }
 }
 
@@ -220,7 +229,7 @@ impl PartialOrd for Label {
 
 impl Ord for Label {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.as_str().cmp(other.as_str())
+        self.as_bytes().cmp(other.as_bytes())
     }
 }
 

@@ -50,7 +50,8 @@ pub use peer::{
     Config, Counters, DiscoveryInfo, Dropped, EXAMINATION_LASTS, EXAMINED_MAX, EndOfStream, Event,
     ExamineAlso, Fatal, ForgetError, ForgetReason, Histogram, Holdings, Input, Known,
     LEADER_NUMBER_MAX, LeaderNews, Member, MemberState, Output, Peer, ProviderInfo, PublishError,
-    Record, Refusal, Role, SelfInfo, StreamId, Timer, UNREACHABLE_REMEDY, UserEvent, Why, WhyEntry,
+    Record, Refusal, Role, SelfInfo, StateCounts, StreamId, Timer, UNREACHABLE_REMEDY, UserEvent,
+    Why, WhyEntry,
 };
 pub use seal::Stranger;
 pub use tuning::Tuning;

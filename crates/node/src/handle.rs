@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dui_core::{
     Acks, Counters, DiscoveryInfo, Entry, Histogram, Member, NodeId, Now, Peer, SelfInfo,
-    SharedChoice, SharedInfo, UserEvent, Why,
+    SharedChoice, SharedInfo, StateCounts, UserEvent, Why,
 };
 use tokio::sync::{Mutex, oneshot};
 
@@ -104,9 +104,15 @@ impl Handle {
     /// # Errors
     /// [`HandleError::Stopped`].
     pub async fn members(&self) -> Result<Vec<Member>, HandleError> {
-        let mut members = self.core.ask(|peer, _| peer.members()).await?;
-        members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
-        Ok(members)
+        self.core.ask(|peer, _| peer.members()).await
+    }
+
+    /// The number of members in each state, including this node.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn state_counts(&self) -> Result<StateCounts, HandleError> {
+        self.core.ask(|peer, _| peer.state_counts()).await
     }
 
     /// Why a member is in its state; `None` for an unknown id.

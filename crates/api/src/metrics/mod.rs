@@ -6,7 +6,7 @@
 mod page;
 mod process;
 
-use dui_node::core::{Counters, Histogram, Member, MemberState, SelfInfo, SharedInfo};
+use dui_node::core::{Counters, Histogram, MemberState, SelfInfo, SharedInfo, StateCounts};
 use dui_node::{Budget, GroupInfo, LeaderState, LeaderStatus};
 
 pub(crate) use page::CONTENT_TYPE;
@@ -24,7 +24,7 @@ const STATES: [MemberState; 4] = [
 #[derive(Debug)]
 pub(crate) struct Scraped {
     pub(crate) counters: Counters,
-    pub(crate) members: Vec<Member>,
+    pub(crate) members: StateCounts,
     pub(crate) this: SelfInfo,
     pub(crate) shared: SharedInfo,
     pub(crate) leadership: LeaderStatus,
@@ -116,10 +116,7 @@ impl Page {
             "Members by state, this node included.",
         );
         for state in STATES {
-            let count = members
-                .iter()
-                .filter(|member| member.state == state)
-                .count();
+            let count = members.of(state);
             self.sample("dui_members", &[("state", state.as_str())], count);
         }
         let awareness = "This node's own health: 0 is well, 8 is starved.";

@@ -3,7 +3,9 @@
 use super::Peer;
 use crate::clock::Now;
 use crate::id::NodeId;
-use crate::types::{Counters, DiscoveryInfo, Holdings, Member, MemberState, Record, SelfInfo, Why};
+use crate::types::{
+    Counters, DiscoveryInfo, Holdings, Member, MemberState, Record, SelfInfo, StateCounts, Why,
+};
 use crate::wire;
 
 impl Peer {
@@ -31,6 +33,12 @@ impl Peer {
             .collect();
         members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
         members
+    }
+
+    /// Counts all members, including this node. This needs no copy of the list.
+    pub fn state_counts(&self) -> StateCounts {
+        let members = self.membership.table().iter();
+        members.map(|entry| entry.state).collect()
     }
 
     /// One member.

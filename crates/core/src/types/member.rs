@@ -42,6 +42,27 @@ pub enum MemberState {
     Left,
 }
 
+/// The number of members in each state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StateCounts([usize; 4]);
+
+impl StateCounts {
+    /// The number of members in this state.
+    pub fn of(&self, state: MemberState) -> usize {
+        self.0[state as usize]
+    }
+}
+
+impl FromIterator<MemberState> for StateCounts {
+    fn from_iter<States: IntoIterator<Item = MemberState>>(states: States) -> Self {
+        let mut counts = Self::default();
+        for state in states {
+            counts.0[state as usize] += 1;
+        }
+        counts
+    }
+}
+
 impl MemberState {
     /// `alive`, `suspect`, `failed` or `left`.
     pub fn as_str(self) -> &'static str {
