@@ -54,6 +54,9 @@ def noise(lines):
         began = time.monotonic()
         answered += ask("POST", f"/v1/events/noise-{number}", b"x" * 300)[0] == 201
         slowest = max(slowest, time.monotonic() - began)
+        # If the node has stopped, each further request would wait for its timeout.
+        if answered <= number:
+            break
     return answered, slowest
 
 
