@@ -408,19 +408,24 @@ mod tests {
         lines.add("last\n");
         lines.finish(PATIENCE);
         let text = reading.join().unwrap().unwrap();
-        let mut read = text.lines();
-        let kept = read
-            .by_ref()
-            .enumerate()
-            .map_while(|(number, text)| (format!("{text}\n") == line(number)).then_some(()))
-            .count();
-        // The thread may have taken no lines before the queue was full.
-        let one_more = (kept + 1) * line(0).len();
-        assert!(one_more > QUEUE_BYTES_MAX, "{kept} lines");
-        // `map_while` has already removed the first line that does not match.
-        let gap = text.lines().nth(kept).unwrap();
-        assert_eq!(gap, format!("dui: {} lines dropped", all - kept));
-        assert_eq!(read.collect::<Vec<_>>(), ["last"]);
+        // If the thread began after the queue was full, there are two gaps.
+        let (mut next, mut dropped) = (0, 0);
+        for text in text.strip_suffix("last\n").unwrap().split_inclusive('\n') {
+            match text.strip_suffix(" lines dropped\n") {
+                Some(gap) => {
+                    let count: usize = gap.strip_prefix("dui: ").unwrap().parse().unwrap();
+                    (next, dropped) = (next + count, dropped + count);
+                }
+                None => {
+                    assert_eq!(text, line(next));
+                    next += 1;
+                }
+            }
+        }
+        assert_eq!(next, all);
+        assert!(dropped > 0);
+        let one_more = (all - dropped + 1) * line(0).len();
+        assert!(one_more > QUEUE_BYTES_MAX, "{dropped} of {all} lines");
     }
 
     /// This happens when hundreds of nodes start on one machine.
