@@ -15,10 +15,11 @@ use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::state::Command;
 
 use super::super::{FILE_BYTES_MIN, open_on};
-use crate::group::{Group, Lane, ResponseFuture, Transport, Unreached};
+use crate::group::{Group, GroupError, Lane, ResponseFuture, Transport, Unreached};
 use crate::rpc::Request;
 
 const CLUSTER: ClusterId = ClusterId(7);
+const WRITTEN_WITHIN: Duration = Duration::from_secs(20);
 pub(super) const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// Managers in one process, each with a disk.
@@ -87,13 +88,28 @@ impl Cluster {
             cluster.start(id).await;
         }
         cluster.begin().await;
-        let leader = cluster.leader().await;
         let created = Command::Decide {
             decision: Decision::Created,
             base: 0,
         };
-        cluster.group(leader).unwrap().write(created).await.unwrap();
+        let leader = cluster.write(created).await;
         (cluster, leader)
+    }
+
+    /// Writes a record as soon as a leader accepts it, and returns that leader. A new
+    /// leader refuses records until a majority has answered it.
+    pub(super) async fn write(&self, record: Command) -> NodeId {
+        let began = Instant::now();
+        loop {
+            let leader = self.leader().await;
+            match self.group(leader).unwrap().write(record.clone()).await {
+                Ok(_) => return leader,
+                Err(GroupError::NotLeader(_)) if began.elapsed() < WRITTEN_WITHIN => {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+                Err(error) => panic!("{error}"),
+            }
+        }
     }
 
     pub(super) async fn begin(&self) {

@@ -11,7 +11,7 @@ use dui_managers::state::Command;
 use dui_managers::status::RaftStatus;
 
 use super::cluster::{ALL, Cluster, each, until};
-use crate::group::{Group, GroupError, Lane, ResponseFuture, Transport, Unreached};
+use crate::group::{Group, Lane, ResponseFuture, Transport, Unreached};
 
 /// Longer than an election waits for a vote on fast disks.
 const SLOW: Duration = Duration::from_millis(700);
@@ -107,20 +107,7 @@ async fn a_fast_and_a_slow_disk_elect_one_of_them() {
         manager: NodeId(9),
         demoted: true,
     };
-    let written = async {
-        loop {
-            let leader = cluster.leader().await;
-            match cluster.group(leader).unwrap().write(record.clone()).await {
-                Ok(_) => return leader,
-                Err(GroupError::NotLeader(_)) => {
-                    tokio::time::sleep(Duration::from_millis(50)).await
-                }
-                Err(error) => panic!("{error}"),
-            }
-        }
-    };
-    let second = tokio::time::timeout(Duration::from_secs(20), written).await;
-    assert!(rest.contains(&second.expect("a leader that writes")));
+    assert!(rest.contains(&cluster.write(record).await));
     for group in cluster.groups() {
         group.stop().await;
     }
