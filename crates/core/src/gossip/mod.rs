@@ -8,13 +8,14 @@
 //!
 //! An arrival goes to fewer neighbours, and is not repaired here. Each node
 //! still gets several copies, and a probe shows if a node has missed it. While
-//! members arrive one after another, several arrivals share a packet, because
-//! each packet costs its receiver more time than the rumors in it.
+//! members arrive one after another, several arrivals
+//! [share a packet](batching).
 //!
 //! Sources: Kermarrec, Massoulié, Ganesh (TPDS 2003), for flooding on random
 //! regular graphs. Leitão, Pereira, Rodrigues (SRDS 2007), for the later
 //! sending of ids, which Plumtree calls lazy push.
 
+mod batching;
 mod events;
 mod rings;
 mod window;
@@ -23,11 +24,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::bugs::{Bug, Bugs};
-use crate::clock::Mono;
-use crate::id::{MessageCounter, NodeId};
+use crate::clock::{Mono, Now};
+use crate::id::{Incarnation, MessageCounter, NodeId};
 use crate::tuning::Tuning;
 use crate::types::Timer;
 use crate::wire::{Body, Rumor, RumorId};
+use batching::Batching;
 pub(crate) use events::EventLog;
 use rings::Rings;
 pub(crate) use window::JUMP_MAX;
@@ -38,16 +40,6 @@ const KEPT: Duration = Duration::from_secs(5);
 /// Maximum number and bytes of kept rumors. The oldest ones are dropped first.
 const KEPT_MAX: usize = 1_024;
 const KEPT_BYTES_MAX: usize = 8 << 20;
-/// More rumors than this within [`STORM_SPAN`] count as a storm. In a storm,
-/// all rumors wait a short time, so that several of them share a packet.
-const STORM_RUMORS: usize = 8;
-const STORM_SPAN: Duration = Duration::from_millis(100);
-/// The same number of arrivals within this time is a wave. In a wave, arrivals wait for
-/// one another, so that fewer packets wake up the members. They wait one
-/// [`Tuning::storm_batch`] for each 40 members.
-const WAVE_SPAN: Duration = Duration::from_secs(1);
-const MEMBERS_FOR_BATCH: usize = 40;
-const BATCHES_MAX: usize = 15;
 /// How many times a pull without an answer is repeated. Each repetition asks
 /// the next node that has named the rumor, because one node may be blocked or
 /// reachable only by stream. To wait for the next id would take longer.
@@ -116,8 +108,7 @@ pub(crate) struct Gossip {
     pulls: BTreeMap<RumorId, Pull>,
     /// When each pull is repeated or ends.
     pulls_due: BTreeSet<(Mono, RumorId)>,
-    /// When the latest rumors came, and when the latest arrivals came.
-    latest: [VecDeque<Mono>; 2],
+    batching: Batching,
     budget: f64,
     budget_at: Mono,
     bugs: Bugs,
@@ -137,7 +128,7 @@ impl Gossip {
             repairs: BTreeMap::new(),
             pulls: BTreeMap::new(),
             pulls_due: BTreeSet::new(),
-            latest: [VecDeque::new(), VecDeque::new()],
+            batching: Batching::new(tuning.storm_batch),
             budget: BUDGET_MAX,
             budget_at: now,
             bugs,
@@ -172,14 +163,9 @@ impl Gossip {
         self.rings.full().contains(&id)
     }
 
-    /// How long arrivals wait for one another. `None` if there is no wave, or if its
-    /// last arrival is older than two such waits.
+    /// How long arrivals wait for one another. `None` if there is no wave.
     pub(crate) fn wave(&self, now: Mono) -> Option<Duration> {
-        let [_, arrivals] = &self.latest;
-        let batches = BATCHES_MAX.min(self.rings.members() / MEMBERS_FOR_BATCH);
-        let wait = self.tuning.storm_batch * batches as u32;
-        let goes_on = arrivals.back().is_some_and(|last| now < *last + wait * 2);
-        (goes_on && are_many(arrivals, now, WAVE_SPAN)).then_some(wait)
+        self.batching.wave(now, self.rings.members())
     }
 
     // --- members ---
@@ -187,6 +173,11 @@ impl Gossip {
     /// A member is alive now.
     pub(crate) fn joined(&mut self, id: NodeId) {
         self.rings.joined(id);
+    }
+
+    /// The record of another node has named a new member with this incarnation.
+    pub(crate) fn named(&mut self, now: Now, incarnation: Incarnation) {
+        self.batching.appeared(now, incarnation);
     }
 
     /// A member is no longer alive.
@@ -341,15 +332,7 @@ impl Gossip {
     /// Plans when to send the new rumor, together with all others that wait.
     /// `arrives`: the rumor is an arrival.
     fn schedule_flush(&mut self, now: Mono, arrives: bool) {
-        let [rumors, arrivals] = &mut self.latest;
-        note(rumors, now);
-        // In a storm, send fewer and fuller packets.
-        let mut wait = self.tuning.storm_batch * u32::from(are_many(rumors, now, STORM_SPAN));
-        if arrives {
-            note(arrivals, now);
-            wait = self.wave(now).unwrap_or(wait);
-        }
-        let at = now + wait;
+        let at = now + self.batching.wait(now, arrives, self.rings.members());
         self.flush_at = Some(self.flush_at.map_or(at, |planned| planned.min(at)));
     }
 
@@ -448,20 +431,6 @@ impl Gossip {
     }
 }
 
-/// Notes one more of the latest rumors.
-fn note(latest: &mut VecDeque<Mono>, now: Mono) {
-    latest.push_back(now);
-    if latest.len() > STORM_RUMORS {
-        latest.pop_front();
-    }
-}
-
-/// Whether [`STORM_RUMORS`] of the latest rumors came within this time.
-fn are_many(latest: &VecDeque<Mono>, now: Mono, span: Duration) -> bool {
-    let first = latest.front().filter(|_| latest.len() == STORM_RUMORS);
-    first.is_some_and(|first| now.saturating_sub(*first) < span)
-}
-
 /// Whether this is the first rumor of a node that has just started.
 fn is_arrival(rumor: &Rumor) -> bool {
     matches!(rumor.body, Body::Alive(_)) && rumor.id.counter == MessageCounter(1)
@@ -486,7 +455,7 @@ mod tests {
     use std::net::SocketAddr;
 
     use super::*;
-    use crate::id::{Incarnation, RunId};
+    use crate::id::RunId;
     use crate::types::Role;
     use crate::wire::{MemberInfo, Subject};
 
@@ -562,7 +531,7 @@ mod tests {
             gossip.spread(now, arrival(1_000 + n), None);
             gossip.on_time(now, &live);
         }
-        let longest = Tuning::default().storm_batch * BATCHES_MAX as u32;
+        let longest = Tuning::default().storm_batch * batching::BATCHES_MAX as u32;
         assert_eq!(gossip.deadline(), Some((now + longest, Timer::Gossip)));
         let id = rumor();
         let body = Body::Left(Subject {

@@ -156,6 +156,7 @@ impl Peer {
         if unknown && live && heard == Heard::News {
             let known = self.membership.live().len();
             self.member_sync.named(now.mono, known);
+            self.rumors.gossip.named(now, info.incarnation);
         }
         if unknown && !live && info.id != self.config.id && !self.membership.is_forgotten(info.id) {
             // The sender says that this node is gone. Greet it, because it may

@@ -1,0 +1,136 @@
+//! Batching: decides how long a rumor waits, so that several rumors share a packet.
+//!
+//! Each packet costs its receiver more time than the rumors in it. There are three cases:
+//!
+//! - A *storm* is many rumors of any kind. All rumors wait a short time.
+//! - A *wave* is many arrivals, one after another. Arrivals wait longer in a larger cluster.
+//! - A *mass start* is hundreds of nodes that start each second. It is no wave: packets are
+//!   full without a long wait, and the wait would only delay the last members.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::clock::{Mono, Now};
+use crate::id::Incarnation;
+
+/// This many rumors within [`STORM_SPAN`] are a storm. This many arrivals within
+/// [`WAVE_SPAN`] are a wave.
+const MANY: usize = 8;
+const STORM_SPAN: Duration = Duration::from_millis(100);
+const WAVE_SPAN: Duration = Duration::from_secs(1);
+/// In a wave, arrivals wait one batch for each 40 members.
+const MEMBERS_FOR_BATCH: usize = 40;
+pub(super) const BATCHES_MAX: usize = 15;
+/// This many starts within [`MASS_SPAN`] are a mass start. It ends after the same time.
+const MASS_STARTS: usize = 512;
+const MASS_SPAN: Duration = Duration::from_secs(2);
+
+/// The times of the latest rumors and starts.
+#[derive(Debug)]
+pub(super) struct Batching {
+    /// The wait in a storm.
+    batch: Duration,
+    rumors: VecDeque<Mono>,
+    arrivals: VecDeque<Mono>,
+    /// Number of members that had just started when they appeared, since `starts_since`.
+    starts: usize,
+    starts_since: Mono,
+    mass_start_until: Mono,
+}
+
+impl Batching {
+    pub(super) fn new(batch: Duration) -> Self {
+        Self {
+            batch,
+            rumors: VecDeque::new(),
+            arrivals: VecDeque::new(),
+            starts: 0,
+            starts_since: Mono::ZERO,
+            mass_start_until: Mono::ZERO,
+        }
+    }
+
+    /// How long arrivals wait for one another. `None` if there is no wave, or if its
+    /// last arrival is older than two such waits.
+    pub(super) fn wave(&self, now: Mono, members: usize) -> Option<Duration> {
+        let wait = self.batch * BATCHES_MAX.min(members / MEMBERS_FOR_BATCH) as u32;
+        let last = self.arrivals.back();
+        let goes_on = last.is_some_and(|last| now < *last + wait * 2);
+        let is_wave = are_many(&self.arrivals, now, WAVE_SPAN) && now >= self.mass_start_until;
+        (goes_on && is_wave).then_some(wait)
+    }
+
+    /// Counts a new rumor, and returns how long it waits. `arrives`: it is an arrival.
+    pub(super) fn wait(&mut self, now: Mono, arrives: bool, members: usize) -> Duration {
+        note(&mut self.rumors, now);
+        let in_storm = self.batch * u32::from(are_many(&self.rumors, now, STORM_SPAN));
+        if !arrives {
+            return in_storm;
+        }
+        note(&mut self.arrivals, now);
+        self.wave(now, members).unwrap_or(in_storm)
+    }
+
+    /// Counts a new member if it has just started. Its incarnation shows the time of its
+    /// start. If the clocks differ, a mass start is only slower.
+    pub(super) fn appeared(&mut self, now: Now, incarnation: Incarnation) {
+        if Duration::from_millis(now.wall_ms.abs_diff(incarnation.0)) >= MASS_SPAN {
+            return;
+        }
+        if now.mono >= self.starts_since + MASS_SPAN || self.starts == 0 {
+            (self.starts_since, self.starts) = (now.mono, 0);
+        }
+        self.starts += 1;
+        if self.starts >= MASS_STARTS {
+            self.mass_start_until = now.mono + MASS_SPAN;
+        }
+    }
+}
+
+/// Notes one more of the latest rumors.
+fn note(latest: &mut VecDeque<Mono>, now: Mono) {
+    latest.push_back(now);
+    if latest.len() > MANY {
+        latest.pop_front();
+    }
+}
+
+/// Whether [`MANY`] of the latest rumors came within this time.
+fn are_many(latest: &VecDeque<Mono>, now: Mono, span: Duration) -> bool {
+    let first = latest.front().filter(|_| latest.len() == MANY);
+    first.is_some_and(|first| now.saturating_sub(*first) < span)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BATCH: Duration = Duration::from_millis(20);
+    const NOW: Now = Now {
+        mono: Mono::from_secs(100),
+        wall_ms: 1_000_000,
+    };
+
+    /// The wait of an arrival in a wave, after 600 members of this age have appeared.
+    fn wait_after(age_ms: u64, later: Duration) -> Duration {
+        let mut batching = Batching::new(BATCH);
+        for _ in 0..600 {
+            batching.appeared(NOW, Incarnation(NOW.wall_ms - age_ms));
+        }
+        for _ in 0..MANY {
+            batching.wait(NOW.mono + later, true, 600);
+        }
+        batching.wait(NOW.mono + later, true, 600)
+    }
+
+    #[test]
+    fn arrivals_wait_only_a_short_time_during_a_mass_start() {
+        assert_eq!(wait_after(500, Duration::ZERO), BATCH);
+        assert_eq!(wait_after(500, MASS_SPAN), BATCH * 15);
+    }
+
+    #[test]
+    fn a_newcomer_that_learns_of_many_old_members_sees_no_mass_start() {
+        assert_eq!(wait_after(5_000, Duration::ZERO), BATCH * 15);
+    }
+}
