@@ -102,13 +102,18 @@ impl Answers {
 
     /// Stores the response to a request, and drops old ones.
     pub(crate) fn add(&mut self, id: RequestId, response: &Response, now_ms: u64) {
-        let mut body = Vec::new();
-        response.body.encode(&mut body);
+        // A transaction can read the same values again and again. So its encoded
+        // response can be far larger than the store.
+        let body = (response.size() <= ANSWER_BYTES_MAX).then(|| {
+            let mut body = Vec::new();
+            response.body.encode(&mut body);
+            body
+        });
         self.insert(Answer {
             id,
             at_ms: now_ms,
             revision: response.revision,
-            body: (body.len() <= ANSWER_BYTES_MAX).then_some(body),
+            body: body.filter(|body| body.len() <= ANSWER_BYTES_MAX),
         });
         while let Some((at_ms, series)) = self.ages.get(0).copied()
             && (self.bytes > BYTES_MAX || now_ms.saturating_sub(at_ms) > KEPT_MS)

@@ -1,8 +1,8 @@
 //! Once: if a client sends a request again, the store does not do it again.
 
 use dui_kv::{
-    BadRequestId, Body, Change, Command, Error, Header, LeaseGrantRequest, Loading, PutRequest,
-    RequestId, Response, Store,
+    BadRequestId, Body, Change, Command, Error, Header, LeaseGrantRequest, Loading, Operation,
+    PutRequest, RangeRequest, RequestId, RequestOp, Response, Store, TxnRequest,
 };
 
 const MINUTE_MS: u64 = 60_000;
@@ -49,6 +49,36 @@ fn a_request_that_comes_again_changes_nothing_and_gets_its_old_answer() {
     // The first request arrives again, after the client has already sent the next one.
     let late = apply(&mut store, 2, put("x").once(id(7, 1)));
     assert_eq!(late, Err(Error::DoneBefore));
+}
+
+/// The highest resident memory of this process so far.
+fn peak_mib() -> usize {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let mut words = status
+        .split_whitespace()
+        .skip_while(|word| *word != "VmHWM:");
+    words.nth(1).unwrap().parse::<usize>().unwrap() >> 10
+}
+
+#[test]
+fn a_huge_response_is_not_encoded_to_find_out_that_it_is_too_large() {
+    let mut store = Store::default();
+    apply(&mut store, 1, put(vec![7; 1 << 20])).unwrap();
+    let read = RequestOp {
+        request: Some(Operation::Range(RangeRequest {
+            key: b"a".into(),
+            ..RangeRequest::default()
+        })),
+    };
+    let txn = Change::Txn(TxnRequest {
+        success: vec![read; 1_024],
+        ..TxnRequest::default()
+    });
+    let txn = txn.once(id(7, 1));
+    let before = peak_mib();
+    assert!(apply(&mut store, 1, txn.clone()).is_ok_and(|response| response.size() > 1 << 30));
+    assert!(peak_mib() - before < 256);
+    assert!(matches!(apply(&mut store, 1, txn), Err(Error::DoneBefore)));
 }
 
 #[test]
