@@ -20,14 +20,16 @@ pub(crate) fn is_serializable(request: &Bytes) -> bool {
     decode(request.clone()).is_ok_and(|range: RangeRequest| range.serializable)
 }
 
+/// The same as [`is_serializable`], for a `TxnRequest`.
+pub(crate) fn is_serializable_txn(request: &Bytes) -> bool {
+    decode_txn(request.clone()).is_ok_and(|txn| has_only_serializable_reads(&txn))
+}
+
 pub(crate) async fn range(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let request: RangeRequest = decode(request)?;
     request.check().map_err(refused)?;
     let header = etcd.header().await?;
-    let store = match request.serializable {
-        true => etcd.copy()?,
-        false => etcd.consistent().read().await.map_err(status)?,
-    };
+    let store = store_to_read(etcd, request.serializable).await?;
     let budget = etcd.budget().clone();
     if is_short(&store, &request).map_err(refused)? {
         return read(&store, &request, &header, &budget);
@@ -50,10 +52,17 @@ pub(crate) async fn txn(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     }
     txn.check().map_err(refused)?;
     let header = etcd.header().await?;
-    let store = etcd.consistent().read().await.map_err(status)?;
-    match store.read_txn(&txn) {
-        Some(response) => memory::encode(&response.map_err(refused)?, &header, etcd.budget()),
-        None => write(etcd, Change::Txn(txn)).await,
+    let store = store_to_read(etcd, has_only_serializable_reads(&txn)).await?;
+    let is_short = store.visits(&txn).map_err(refused)? <= KEYS_HERE_MAX;
+    let budget = etcd.budget().clone();
+    let read = move || {
+        let response = store.read_txn(&txn);
+        let response = response.ok_or_else(|| Status::internal("dui: this transaction writes"))?;
+        memory::encode(&response.map_err(refused)?, &header, &budget)
+    };
+    match is_short {
+        true => read(),
+        false => apart(read).await?,
     }
 }
 
@@ -71,11 +80,30 @@ pub(crate) async fn write(etcd: &Etcd, change: Change) -> Result<Bytes, Status> 
     // Get the header before the change, because this can fail. An error after the
     // change would tell the client that nothing has changed.
     let header = etcd.header().await?;
+    if let Some(txn) = txn_in(&change) {
+        etcd.copy()?.visits(txn).map_err(refused)?;
+    }
     let response = etcd.write(change).await?;
     match memory::is_excessive(&response, etcd.budget()) {
         // The response is too large, but the change is done. The client can read the present state.
         true => Err(refused(dui_kv::Error::DoneBefore)),
         false => Ok(response.encode(&header).into()),
+    }
+}
+
+fn txn_in(change: &Change) -> Option<&TxnRequest> {
+    match change {
+        Change::Txn(txn) => Some(txn),
+        Change::Once(once) => txn_in(once.change.as_ref()?),
+        _ => None,
+    }
+}
+
+/// This node's own copy if any copy is enough. Otherwise a copy with all earlier writes.
+async fn store_to_read(etcd: &Etcd, is_serializable: bool) -> Result<Store, Status> {
+    match is_serializable {
+        true => etcd.copy(),
+        false => etcd.consistent().read().await.map_err(status),
     }
 }
 
@@ -101,6 +129,16 @@ pub(crate) fn is_read_only(txn: &TxnRequest) -> bool {
     txn.success.iter().chain(&txn.failure).all(reads)
 }
 
+/// Unlike in etcd, a transaction without any operation is not serializable. Its client
+/// wants to know whether the conditions hold now.
+fn has_only_serializable_reads(txn: &TxnRequest) -> bool {
+    let mut operations = txn.success.iter().chain(&txn.failure).peekable();
+    operations.peek().is_some()
+        && operations.all(|operation| {
+            matches!(&operation.request, Some(Operation::Range(range)) if range.serializable)
+        })
+}
+
 fn is_short(store: &Store, request: &RangeRequest) -> Result<bool, dui_kv::Error> {
     if request.range_end.is_empty() || request.count_only {
         return Ok(true);
@@ -123,4 +161,32 @@ fn read(
 ) -> Result<Bytes, Status> {
     let response = store.range(request).map_err(refused)?;
     memory::encode(&response, header, budget)
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn a_transaction_needs_no_leader_if_it_has_only_serializable_reads() {
+        let read = |serializable| RequestOp {
+            request: Some(Operation::Range(RangeRequest {
+                serializable,
+                ..RangeRequest::default()
+            })),
+        };
+        let is_serializable = |success, failure| {
+            let txn = TxnRequest {
+                success,
+                failure,
+                ..TxnRequest::default()
+            };
+            is_serializable_txn(&txn.encode_to_vec().into())
+        };
+        assert!(is_serializable(vec![read(true)], vec![read(true)]));
+        assert!(!is_serializable(vec![read(true)], vec![read(false)]));
+        assert!(!is_serializable(Vec::new(), Vec::new()));
+    }
 }

@@ -109,7 +109,7 @@ macro_rules! methods {
 static METHODS: &[Method] = methods! {
     "/etcdserverpb.KV/Range", "kv/range", Read, Needs::LeaderUnless(kv::is_serializable), Unary kv::range;
     "/etcdserverpb.KV/Put", "kv/put", Write, Needs::Leader, Unary kv::put;
-    "/etcdserverpb.KV/Txn", "kv/txn", Write, Needs::Leader, Unary kv::txn;
+    "/etcdserverpb.KV/Txn", "kv/txn", Write, Needs::LeaderUnless(kv::is_serializable_txn), Unary kv::txn;
     "/etcdserverpb.KV/DeleteRange", "kv/deleterange", Write, Needs::Leader, Unary kv::delete;
     "/etcdserverpb.KV/Compact", "kv/compaction", Write, Needs::Leader, Long kv::compact;
     "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", Write, Needs::Leader, Each lease::keep_alive;

@@ -21,6 +21,10 @@ pub enum Error {
     /// A transaction has more than 128 operations.
     #[error("etcdserver: too many operations in txn request")]
     TooManyOperations,
+    /// The conditions and reads of a transaction have too many keys together. Etcd does
+    /// not have this limit.
+    #[error("dui: the ranges of this transaction have too many keys: read them separately")]
+    TooManyKeys,
     /// A transaction writes one key twice.
     #[error("etcdserver: duplicate key given in txn request")]
     DuplicateKey,
@@ -62,6 +66,7 @@ impl Error {
             | Error::ValueProvided
             | Error::LeaseProvided
             | Error::TooManyOperations
+            | Error::TooManyKeys
             | Error::DuplicateKey
             | Error::TooLarge => 3,
             Error::LeaseNotFound => 5,

@@ -82,6 +82,45 @@ pub(crate) fn is_read_only(txn: &TxnRequest) -> bool {
     operations.all(|operation| matches!(operation.request, Some(Operation::Range(_))))
 }
 
+/// The highest number of keys that the conditions and reads of a transaction visit.
+pub(crate) fn visits(versions: &Versions, txn: &TxnRequest) -> usize {
+    let puts = largest_sum(txn, &|_| 0, &|operation| {
+        usize::from(matches!(operation, Operation::Put(_)))
+    });
+    let of_compare = |compare: &Compare| {
+        let keys = Keys::new(&compare.key, &compare.range_end);
+        versions.places(keys).len()
+    };
+    largest_sum(txn, &of_compare, &|operation| match operation {
+        Operation::Range(range) => versions.visits(range, puts),
+        _ => 0,
+    })
+}
+
+/// The largest number of bytes that a transaction can write, if a put has this size.
+pub(crate) fn written_bytes(txn: &TxnRequest, size: impl Fn(&PutRequest) -> usize) -> usize {
+    largest_sum(txn, &|_| 0, &|operation| match operation {
+        Operation::Put(put) => size(put),
+        _ => 0,
+    })
+}
+
+/// Adds up a number for the conditions and operations of a transaction, including those
+/// of nested ones. Of two branches, the one with the larger sum counts.
+fn largest_sum(
+    txn: &TxnRequest,
+    of_compare: &dyn Fn(&Compare) -> usize,
+    of_operation: &dyn Fn(&Operation) -> usize,
+) -> usize {
+    let of = |operation: &RequestOp| match &operation.request {
+        Some(Operation::Txn(nested)) => largest_sum(nested, of_compare, of_operation),
+        other => other.as_ref().map_or(0, of_operation),
+    };
+    let of_branch = |branch: &[RequestOp]| branch.iter().map(of).sum::<usize>();
+    let compared = txn.compare.iter().map(of_compare).sum::<usize>();
+    compared + of_branch(&txn.success).max(of_branch(&txn.failure))
+}
+
 fn respond(versions: &Versions, body: Body) -> Response {
     let revision = versions.revision();
     Response { revision, body }

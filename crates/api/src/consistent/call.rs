@@ -58,6 +58,11 @@ const REFUSED: &[(Error, Code, &str)] = &[
         "a transaction has at most 128 conditions, and 128 operations",
     ),
     (
+        Error::TooManyKeys,
+        Code::BadRequest,
+        "the prefixes of this transaction have too many keys together: read them separately",
+    ),
+    (
         Error::DuplicateKey,
         Code::BadRequest,
         "a transaction writes no key twice",

@@ -92,8 +92,12 @@ impl Store {
         }
         let since_ms = now_ms.checked_sub(keep.age.as_millis() as u64)?;
         let later = self.marks.partition_point(|(ms, _)| *ms <= since_ms);
-        let (_, marked) = self.marks.get(later.checked_sub(1)?)?;
-        let revision = (now - keep.revisions).min(*marked);
+        // The last command counts as a mark, because no later command may come.
+        let marked = match self.now_ms <= since_ms {
+            true => now,
+            false => self.marks.get(later.checked_sub(1)?)?.1,
+        };
+        let revision = (now - keep.revisions).min(marked);
         (revision >= kept + COMPACT_MIN).then_some(revision)
     }
 
@@ -102,7 +106,7 @@ impl Store {
         let first = self
             .marks
             .partition_point(|(_, revision)| *revision < least);
-        let (ms, _) = self.marks.get(first)?;
+        let ms = self.marks.get(first).map_or(self.now_ms, |(ms, _)| *ms);
         let due_ms = ms.saturating_add(keep.age.as_millis() as u64);
         (self.revision() - keep.revisions >= least).then_some(due_ms)
     }

@@ -16,8 +16,7 @@ use crate::keys::Keys;
 use crate::leases::Leases;
 use crate::record::Record;
 use crate::request::{
-    AlarmMember, Change, Command, LeaseIds, Once, Operation, RangeRequest, RequestOp, Settings,
-    TxnRequest,
+    AlarmMember, Change, Command, LeaseIds, Once, PutRequest, RangeRequest, Settings, TxnRequest,
 };
 use crate::response::{Body, Response};
 use crate::sequence::Sequence;
@@ -36,6 +35,11 @@ const ITEM_BYTES: u64 = 64;
 /// When a cluster continues from a copy, its revision grows by this number. The
 /// copy may be old, and no revision may be used twice.
 const RAISE: i64 = 1 << 40;
+/// The most keys that a transaction with writes may visit. Every manager visits them
+/// when it applies the record, and does nothing else in this time.
+const VISITS_WITH_WRITES_MAX: usize = 250_000;
+/// The same limit for a transaction that only reads. It limits the memory.
+const VISITS_MAX: usize = 4_000_000;
 
 /// Consistent entries with their history, and leases.
 ///
@@ -120,6 +124,20 @@ impl Store {
     /// The newest versions of some keys, sorted by key. This copies nothing.
     pub fn newest<'a>(&'a self, keys: Keys<'a>) -> impl Iterator<Item = &'a Record> {
         self.versions.read(keys, self.revision())
+    }
+
+    /// The highest number of keys that the conditions and reads of a transaction visit. A
+    /// leader calls this before it runs the transaction, or writes its record.
+    ///
+    /// # Errors
+    /// [`Error::TooManyKeys`].
+    pub fn visits(&self, request: &TxnRequest) -> Result<usize, Error> {
+        let most = match txn::is_read_only(request) {
+            true => VISITS_MAX,
+            false => VISITS_WITH_WRITES_MAX,
+        };
+        let visits = txn::visits(&self.versions, request);
+        (visits <= most).then_some(visits).ok_or(Error::TooManyKeys)
     }
 
     /// Runs a transaction that only reads, without a log record. Returns `None`
@@ -235,13 +253,13 @@ impl Store {
     fn change(&mut self, change: &Change) -> Result<Response, Error> {
         let body = match change {
             Change::Put(put) => {
-                self.admit(item_bytes(&put.key, &put.value))?;
+                self.admit(item_bytes(put) as u64)?;
                 txn::check_put(&self.versions, &self.leases, put)?;
                 return Ok(txn::put(&mut self.versions, put));
             }
             Change::Delete(delete) => return Ok(txn::delete(&mut self.versions, delete)),
             Change::Txn(request) => {
-                self.admit(written_bytes(request))?;
+                self.admit(txn::written_bytes(request, item_bytes) as u64)?;
                 return txn::run(&mut self.versions, &self.leases, request);
             }
             Change::Compact(compact) => {
@@ -332,17 +350,6 @@ impl Store {
     }
 }
 
-fn item_bytes(key: &[u8], value: &[u8]) -> u64 {
-    (key.len() + value.len()) as u64 + ITEM_BYTES
-}
-
-/// The largest number of bytes that a transaction can write.
-fn written_bytes(txn: &TxnRequest) -> u64 {
-    let of = |operation: &RequestOp| match &operation.request {
-        Some(Operation::Put(put)) => item_bytes(&put.key, &put.value),
-        Some(Operation::Txn(nested)) => written_bytes(nested),
-        _ => 0,
-    };
-    let of_branch = |branch: &[RequestOp]| branch.iter().map(of).sum::<u64>();
-    of_branch(&txn.success).max(of_branch(&txn.failure))
+fn item_bytes(put: &PutRequest) -> usize {
+    put.key.len() + put.value.len() + ITEM_BYTES as usize
 }

@@ -63,6 +63,25 @@ impl Versions {
         }
     }
 
+    /// The highest number of versions that [`Self::range`] visits for this request, if
+    /// `added` more keys are in the range by then. This itself visits none.
+    pub(crate) fn visits(&self, request: &RangeRequest, added: usize) -> usize {
+        let keys = Keys::new(&request.key, &request.range_end);
+        if matches!(keys, Keys::One(_)) {
+            return 1;
+        }
+        let all = self.places(keys).len() + added;
+        if request.revision > 0 {
+            return all + places(&self.older, keys).len();
+        }
+        let ends_early = is_sorted_by_key(request) && !has_filter(request);
+        match usize::try_from(request.limit) {
+            _ if request.count_only => 1,
+            Ok(limit @ 1..) if ends_early => all.min(limit),
+            _ => all,
+        }
+    }
+
     /// The keys in their state at a revision, sorted.
     pub(crate) fn read<'a>(&'a self, keys: Keys<'a>, revision: i64) -> Read<'a> {
         let range = self.places(keys);
@@ -118,7 +137,7 @@ impl Versions {
     }
 
     /// The places of these keys in `current`.
-    pub(super) fn places(&self, keys: Keys<'_>) -> ops::Range<usize> {
+    pub(crate) fn places(&self, keys: Keys<'_>) -> ops::Range<usize> {
         match keys {
             Keys::One(key) => {
                 let (place, exists) = self.find(key);

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use dui_kv::{
     AlarmAction, AlarmMember, AlarmRequest, AlarmType, Body, Change, Command, CompactionRequest,
-    DeleteRangeRequest, Error, Keep, Keys, LeaseGrantRequest, LeaseIds, LeaseLeft,
+    Compare, DeleteRangeRequest, Error, Keep, Keys, LeaseGrantRequest, LeaseIds, LeaseLeft,
     LeaseRevokeRequest, LeaseTtl, Loading, Operation, PutRequest, RangeRequest, RequestOp,
-    Response, Settings, Store, TxnRequest, WatchCreateRequest, Watches,
+    Response, Settings, SortTarget, Store, TxnRequest, WatchCreateRequest, Watches,
 };
 
 const MINUTE_MS: u64 = 60_000;
@@ -276,6 +276,90 @@ fn an_hour_of_history_is_kept_unless_it_takes_too_much_of_the_quota() {
         ..keep
     };
     assert_eq!(store.due(now_ms, Some(&never)), None);
+}
+
+#[test]
+fn a_burst_of_writes_is_compacted_although_no_later_write_comes() {
+    let keep = Keep {
+        revisions: 100,
+        ..Keep::default()
+    };
+    let mut store = Store::default();
+    for _ in 0..2_000 {
+        apply(&mut store, MINUTE_MS, put("a", "", 0));
+    }
+    let due_ms = 61 * MINUTE_MS;
+    assert_eq!(store.next_due_ms(Some(&keep)), Some(due_ms));
+    assert_eq!(store.due(due_ms - 1, Some(&keep)), None);
+    lead(&mut store, due_ms, Some(&keep));
+    assert_eq!(store.compacted(), store.revision() - keep.revisions);
+    assert_eq!(store.next_due_ms(Some(&keep)), None);
+}
+
+#[test]
+fn a_transaction_is_refused_if_its_ranges_have_too_many_keys_together() {
+    let mut store = Store::default();
+    for number in 0..2_000 {
+        apply(&mut store, 1, put(&format!("k{number}"), "", 0));
+    }
+    let all = RangeRequest {
+        key: b"k".into(),
+        range_end: b"l".into(),
+        ..RangeRequest::default()
+    };
+    let txn = |operations: Vec<Operation>| TxnRequest {
+        success: operations
+            .into_iter()
+            .map(Some)
+            .map(|request| RequestOp { request })
+            .collect(),
+        ..TxnRequest::default()
+    };
+    let reads = |range: &RangeRequest| vec![Operation::Range(range.clone()); 127];
+    let with_put = |reads| txn([reads, vec![Operation::Put(PutRequest::default())]].concat());
+    let refused = Err(Error::TooManyKeys);
+    assert_eq!(store.visits(&txn(reads(&all))), Ok(127 * 2_000));
+    assert_eq!(store.visits(&with_put(reads(&all))), refused);
+    let nested = vec![Operation::Txn(txn(reads(&all)))];
+    assert_eq!(store.visits(&with_put(nested)), refused);
+
+    // A limit helps only if the read can end early.
+    let first = RangeRequest { limit: 1, ..all };
+    assert_eq!(store.visits(&with_put(reads(&first))), Ok(127));
+    let (mut sorted, mut filtered, mut past) = (first.clone(), first.clone(), first);
+    sorted.set_sort_target(SortTarget::Value);
+    filtered.min_mod_revision = 5_000;
+    past.revision = 2;
+    for range in [sorted, filtered, past] {
+        assert_eq!(store.visits(&with_put(reads(&range))), refused);
+    }
+
+    let each_key = Compare {
+        key: b"k".into(),
+        range_end: b"l".into(),
+        ..Compare::default()
+    };
+    let compares = TxnRequest {
+        compare: vec![each_key; 128],
+        ..with_put(Vec::new())
+    };
+    assert_eq!(store.visits(&compares), refused);
+}
+
+#[test]
+fn a_hundred_thousand_leases_end_in_small_steps_and_one_of_a_century_stays() {
+    const CENTURY_S: i64 = 100 * 365 * 86_400;
+    let mut store = Store::default();
+    for id in 1..=100_001 {
+        let ttl = if id == 1 { CENTURY_S } else { 60 };
+        apply(&mut store, 0, Change::Grant(LeaseGrantRequest { ttl, id }));
+    }
+    while let Some(change) = store.due(MINUTE_MS, None) {
+        assert!(matches!(&change, Change::Expire(LeaseIds { ids }) if ids.len() <= 1_000));
+        apply(&mut store, MINUTE_MS, change);
+    }
+    assert_eq!(store.leases().collect::<Vec<_>>(), [1]);
+    assert_eq!(store.lease(1, MINUTE_MS).unwrap().left, CENTURY_S - 60);
 }
 
 /// The expected numbers come from another program. That program also computes
