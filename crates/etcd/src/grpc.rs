@@ -26,6 +26,7 @@ use crate::leaderless::while_led;
 use crate::memory;
 use crate::methods::{self, Handler, Method};
 use crate::service::Etcd;
+use crate::tunnels::WINDOW_MAX;
 
 /// The longest request that a node reads, as in etcd. The store only accepts 1.5 MiB.
 pub(crate) const REQUEST_BYTES_MAX: usize = 2 << 20;
@@ -39,6 +40,9 @@ const PING_TIME: Duration = Duration::from_secs(20);
 /// How many requests another node may cancel at the same time. All of its
 /// clients can have the same time limit.
 const GIVEN_UP_MAX: usize = 100_000;
+/// How many bytes of one forwarded request or stream can wait here. The connection has
+/// no limit of its own, so a stream that waits for its client stops no other one.
+const REQUEST_WINDOW: u32 = 256 << 10;
 
 /// The error type that the HTTP libraries use for bodies.
 pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;
@@ -127,6 +131,8 @@ fn server() -> http2::Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_EVERY)
         .keep_alive_timeout(PING_TIME)
+        .initial_stream_window_size(REQUEST_WINDOW)
+        .initial_connection_window_size(WINDOW_MAX)
         .max_concurrent_streams(u32::MAX)
         .max_pending_accept_reset_streams(GIVEN_UP_MAX);
     server

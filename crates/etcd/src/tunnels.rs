@@ -1,7 +1,12 @@
 //! Tunnels: sends requests to other nodes, by HTTP/2 over the streams between nodes.
 //!
-//! A node has one connection to each node that it calls. The other node trusts
-//! it as a member, so a request needs no token.
+//! A node has at most two connections to each node that it calls: one for single
+//! requests, and one for streams. The other node trusts it as a member, so a request
+//! needs no token.
+//!
+//! A stream is read only as fast as its client reads. So each stream has a small window
+//! of flow control, and the connection has no limit of its own. Otherwise a few clients
+//! that do not read would stop all others (RFC 9113, section 5.2.2).
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -34,6 +39,18 @@ const PING_EVERY: Duration = Duration::from_secs(1);
 /// If a ping has no answer after this time, the connection ends. If the host of
 /// the leader vanishes, a request still has time to reach the next leader.
 const PING_TIME: Duration = Duration::from_secs(2);
+/// The largest window that HTTP/2 allows.
+pub(crate) const WINDOW_MAX: u32 = (1 << 31) - 1;
+/// How many bytes of a stream can wait here for its client.
+const STREAM_WINDOW: u32 = 64 << 10;
+
+/// What a connection carries.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    /// Single requests. Their responses are read at once.
+    Calls,
+    Streams,
+}
 
 /// The connections from this node to other nodes.
 pub(crate) struct Tunnels {
@@ -41,7 +58,7 @@ pub(crate) struct Tunnels {
     /// The runtime that drives the connections. Other runtimes of this process
     /// may end before the node.
     runtime: OnceLock<Handle>,
-    all: Mutex<BTreeMap<NodeId, Slot>>,
+    all: Mutex<BTreeMap<(NodeId, Kind), Slot>>,
 }
 
 /// The connection to one node. If several callers need it, one opens it and the others wait.
@@ -83,7 +100,7 @@ impl Tunnels {
         request: Bytes,
     ) -> Result<Bytes, Status> {
         let path = PathAndQuery::from_static(path);
-        let mut node = self.node(to).await?;
+        let mut node = self.node(to, Kind::Calls).await?;
         let response = node.unary(request_for(client, request), path, Raw).await?;
         Ok(response.into_inner())
     }
@@ -100,7 +117,7 @@ impl Tunnels {
         requests: Requests,
     ) -> Result<Responses, Status> {
         let path = PathAndQuery::from_static(path);
-        let mut node = self.node(to).await?;
+        let mut node = self.node(to, Kind::Streams).await?;
         // The stream of requests ends at the first error of the client.
         let requests = requests.scan((), |_, request| std::future::ready(request.ok()));
         let requests = request_for(client, requests);
@@ -108,25 +125,25 @@ impl Tunnels {
         Ok(Box::pin(responses.into_inner()))
     }
 
-    async fn node(&self, to: NodeId) -> Result<Grpc<Link>, Status> {
-        let link = self.link(to).await?;
+    async fn node(&self, to: NodeId, kind: Kind) -> Result<Grpc<Link>, Status> {
+        let link = self.link(to, kind).await?;
         // HTTP/2 requires a host name. Nothing reads this one.
         let grpc = Grpc::with_origin(link, Uri::from_static("http://dui"));
         Ok(grpc.max_decoding_message_size(usize::MAX))
     }
 
-    async fn link(&self, to: NodeId) -> Result<Link, Status> {
+    async fn link(&self, to: NodeId, kind: Kind) -> Result<Link, Status> {
         let slot = {
             let all = self.all.lock();
             let mut all = all.unwrap_or_else(PoisonError::into_inner);
-            all.entry(to).or_default().clone()
+            all.entry((to, kind)).or_default().clone()
         };
         let mut slot = slot.lock().await;
         if let Some(link) = slot.as_ref().filter(|link| !link.is_closed()) {
             return Ok(Link(link.clone()));
         }
         let runtime = self.runtime.get_or_init(Handle::current);
-        let opened = runtime.spawn(open(self.consistent.clone(), to)).await;
+        let opened = runtime.spawn(open(self.consistent.clone(), to, kind)).await;
         let opened = opened.map_err(|_| Problem::Stopped.status())?;
         let link = opened.map_err(|why| {
             tracing::debug!(%to, %why, "no connection for requests of clients");
@@ -137,11 +154,11 @@ impl Tunnels {
     }
 }
 
-async fn open(consistent: Consistent, to: NodeId) -> Result<SendRequest<Body>, String> {
-    begin(consistent.connect(to).await?).await
+async fn open(consistent: Consistent, to: NodeId, kind: Kind) -> Result<SendRequest<Body>, String> {
+    begin(consistent.connect(to).await?, kind).await
 }
 
-async fn begin<T>(stream: T) -> Result<SendRequest<Body>, String>
+async fn begin<T>(stream: T, kind: Kind) -> Result<SendRequest<Body>, String>
 where
     T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
@@ -149,6 +166,10 @@ where
     http.timer(TokioTimer::new())
         .keep_alive_interval(PING_EVERY)
         .keep_alive_timeout(PING_TIME);
+    if kind == Kind::Streams {
+        http.initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(WINDOW_MAX);
+    }
     let begun = http.handshake::<_, Body>(TokioIo::new(stream)).await;
     let (link, connection) = begun.map_err(|error| error.to_string())?;
     tokio::spawn(connection);
@@ -198,7 +219,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_request_to_a_host_that_is_gone_fails_while_there_is_time_for_another() {
         let (here, _there) = duplex(64 << 10);
-        let mut link = Link(begin(here).await.unwrap());
+        let mut link = Link(begin(here, Kind::Calls).await.unwrap());
         let request = Request::post("http://dui/").body(Body::empty()).unwrap();
         let response = timeout(TIME_MAX - Duration::from_secs(1), link.call(request)).await;
         let lost = response.unwrap().err().unwrap();

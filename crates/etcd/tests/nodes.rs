@@ -119,6 +119,80 @@ async fn a_worker_serves_clients_as_the_leader_does() {
 }
 
 #[tokio::test]
+async fn watchers_that_never_read_stop_no_other_client_of_a_worker() {
+    let [manager, worker] = TestNode::pair("unread").await;
+    let watch = async |json: &'static str| {
+        let request = Request::post("/v3/watch").body(Full::new(Bytes::from(json)));
+        let mut events = worker.etcd.json(request.unwrap()).await.into_body();
+        events.frame().await.expect("the watch is created").unwrap();
+        events
+    };
+    let mut unread = Vec::new();
+    for _ in 0..8 {
+        unread.push(watch(r#"{"create_request":{"key":"Zm9v"}}"#).await);
+    }
+    let mut read = watch(r#"{"create_request":{"key":"YmFy"}}"#).await;
+    let large = PutRequest {
+        key: b"foo".into(),
+        value: vec![7; 256 << 10],
+        ..PutRequest::default()
+    };
+    for _ in 0..16 {
+        let () = ask(&manager, "/etcdserverpb.KV/Put", &large).await;
+    }
+    let put = worker.post("/v3/kv/put", r#"{"key":"YmFy"}"#).await;
+    assert_has(&put, r#""revision":"18""#);
+    let event = timeout(DEADLINE, read.frame()).await.expect("an event");
+    let event = event.unwrap().unwrap().into_data().unwrap();
+    assert_has(str::from_utf8(&event).unwrap(), r#""mod_revision":"18""#);
+}
+
+#[tokio::test]
+async fn a_transaction_that_would_stop_the_managers_never_reaches_their_log() {
+    let [manager, worker] = TestNode::pair("visits").await;
+    let txn = |operations: Vec<Operation>| TxnRequest {
+        success: operations
+            .into_iter()
+            .map(Some)
+            .map(|request| RequestOp { request })
+            .collect(),
+        ..TxnRequest::default()
+    };
+    let put = |number: u32| {
+        Operation::Put(PutRequest {
+            key: format!("k{number}").into(),
+            ..PutRequest::default()
+        })
+    };
+    let path = "/etcdserverpb.KV/Txn";
+    for first in (0..2_000).step_by(100) {
+        let () = ask(
+            &manager,
+            path,
+            &txn((first..first + 100).map(put).collect()),
+        )
+        .await;
+    }
+    let all = Operation::Range(RangeRequest {
+        key: b"k".into(),
+        range_end: b"l".into(),
+        ..RangeRequest::default()
+    });
+    let heavy = txn([vec![all; 127], vec![put(0)]].concat());
+    let heavy = Bytes::from(heavy.encode_to_vec());
+    let id = RequestId {
+        series: 7,
+        number: 1,
+    };
+    let plain = worker.etcd.unary(path, heavy.clone()).await;
+    for response in [plain, worker.etcd.unary_once(path, heavy, id).await] {
+        assert_has(response.map(drop).unwrap_err().message(), "too many keys");
+    }
+    let range = manager.post("/v3/kv/range", r#"{"key":"azA="}"#).await;
+    assert_has(&range, r#""version":"1""#);
+}
+
+#[tokio::test]
 async fn errors_of_the_leader_reach_the_clients_of_a_worker() {
     let [_manager, worker] = TestNode::pair("errors").await;
     let revoke = LeaseRevokeRequest { id: 7 }.encode_to_vec().into();
@@ -210,6 +284,18 @@ async fn a_client_that_stops_waiting_for_a_lock_leaves_no_lease() {
         () = leases(2) => {}
     }
     leases(1).await;
+}
+
+#[tokio::test]
+async fn the_name_of_a_lock_can_have_any_bytes() {
+    let [manager, worker] = TestNode::pair("bytes").await;
+    // The bytes 00, ff and "/". The second name has one more ff in place of the slash.
+    for name in [r#"{"name":"AP8v"}"#, r#"{"name":"AP//"}"#] {
+        let locked = timeout(DEADLINE, worker.post("/v3/lock/lock", name)).await;
+        assert_has(&locked.unwrap(), r#""key":"AP"#);
+    }
+    let listed: Queues = ask(&manager, LIST, &()).await;
+    assert_eq!(listed.queues.len(), 2);
 }
 
 #[tokio::test]
