@@ -6,7 +6,7 @@ use super::renewals::Renewals;
 
 /// While there are leases, the leader writes the time to the log at least this
 /// often. After a restart, a manager knows only the time of the last command.
-pub(super) const TIME_EVERY_MS: u64 = 60_000;
+pub(super) const TIME_EVERY_MS: u64 = 5_000;
 /// While there are leases, the leader checks this often whether a majority answers.
 /// Without a majority, leases must not end.
 const LOOK_EVERY_MS: u64 = 1_000;
@@ -102,28 +102,28 @@ mod tests {
         let policy = Policy::new(2 * GIB, false, true);
         assert_eq!(next(&policy, &Store::default(), 5_000), Next::Wait(None));
 
-        let grant = LeaseGrantRequest { ttl: 90, id: 7 };
+        let grant = LeaseGrantRequest { ttl: 8, id: 7 };
         let leased = apply(5_000, Change::Grant(grant));
-        assert_eq!(next(&policy, &leased, 64_999), Next::Wait(Some(65_000)));
+        assert_eq!(next(&policy, &leased, 9_999), Next::Wait(Some(10_000)));
         let tell_time = Change::KeepAlive(LeaseIds::default());
         assert_eq!(
-            next(&policy, &leased, 65_000),
+            next(&policy, &leased, 10_000),
             Next::Propose(tell_time.clone())
         );
-        let told = apply(65_000, tell_time);
+        let told = apply(10_000, tell_time);
         // The leader checks every second whether clients can renew their leases.
-        assert_eq!(next(&policy, &told, 65_000), Next::Wait(Some(66_000)));
-        assert_eq!(next(&policy, &told, 94_500), Next::Wait(Some(95_000)));
+        assert_eq!(next(&policy, &told, 10_000), Next::Wait(Some(11_000)));
+        assert_eq!(next(&policy, &told, 12_500), Next::Wait(Some(13_000)));
         let expire = Change::Expire(LeaseIds { ids: vec![7] });
-        assert_eq!(next(&policy, &told, 95_000), Next::Propose(expire));
+        assert_eq!(next(&policy, &told, 13_000), Next::Propose(expire));
 
         let other = Policy::new(GIB, true, true);
-        let Next::Propose(configure) = next(&other, &told, 65_000) else {
+        let Next::Propose(configure) = next(&other, &told, 10_000) else {
             panic!("its settings differ");
         };
-        let configured = apply(65_000, configure);
+        let configured = apply(10_000, configure);
         assert_eq!(configured.quota_bytes(), GIB);
-        assert_eq!(next(&other, &configured, 94_500), Next::Wait(Some(95_000)));
+        assert_eq!(next(&other, &configured, 12_500), Next::Wait(Some(13_000)));
     }
 
     #[test]

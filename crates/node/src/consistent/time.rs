@@ -94,6 +94,7 @@ mod tests {
         assert_eq!(time.now_ms(second(13)), 53_000);
         time.resume(second(14), second(20));
         assert_eq!(time.now_ms(second(20)), 54_000);
+        time.applied(54_000, second(20));
 
         time.follow(second(21));
         time.lead(second(30));
@@ -119,6 +120,6 @@ mod tests {
         time.applied(50_000, second(7));
         time.note_leader(second(7_000));
         time.lead(second(7_001));
-        assert_eq!(time.now_ms(second(7_001)), 110_000);
+        assert_eq!(time.now_ms(second(7_001)), 50_000 + TIME_EVERY_MS);
     }
 }
