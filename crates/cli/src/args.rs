@@ -549,6 +549,9 @@ pub(crate) struct RestoreArgs {
 pub(crate) struct BenchArgs {
     #[command(flatten)]
     pub(crate) load: LoadArgs,
+    /// Measures consistent entries in place of shared entries.
+    #[arg(long, conflicts_with_all = ["ack", "timeout"])]
+    pub(crate) consistent: bool,
     #[command(flatten)]
     pub(crate) durability: Durability,
     #[command(flatten)]

@@ -214,7 +214,7 @@ impl Client {
     }
 }
 
-fn path_of(key: &str) -> String {
+pub(crate) fn path_of(key: &str) -> String {
     key_path("/v1/consistent", key)
 }
 

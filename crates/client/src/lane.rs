@@ -16,8 +16,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::client::{Client, no_answer, refused, within};
 use crate::connect::{IDLE_TIMEOUT, Stream};
+use crate::consistent;
 use crate::error::Error;
-use crate::shared::{WriteOptions, path_of};
+use crate::shared::{self, WriteOptions};
 
 /// Maximum number of headers in an answer. A node sends fewer, but a proxy may add
 /// some.
@@ -41,22 +42,63 @@ pub struct Prepared {
 impl Prepared {
     /// Writes this value to keys that begin with `prefix`.
     pub fn put(prefix: &str, value: impl Into<Bytes>, options: &WriteOptions) -> Self {
-        Self::new(Method::PUT, prefix, value.into(), Some(options))
+        Self::new(
+            Method::PUT,
+            &shared::path_of(&first(prefix)),
+            value.into(),
+            Some(options),
+        )
     }
 
     /// Reads keys that begin with `prefix`.
     pub fn get(prefix: &str) -> Self {
-        Self::new(Method::GET, prefix, Bytes::new(), None)
+        Self::new(
+            Method::GET,
+            &shared::path_of(&first(prefix)),
+            Bytes::new(),
+            None,
+        )
     }
 
     /// Deletes keys that begin with `prefix`.
     pub fn delete(prefix: &str, options: &WriteOptions) -> Self {
-        Self::new(Method::DELETE, prefix, Bytes::new(), Some(options))
+        Self::new(
+            Method::DELETE,
+            &shared::path_of(&first(prefix)),
+            Bytes::new(),
+            Some(options),
+        )
     }
 
-    fn new(method: Method, prefix: &str, body: Bytes, options: Option<&WriteOptions>) -> Self {
-        let path = path_of(&format!("{prefix}0"));
-        let whole = options.map_or_else(|| path.clone(), |options| options.query(&path));
+    /// The same as [`Self::put`], for consistent entries.
+    pub fn put_consistent(prefix: &str, value: impl Into<Bytes>) -> Self {
+        Self::consistent(Method::PUT, prefix, value.into())
+    }
+
+    /// The same as [`Self::get`], for consistent entries.
+    pub fn get_consistent(prefix: &str) -> Self {
+        Self::consistent(Method::GET, prefix, Bytes::new())
+    }
+
+    /// The same as [`Self::delete`], for consistent entries.
+    pub fn delete_consistent(prefix: &str) -> Self {
+        Self::consistent(Method::DELETE, prefix, Bytes::new())
+    }
+
+    fn consistent(method: Method, prefix: &str, body: Bytes) -> Self {
+        // With the options of a write, the lane waits long enough for a new leader.
+        let options = WriteOptions::default();
+        Self::new(
+            method,
+            &consistent::path_of(&first(prefix)),
+            body,
+            Some(&options),
+        )
+    }
+
+    /// `path`: the path of the key with the number 0.
+    fn new(method: Method, path: &str, body: Bytes, options: Option<&WriteOptions>) -> Self {
+        let whole = options.map_or_else(|| path.to_owned(), |options| options.query(path));
         let (before, after) = (&path[..path.len() - 1], &whole[path.len()..]);
         let header = match method {
             Method::PUT => format!("content-length: {}\r\n", body.len()),
@@ -70,6 +112,11 @@ impl Prepared {
             options: options.cloned(),
         }
     }
+}
+
+/// The key with the number 0.
+fn first(prefix: &str) -> String {
+    format!("{prefix}0")
 }
 
 /// Sends one request after another on one connection.

@@ -8,17 +8,18 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use dui_client::{Client, Code, Error, Operation, WriteOptions};
+use dui_client::{Client, Code, Error, Operation, Txn, TxnOperation, WriteOptions};
 
 use crate::bar::Bar;
 
 /// The beginning of each key. A number follows.
 pub(super) const PREFIX: &str = "bench/key-";
 
-/// How many operations a node accepts in one request.
-const OPERATIONS_MAX: u32 = 1_000;
-/// The limit for the values in a batch. The limit for the whole batch is 8 MiB.
-const BATCH_BYTES_MAX: usize = 4 << 20;
+/// How many operations, and how many bytes of values, fit into a batch of shared entries.
+/// The limit for the whole batch is 8 MiB.
+const BATCH_MAX: (usize, usize) = (1_000, 4 << 20);
+/// The same for a transaction. The limit for the whole transaction is 1.5 MiB.
+const TXN_MAX: (usize, usize) = (128, 1 << 20);
 /// How often a request is tried. A node may still be busy after the measurement.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_secs(1);
@@ -27,56 +28,59 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Keys<'a> {
     pub(super) client: &'a Client,
     pub(super) count: u32,
+    pub(super) are_consistent: bool,
 }
 
 impl Keys<'_> {
     /// Writes this value to each key, until `stop` is set.
     pub(super) async fn put(&self, value: &str, stop: &AtomicBool) -> Result<(), Error> {
-        let fitting = (BATCH_BYTES_MAX / value.len().max(1)) as u32;
-        let put = |key: String| Operation::put(key, value);
         let is_stopped = || stop.load(Ordering::Relaxed);
-        let batch = fitting.clamp(1, OPERATIONS_MAX);
-        self.write("put", batch, put, is_stopped).await
+        self.write("put", Some(value), is_stopped).await
     }
 
     /// Deletes every key that has a value.
     pub(super) async fn delete(&self) -> Result<(), Error> {
-        let batch = OPERATIONS_MAX;
-        self.write("delete", batch, Operation::delete, || false)
-            .await
+        self.write("delete", None, || false).await
     }
 
+    /// Writes all keys. Without a value, this deletes them.
     async fn write(
         &self,
         what: &str,
-        batch: u32,
-        operation: impl Fn(String) -> Operation,
+        value: Option<&str>,
         is_stopped: impl Fn() -> bool,
     ) -> Result<(), Error> {
+        let (operations, bytes) = if self.are_consistent {
+            TXN_MAX
+        } else {
+            BATCH_MAX
+        };
+        let batch = (bytes / value.map_or(0, str::len).max(1)).clamp(1, operations);
         let mut bar = Bar::new();
         let mut done = Ok(());
-        for first in (0..self.count).step_by(batch as usize) {
+        for first in (0..self.count).step_by(batch) {
             if done.is_err() || is_stopped() {
                 break;
             }
             let part = f64::from(first) / f64::from(self.count);
             bar.show(what, part, format_args!("{} keys", self.count));
-            let numbers = first..self.count.min(first + batch);
-            let operations = || -> Vec<Operation> {
-                let keys = numbers.clone().map(|number| format!("{PREFIX}{number}"));
-                keys.map(&operation).collect()
-            };
-            done = self.send(operations).await;
+            let numbers = (first..self.count).take(batch);
+            let keys: Vec<String> = numbers.map(|number| format!("{PREFIX}{number}")).collect();
+            done = self.send(&keys, value).await;
         }
         bar.clear();
         done
     }
 
     /// Sends a batch. If the node is busy, tries again several times.
-    async fn send(&self, operations: impl Fn() -> Vec<Operation>) -> Result<(), Error> {
+    async fn send(&self, keys: &[String], value: Option<&str>) -> Result<(), Error> {
         let mut tries = 1;
         loop {
-            match self.send_once(operations()).await {
+            let sent = match self.are_consistent {
+                true => self.send_txn(keys, value).await,
+                false => self.send_batch(keys, value).await,
+            };
+            match sent {
                 Err(error) if tries < TRIES && may_pass(&error) => {}
                 done => return done,
             }
@@ -85,7 +89,24 @@ impl Keys<'_> {
         }
     }
 
-    async fn send_once(&self, operations: Vec<Operation>) -> Result<(), Error> {
+    async fn send_txn(&self, keys: &[String], value: Option<&str>) -> Result<(), Error> {
+        let operation = |key| match value {
+            Some(value) => TxnOperation::put(key, value),
+            None => TxnOperation::delete(key),
+        };
+        let txn = Txn {
+            success: keys.iter().map(operation).collect(),
+            ..Txn::default()
+        };
+        self.client.txn(&txn).await.map(drop)
+    }
+
+    async fn send_batch(&self, keys: &[String], value: Option<&str>) -> Result<(), Error> {
+        let operation = |key| match value {
+            Some(value) => Operation::put(key, value),
+            None => Operation::delete(key),
+        };
+        let operations: Vec<Operation> = keys.iter().map(operation).collect();
         let options = WriteOptions::default();
         let results = self.client.batch(operations, &options).await?;
         let problems = results.into_iter().filter_map(|result| result.problem);

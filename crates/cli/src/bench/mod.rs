@@ -74,6 +74,7 @@ async fn run(
     let keys = Keys {
         client,
         count: plan.keys,
+        are_consistent: args.consistent,
     };
     let measured = measure(args, client, plan, &keys, stop).await;
     let shown = measured.and_then(|measured| show(args, client.address(), &measured, plot));
@@ -91,11 +92,18 @@ async fn measure(
     let value = "x".repeat(args.load.value_size);
     keys.put(&value, stop).await?;
     let options = write_options(&args.durability);
-    let requests = [
-        Prepared::put(PREFIX, value, &options),
-        Prepared::get(PREFIX),
-        Prepared::delete(PREFIX, &options),
-    ];
+    let requests = match args.consistent {
+        true => [
+            Prepared::put_consistent(PREFIX, value),
+            Prepared::get_consistent(PREFIX),
+            Prepared::delete_consistent(PREFIX),
+        ],
+        false => [
+            Prepared::put(PREFIX, value, &options),
+            Prepared::get(PREFIX),
+            Prepared::delete(PREFIX, &options),
+        ],
+    };
     let measured = load::run(client, args.load.clients, plan, requests, stop.clone()).await;
     measured.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))
 }
@@ -115,6 +123,7 @@ fn show(
     }
     let report = Report {
         load: &args.load,
+        is_consistent: args.consistent,
         address,
         time: *time,
         recorder,

@@ -12,6 +12,8 @@ use crate::text::Text;
 /// The results of a measurement.
 pub(super) struct Report<'a> {
     pub(super) load: &'a LoadArgs,
+    /// Whether the requests used consistent entries.
+    pub(super) is_consistent: bool,
     /// The address of the node that was used at the end.
     pub(super) address: &'a str,
     /// How long the measurement took.
@@ -61,6 +63,7 @@ impl Report<'_> {
         json!({
             "address": self.address,
             "clients": self.load.clients,
+            "consistent": self.is_consistent,
             "keys": self.load.keys,
             "value_bytes": self.load.value_size,
             "rate": self.load.rate,
@@ -84,7 +87,12 @@ impl Report<'_> {
         } = self.load;
         let seconds = self.time.as_secs_f64();
         let rate = self.load.rate.map(|rate| format!(" at {rate} per second"));
-        let (clients, keys) = (counted(*clients, "client"), counted(*keys, "key"));
+        let key = if self.is_consistent {
+            "consistent key"
+        } else {
+            "key"
+        };
+        let (clients, keys) = (counted(*clients, "client"), counted(*keys, key));
         format!(
             "{clients} sent {mix}{} for {seconds:.1} s: {keys}, values of {value_size} bytes",
             rate.unwrap_or_default()
@@ -222,6 +230,7 @@ mod tests {
     fn report<'a>(load: &'a LoadArgs, recorder: &'a Recorder) -> Report<'a> {
         Report {
             load,
+            is_consistent: false,
             address: "http://127.0.0.1:7777",
             time: Duration::from_secs(2),
             recorder,

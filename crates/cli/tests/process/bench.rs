@@ -50,6 +50,31 @@ fn every_request_is_counted_and_other_entries_stay_as_they_are() {
 }
 
 #[test]
+fn consistent_entries_are_measured_and_deleted_in_the_same_way() {
+    let cluster = Cluster::new("bench-consistent");
+    let ann = cluster.start("ann", &[]);
+    let put = ["put", "bench/mine", "1", "--consistent"];
+    eventually("there is a leader", || {
+        ann.ask(&put).status.success().then_some(())
+    });
+    let mix = ["--mix", "put=5,get=5,delete=1"];
+    let size = ["--clients", "8", "--keys", "300", "--value-size", "16KiB"];
+    let length = ["--warm-up", "0s", "--requests", "500"];
+    let bench = ["bench", "--consistent", "--json"];
+    let figures = figures(&ann.ask(&[&bench[..], &mix, &size, &length].concat()));
+    assert_eq!(figures["all"]["done"], 500, "{figures}");
+    assert_eq!(figures["failures"], serde_json::json!({}));
+    assert_eq!(figures["consistent"], true);
+    // Each put of the measurement has made a revision.
+    let next = ann.ask(&[&put[..], &["--json"]].concat());
+    let next: Value = serde_json::from_slice(&next.stdout).unwrap();
+    assert!(next["revision"].as_u64() > figures["requests"]["put"]["done"].as_u64());
+    let left = stdout(&ann.ask(&["list", "bench/", "--consistent", "--json"]));
+    assert!(left.contains("mine") && !left.contains("key-"), "{left}");
+    assert_eq!(entries(&ann), "");
+}
+
+#[test]
 fn an_interrupted_run_shows_its_figures_and_deletes_its_keys() {
     let cluster = Cluster::new("bench-stop");
     let ann = cluster.start("ann", &[]);
