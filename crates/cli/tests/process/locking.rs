@@ -246,6 +246,19 @@ fn nothing_of_a_command_runs_on_if_its_process_is_killed_or_stopped() {
 }
 
 #[test]
+fn a_command_that_takes_too_long_is_stopped_and_its_lock_is_free() {
+    let cluster = Cluster::new("slow-lock");
+    let ann = start(&cluster, "ann");
+    let arguments = ["lock", "job", "--timeout", "100ms", "--", "sleep", "600"];
+    let ended = Running::start(&ann.field("client"), &arguments).end();
+    assert_eq!(ended.status.code(), Some(1));
+    assert!(stderr(&ended).contains("--timeout"), "{}", stderr(&ended));
+    let next = ["lock", "job", "--wait", "0s", "--", "true"];
+    let next = Running::start(&ann.field("client"), &next).end();
+    assert!(next.status.success(), "{}", stderr(&next));
+}
+
+#[test]
 fn a_command_that_ignores_sigterm_is_gone_before_its_lease_ends() {
     let cluster = Cluster::new("lost-lock");
     let ann = start(&cluster, "ann");
