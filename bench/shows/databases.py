@@ -169,9 +169,10 @@ class Databases:
         """The beats of a primary after a newer primary had begun. If there are
         any, two primaries accepted writes.
         """
-        found, latest = [], 0
+        found, latest, owners = [], 0, {}
         for beat in self.beats():
-            if beat.timeline < latest:
+            # Two databases can begin timelines with the same number.
+            if beat.timeline < latest or owners.setdefault(beat.timeline, beat.name) != beat.name:
                 found.append(f"{beat.name}, timeline {beat.timeline} after {latest}")
             latest = max(latest, beat.timeline)
         return found
