@@ -12,6 +12,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// 128 random bits that identify a node as long as its data directory exists.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,6 +39,12 @@ impl Incarnation {
     pub fn at_start(wall_ms: u64, last_persisted: Option<Incarnation>) -> Self {
         let after_last = last_persisted.map_or(0, |last| last.0.saturating_add(1));
         Self(wall_ms.max(after_last))
+    }
+
+    /// Whether a node with this incarnation has started within this time, if its clock and
+    /// ours agree.
+    pub(crate) fn is_within(self, time: Duration, wall_ms: u64) -> bool {
+        Duration::from_millis(wall_ms.abs_diff(self.0)) < time
     }
 
     /// The next higher incarnation, for a refutation.

@@ -21,6 +21,8 @@ const WAVE_SPAN: Duration = Duration::from_secs(1);
 /// In a wave, arrivals wait one batch for each 40 members.
 const MEMBERS_FOR_BATCH: usize = 40;
 pub(super) const BATCHES_MAX: usize = 15;
+/// A newcomer in a wave may need this many waits of arrivals to read the whole view.
+const BUSY_WAITS: u32 = 32;
 /// This many starts within [`MASS_SPAN`] are a mass start. It ends after the same time.
 const MASS_STARTS: usize = 512;
 const MASS_SPAN: Duration = Duration::from_secs(2);
@@ -36,6 +38,8 @@ pub(super) struct Batching {
     starts: usize,
     starts_since: Mono,
     mass_start_until: Mono,
+    /// The time of the last arrival in a wave, and its wait.
+    last_wave: (Mono, Duration),
 }
 
 impl Batching {
@@ -47,6 +51,7 @@ impl Batching {
             starts: 0,
             starts_since: Mono::ZERO,
             mass_start_until: Mono::ZERO,
+            last_wave: (Mono::ZERO, Duration::ZERO),
         }
     }
 
@@ -60,6 +65,13 @@ impl Batching {
         (goes_on && is_wave).then_some(wait)
     }
 
+    /// How long a newcomer may be busy after its start. Zero if there was no wave lately.
+    pub(super) fn busy_start(&self, now: Mono) -> Duration {
+        let (at, wait) = self.last_wave;
+        let busy = wait * BUSY_WAITS;
+        busy * u32::from(now < at + busy)
+    }
+
     /// Counts a new rumor, and returns how long it waits. `arrives`: it is an arrival.
     pub(super) fn wait(&mut self, now: Mono, arrives: bool, members: usize) -> Duration {
         note(&mut self.rumors, now);
@@ -68,13 +80,17 @@ impl Batching {
             return in_storm;
         }
         note(&mut self.arrivals, now);
-        self.wave(now, members).unwrap_or(in_storm)
+        let wave = self.wave(now, members);
+        if let Some(wait) = wave {
+            self.last_wave = (now, wait);
+        }
+        wave.unwrap_or(in_storm)
     }
 
     /// Counts a new member if it has just started. Its incarnation shows the time of its
     /// start. If the clocks differ, a mass start is only slower.
     pub(super) fn appeared(&mut self, now: Now, incarnation: Incarnation) {
-        if Duration::from_millis(now.wall_ms.abs_diff(incarnation.0)) >= MASS_SPAN {
+        if !incarnation.is_within(MASS_SPAN, now.wall_ms) {
             return;
         }
         if now.mono >= self.starts_since + MASS_SPAN || self.starts == 0 {

@@ -168,6 +168,12 @@ impl Gossip {
         self.batching.wave(now, self.rings.members())
     }
 
+    /// How long a newcomer may be too busy to answer. In a wave, many newcomers may share
+    /// one machine, and each of them reads the whole view. Zero if there was no wave lately.
+    pub(crate) fn busy_start(&self, now: Mono) -> Duration {
+        self.batching.busy_start(now)
+    }
+
     // --- members ---
 
     /// A member is alive now.

@@ -4,6 +4,7 @@
 //! modules collect them. This one decides what they mean for a member.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use rand_chacha::ChaCha12Rng;
 
@@ -233,13 +234,21 @@ impl Membership {
         self.acts.push_back(ping);
     }
 
-    pub(super) fn begin_round(&mut self, now: Now, round_ms: u64, rng: &mut ChaCha12Rng) {
+    pub(super) fn begin_round(
+        &mut self,
+        now: Now,
+        round_ms: u64,
+        spared: Duration,
+        rng: &mut ChaCha12Rng,
+    ) {
         let target = self.detector.begin_round(now.mono, round_ms, &self.table);
         // A suspension or a change of address may have ended the last probe.
         for id in self.suspects.ours() {
             self.look_at(now, id, rng);
         }
-        if let Some(id) = target {
+        let listed = target.and_then(|id| self.table.get(id));
+        let is_spared = listed.is_some_and(|it| it.info.incarnation.is_within(spared, now.wall_ms));
+        if let Some(id) = target.filter(|_| !is_spared) {
             self.look_at(now, id, rng);
         }
     }

@@ -334,8 +334,14 @@ impl Membership {
     }
 
     /// Does what is due. `round_ms`: the time of the hybrid clock, which
-    /// numbers the rounds.
-    pub(crate) fn on_time(&mut self, now: Now, round_ms: u64, rng: &mut ChaCha12Rng) {
+    /// numbers the rounds. `spared`: rounds skip a member for this time after its start.
+    pub(crate) fn on_time(
+        &mut self,
+        now: Now,
+        round_ms: u64,
+        spared: Duration,
+        rng: &mut ChaCha12Rng,
+    ) {
         if self.reaper.is_due(now.mono) {
             self.reap(now);
         }
@@ -343,7 +349,7 @@ impl Membership {
             return;
         }
         if self.detector.is_round_due(now.mono) {
-            self.begin_round(now, round_ms, rng);
+            self.begin_round(now, round_ms, spared, rng);
         }
         while let Some((seq, step)) = self.detector.due(now.mono) {
             self.take_step(now, seq, step, rng);

@@ -248,7 +248,9 @@ impl Peer {
             Input::SendDenied { to } => self.examinations.handle_denial(to),
             Input::Timeout => {
                 let round_ms = self.entries.gate().ms(now);
-                self.membership.on_time(now, round_ms, &mut self.rng);
+                let spared = self.rumors.gossip.busy_start(now.mono);
+                self.membership
+                    .on_time(now, round_ms, spared, &mut self.rng);
             }
         }
         self.tend(now);
