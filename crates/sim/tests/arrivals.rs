@@ -7,7 +7,7 @@ use std::time::Duration;
 use crowd::arrive;
 use dui_core::Input;
 use dui_core::wire::{Greeting, Packet};
-use dui_sim::{Town, World, ms, secs};
+use dui_sim::{Habitat, Pause, Town, World, ms, secs};
 
 /// CPU time for each input on a fast machine.
 const QUICK: Duration = Duration::from_micros(10);
@@ -30,6 +30,29 @@ fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     let (packets, complete) = arrive(World::new(1), 400, ms(20), QUICK);
     assert!(packets < 1.9, "{packets}");
     assert!(complete < secs(2), "{complete:?}");
+}
+
+/// A newcomer on a crowded machine may get no CPU time for seconds.
+#[test]
+fn a_silent_newcomer_of_a_wave_is_suspected_only_after_some_seconds() {
+    const NODES: usize = 200;
+    let mut world = World::new(1);
+    let places: Vec<_> = (0..NODES)
+        .map(|number| {
+            let place = world.build(Habitat::named(&format!("n{number}")));
+            world.start(place);
+            world.run(ms(20));
+            place
+        })
+        .collect();
+    world.run(ms(100));
+    world.pause(places[NODES - 1], Pause::Stopped);
+    let is_suspected = |world: &World| {
+        let mut peers = world.hosts().iter().filter_map(|host| host.peer());
+        peers.any(|peer| peer.counters().suspicions > 0)
+    };
+    let after = world.until_every(ms(10), secs(10), is_suspected);
+    assert!(after.is_some_and(|after| after > ms(2_500)), "{after:?}");
 }
 
 /// More packets would make a slow machine even slower, and it would never catch up.
