@@ -35,7 +35,7 @@ const WRITE_BYTES_MAX: usize = 4096;
 /// Time until a failed write is tried again.
 const RETRY: Duration = Duration::from_secs(1);
 /// How many writes in quick succession do not wait for more lines.
-const PROMPT_WRITES_MAX: u32 = 8;
+const PROMPT_WRITES_MAX: u32 = 4;
 /// How long each further write waits for more lines.
 const GATHER: Duration = Duration::from_millis(200);
 /// If the buffer has become larger than this, its memory is freed when it is empty.
