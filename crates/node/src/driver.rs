@@ -25,7 +25,7 @@ use crate::location::follow::{Follower, News};
 use crate::moving::{Home, Moving};
 use crate::shell::{DataDir, Shell};
 use crate::streams::StreamEvent;
-use crate::udp::{self, Look, PeerSocket, Readiness};
+use crate::udp::{self, Look, PeerSocket};
 
 /// How many packets are handled before other inputs.
 const BATCH_MAX: usize = 64;
@@ -49,8 +49,8 @@ pub(crate) struct Driver {
 }
 
 /// The events for which the driver waits.
-enum Wake<'a> {
-    Packets(io::Result<Readiness<'a>>),
+enum Wake {
+    Packets(io::Result<Ready>),
     Found(Find),
     Accepted((TcpStream, SocketAddr)),
     Stream(StreamEvent),
@@ -95,7 +95,9 @@ impl Driver {
 
         shell.carry_out().await;
         while shell.fatal.is_none() {
-            let next = shell.next_timer();
+            // During a pause, the timers wait for its end, because their answers may be in
+            // the socket.
+            let next = shell.next_timer().filter(|_| !home.udp.is_pausing());
             if armed_for != Some(next) {
                 // After a `reset` to a later time, tokio would still wake up the
                 // thread at the earlier time.
@@ -127,16 +129,20 @@ impl Driver {
                         // suspect a member whose answer has already arrived.
                         biased;
                         _ = &mut stop => Wake::Stop,
-                        ready = home.udp.ready() => Wake::Packets(ready),
+                        ready = home.udp.wait() => Wake::Packets(ready),
                         wake = others => wake,
                         () = moving.due() => Wake::Move,
                         () = &mut timer => Wake::Timer,
                     },
                 }
             };
+            let runs_timers = !home.udp.is_pausing() || matches!(wake, Wake::Packets(_));
             match wake {
                 Wake::Packets(Ok(ready)) => {
-                    flooded = take_packets(&mut shell, &home.udp, ready, &mut buffer).await;
+                    flooded = take_packets(&mut shell, home.udp.socket(), ready, &mut buffer).await;
+                    if !flooded {
+                        home.udp.drained(shell.pause());
+                    }
                 }
                 // The runtime stops, and closes the sockets.
                 Wake::Packets(Err(_)) | Wake::Stop => break,
@@ -165,6 +171,9 @@ impl Driver {
                 }
                 // A timer of the core is due. It is handled after this `match`.
                 Wake::Timer => armed_for = None,
+            }
+            if !runs_timers {
+                continue;
             }
             // Handle packets that have arrived, because they may make the timer
             // unnecessary.
@@ -255,24 +264,10 @@ async fn news_of(follower: &mut Option<Follower>) -> News {
 async fn take_packets(
     shell: &mut Shell,
     udp: &PeerSocket,
-    mut ready: Readiness<'_>,
+    ready: Ready,
     buffer: &mut [u8],
 ) -> bool {
-    if ready.ready().is_error() {
-        for _ in 0..BATCH_MAX {
-            match udp.refusal() {
-                Look::Found(refusal) => {
-                    let (peer, quoted) = (refusal.peer, refusal.quoted());
-                    shell.tell(Input::Unreachable { peer, quoted }).await;
-                }
-                Look::Useless => {}
-                Look::Empty => {
-                    PeerSocket::drained(&mut ready, Ready::ERROR);
-                    break;
-                }
-            }
-        }
-    }
+    let more_refusals = ready.is_error() && take_refusals(shell, udp).await;
     for _ in 0..BATCH_MAX {
         match udp.receive(buffer) {
             Look::Found((length, from)) => {
@@ -280,13 +275,26 @@ async fn take_packets(
                 shell.tell(Input::Datagram { from, bytes }).await;
             }
             Look::Useless => {}
-            Look::Empty => {
-                PeerSocket::drained(&mut ready, Ready::READABLE);
-                return false;
-            }
+            Look::Empty if more_refusals => break,
+            Look::Empty => return false,
         }
     }
     yield_now().await;
+    true
+}
+
+/// Handles refusals up to the limit of a batch. Returns whether more are waiting.
+async fn take_refusals(shell: &mut Shell, udp: &PeerSocket) -> bool {
+    for _ in 0..BATCH_MAX {
+        match udp.refusal() {
+            Look::Found(refusal) => {
+                let (peer, quoted) = (refusal.peer, refusal.quoted());
+                shell.tell(Input::Unreachable { peer, quoted }).await;
+            }
+            Look::Useless => {}
+            Look::Empty => return false,
+        }
+    }
     true
 }
 

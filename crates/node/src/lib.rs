@@ -58,6 +58,7 @@ mod pace;
 mod place;
 mod ports;
 mod query;
+mod readiness;
 mod replies;
 mod resolve;
 mod rpc;

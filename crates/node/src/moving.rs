@@ -8,7 +8,6 @@
 
 use std::future::pending;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::Input;
@@ -19,6 +18,7 @@ use crate::error::StartError;
 use crate::location::Location;
 use crate::options::Port;
 use crate::ports;
+use crate::readiness::Readiness;
 use crate::shell::Shell;
 use crate::streams::Listener;
 use crate::udp::{Look, PeerSocket};
@@ -33,7 +33,7 @@ const LAST_PACKETS_MAX: usize = 1_024;
 /// The address of a node, and its sockets there.
 #[derive(Debug)]
 pub(crate) struct Home {
-    pub(crate) udp: Arc<PeerSocket>,
+    pub(crate) udp: Readiness,
     pub(crate) listener: Listener,
     location: Location,
     /// The address to which the sockets are bound, for other parts of the program.
@@ -48,7 +48,7 @@ impl Home {
     pub(crate) fn open(location: Location, port: Port) -> Result<Self, StartError> {
         let (udp, listener, bound) = sockets(&location, port)?;
         Ok(Self {
-            udp: Arc::new(udp),
+            udp,
             listener,
             location,
             bound: watch::Sender::new(bound),
@@ -82,7 +82,7 @@ impl Home {
             };
             let (udp, listener, bound) = sockets(to, port)?;
             for _ in 0..LAST_PACKETS_MAX {
-                match self.udp.receive(buffer) {
+                match self.udp.socket().receive(buffer) {
                     Look::Found((length, from)) => {
                         let bytes = &buffer[..length];
                         shell.tell(Input::Datagram { from, bytes }).await;
@@ -91,10 +91,10 @@ impl Home {
                     Look::Empty => break,
                 }
             }
-            self.udp = Arc::new(udp);
+            self.udp = udp;
             self.listener = listener;
             self.bound.send_replace(bound);
-            shell.use_socket(self.udp.clone(), to.bind());
+            shell.use_socket(self.udp.socket().clone(), to.bind());
         }
         self.location = to.clone();
         shell.discovery.moved(to.interface());
@@ -107,7 +107,7 @@ impl Home {
     }
 }
 
-fn sockets(at: &Location, port: Port) -> Result<(PeerSocket, Listener, SocketAddr), StartError> {
+fn sockets(at: &Location, port: Port) -> Result<(Readiness, Listener, SocketAddr), StartError> {
     let (udp, listener) = ports::bind_peer(at.bind(), port)?;
     let failed = |source| StartError::Socket {
         address: at.bind().at(port.number),
@@ -115,6 +115,7 @@ fn sockets(at: &Location, port: Port) -> Result<(PeerSocket, Listener, SocketAdd
     };
     let bound = udp.local_addr().map_err(failed)?;
     let udp = PeerSocket::new(udp, at.bind()).map_err(failed)?;
+    let udp = Readiness::new(udp).map_err(failed)?;
     let listener = Listener::new(listener).map_err(failed)?;
     Ok((udp, listener, bound))
 }

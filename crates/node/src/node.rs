@@ -190,7 +190,7 @@ impl Node {
         let member = peer.this().member;
         let shell = Shell::new(
             peer,
-            home.udp.clone(),
+            home.udp.socket().clone(),
             streams,
             discovery,
             data_dir,

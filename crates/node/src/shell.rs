@@ -128,6 +128,11 @@ impl Shell {
         self.wake_at.into_iter().chain(give_up_at).min()
     }
 
+    /// The peer socket is empty. Returns how long packets and timers may wait now.
+    pub(crate) fn pause(&mut self) -> Option<Duration> {
+        self.peer.pause(clock::mono())
+    }
+
     /// Passes one input to the core, and carries out its outputs.
     pub(crate) async fn tell(&mut self, input: Input<'_>) {
         if let Some(now) = self.wake_up() {

@@ -1,9 +1,8 @@
 //! Peer socket: sends and receives packets, and reads error reports about them.
 //!
-//! The runtime only waits until the socket is readable. If it also waited until the
-//! socket is writable, the kernel would wake it after each sent packet, and an idle
-//! node would wake up twice as often. So if the send buffer is full, the packet is
-//! dropped. The protocol allows that any packet is lost.
+//! If the send buffer is full, the packet is dropped. The protocol allows that any
+//! packet is lost. A node that waited until the socket is writable would wake up after
+//! each sent packet.
 //!
 //! With `IP_RECVERR`, the kernel stores the ICMP errors for a socket. The error
 //! *port unreachable* can show that no process uses the port any more, if the host
@@ -15,13 +14,13 @@
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, RawFd};
 
 use nix::sys::socket::{
     ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, setsockopt, sockopt,
 };
-use tokio::io::unix::{AsyncFd, AsyncFdReadyGuard};
-use tokio::io::{Interest, Ready};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 
 use crate::host_ip::{HostIp, without_zone};
 
@@ -85,36 +84,36 @@ impl PortUnreachable {
 /// The UDP socket of a node. It is not connected to a single peer.
 #[derive(Debug)]
 pub(crate) struct PeerSocket {
-    socket: AsyncFd<UdpSocket>,
+    socket: UdpSocket,
     here: HostIp,
 }
 
-/// Shows that the kernel has data for the socket. When all data was read, pass it
-/// to [`PeerSocket::drained`].
-pub(crate) type Readiness<'a> = AsyncFdReadyGuard<'a, UdpSocket>;
+impl AsRawFd for PeerSocket {
+    fn as_raw_fd(&self) -> RawFd {
+        self.socket.as_raw_fd()
+    }
+}
 
 impl PeerSocket {
     /// Creates the socket from a non-blocking one, which is bound to `here`.
     ///
     /// # Errors
-    /// If there is no tokio runtime, or if the kernel does not support
-    /// `IP_RECVERR`.
+    /// If the kernel does not support `IP_RECVERR`.
     pub(crate) fn new(socket: UdpSocket, here: HostIp) -> io::Result<Self> {
         if socket.local_addr()?.is_ipv4() {
             setsockopt(&socket, sockopt::Ipv4RecvErr, &true)?;
         } else {
             setsockopt(&socket, sockopt::Ipv6RecvErr, &true)?;
         }
-        let socket = watched(socket, Interest::READABLE | Interest::ERROR)?;
         Ok(Self { socket, here })
     }
 
     /// Sends a packet, or drops it if the kernel cannot accept it now. Returns
     /// `false` if the firewall of this host blocks the packet.
     pub(crate) fn send(&self, to: SocketAddr, bytes: &[u8]) -> bool {
-        let (socket, to) = (self.socket.get_ref(), self.here.toward(to));
+        let to = self.here.toward(to);
         for _ in 0..SENDS_MAX {
-            let Err(error) = socket.send_to(bytes, to) else {
+            let Err(error) = self.socket.send_to(bytes, to) else {
                 return true;
             };
             tracing::trace!(target: "dui", event = "packet_not_sent", %to, %error);
@@ -130,17 +129,10 @@ impl PeerSocket {
         true
     }
 
-    /// Waits until packets or error reports have arrived. Safe to cancel.
-    pub(crate) async fn ready(&self) -> io::Result<Readiness<'_>> {
-        self.socket
-            .ready(Interest::READABLE | Interest::ERROR)
-            .await
-    }
-
     /// The length and the sender of the next packet. Packets that are too long are
     /// useless. Errors are useless as well, because they belong to sent packets.
     pub(crate) fn receive(&self, buffer: &mut [u8]) -> Look<(usize, SocketAddr)> {
-        match self.socket.get_ref().recv_from(buffer) {
+        match self.socket.recv_from(buffer) {
             Ok((length, from)) if length <= PACKET_BYTES_MAX => {
                 Look::Found((length, without_zone(from)))
             }
@@ -192,11 +184,6 @@ impl PeerSocket {
             quoted,
             quoted_bytes,
         }))
-    }
-
-    /// Tells the runtime that this queue is empty, so that it waits for more data.
-    pub(crate) fn drained(readiness: &mut Readiness<'_>, queue: Ready) {
-        readiness.clear_ready_matching(queue);
     }
 }
 
@@ -260,20 +247,22 @@ mod tests {
     }
 
     fn address(socket: &PeerSocket) -> SocketAddr {
-        socket.socket.get_ref().local_addr().unwrap()
+        socket.socket.local_addr().unwrap()
+    }
+
+    /// Waits until the socket has a packet or a report.
+    async fn ready(socket: &PeerSocket, interest: Interest) {
+        let watched = watched(socket.as_raw_fd(), interest).unwrap();
+        let ready = timeout(Duration::from_secs(5), watched.ready(interest)).await;
+        ready.unwrap().unwrap().retain_ready();
     }
 
     async fn next_refusal(socket: &PeerSocket) -> PortUnreachable {
-        let wait = async {
-            loop {
-                let mut readiness = socket.ready().await.unwrap();
-                if let Look::Found(refusal) = socket.refusal() {
-                    return refusal;
-                }
-                PeerSocket::drained(&mut readiness, Ready::ERROR);
-            }
+        ready(socket, Interest::ERROR).await;
+        let Look::Found(refusal) = socket.refusal() else {
+            panic!("a report has come");
         };
-        timeout(Duration::from_secs(5), wait).await.unwrap()
+        refusal
     }
 
     #[tokio::test]
@@ -293,7 +282,7 @@ mod tests {
 
             ours.send(gone, b"still nobody?");
             ours.send(address(&alive), b"hello");
-            let _ = alive.ready().await.unwrap();
+            ready(&alive, Interest::READABLE).await;
             let mut buffer = receive_buffer();
             let Look::Found((length, from)) = alive.receive(&mut buffer) else {
                 panic!("a packet has come");
@@ -307,7 +296,7 @@ mod tests {
         let (ann, bo) = (socket("127.0.0.1"), socket("127.0.0.1"));
         ann.send(address(&bo), &[0; PACKET_BYTES_MAX + 1]);
         ann.send(address(&bo), &[7; PACKET_BYTES_MAX]);
-        let _ = bo.ready().await.unwrap();
+        ready(&bo, Interest::READABLE).await;
         let mut buffer = receive_buffer();
         assert!(matches!(bo.receive(&mut buffer), Look::Useless));
         let next = bo.receive(&mut buffer);

@@ -5,9 +5,9 @@ mod crowd;
 use std::time::Duration;
 
 use crowd::arrive;
-use dui_core::Input;
 use dui_core::wire::{Greeting, Packet};
-use dui_sim::{Habitat, Pause, Town, World, ms, secs};
+use dui_core::{Input, MemberState};
+use dui_sim::{Habitat, Pause, Place, Town, World, ms, secs};
 
 /// CPU time for each input on a fast machine.
 const QUICK: Duration = Duration::from_micros(10);
@@ -32,19 +32,84 @@ fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     assert!(complete < secs(2), "{complete:?}");
 }
 
+/// Starts nodes one after another, with this time between two starts.
+fn start(world: &mut World, nodes: usize, gap: Duration) -> Vec<Place> {
+    let start = |number| {
+        let place = world.build(Habitat::named(&format!("n{number}")));
+        world.start(place);
+        world.run(gap);
+        place
+    };
+    (0..nodes).map(start).collect()
+}
+
+/// Whether all running nodes see this number of live members.
+fn all_see(world: &World, members: usize) -> bool {
+    let mut peers = world.hosts().iter().filter_map(|host| host.peer());
+    peers.all(|peer| peer.live() == members)
+}
+
+/// Each node makes its first contacts once, so they count most in a small cluster.
+#[test]
+fn fifty_nodes_that_start_within_a_tenth_of_a_second_need_few_packets() {
+    let runs = (1..=8).map(|seed| arrive(World::new(seed), 50, ms(2), QUICK));
+    let (packets, complete): (Vec<_>, Vec<_>) = runs.unzip();
+    let mean = packets.iter().sum::<f64>() / packets.len() as f64;
+    assert!(mean < 2.8, "{packets:?}");
+    assert!(complete.iter().all(|time| *time < secs(1)), "{complete:?}");
+}
+
+#[test]
+fn nodes_pause_only_while_many_nodes_start() {
+    for (gap, pauses) in [(2, true), (400, false)] {
+        let mut world = World::new(1);
+        start(&mut world, 30, ms(gap));
+        world.run(secs(2));
+        let before = world.traffic().pauses;
+        assert_eq!(before > 0, pauses, "{gap} ms between two starts");
+        // One more node causes as many packets at once, but it starts alone.
+        world.build(Habitat::named("late"));
+        world.start(30);
+        world.run(secs(5));
+        assert!(all_see(&world, 31));
+        assert_eq!(world.traffic().overflowed, 0);
+        assert_eq!(world.traffic().pauses, before);
+    }
+}
+
+#[test]
+fn pauses_hide_no_crash_and_cause_no_suspicion_of_a_live_node() {
+    for seed in 1..=10 {
+        let mut world = World::new(seed);
+        let old = start(&mut world, 10, ms(200));
+        world.run(secs(2));
+        start(&mut world, 40, ms(3));
+        let killed = world.hosts()[old[3]].id;
+        world.kill(old[3]);
+        let old_ones_know = |world: &World| {
+            let mut peers = old.iter().filter_map(|place| world.hosts()[*place].peer());
+            peers.all(|peer| {
+                peer.member(killed)
+                    .is_some_and(|it| it.state == MemberState::Failed)
+            })
+        };
+        let took = world.until_every(ms(10), secs(10), old_ones_know);
+        assert!(took.is_some_and(|took| took < ms(500)), "{seed}: {took:?}");
+        // A newcomer may have missed the rumor. Then it waits for the end of a suspicion.
+        world.run(secs(8));
+        assert!(all_see(&world, 49), "seed {seed}");
+        for peer in world.hosts().iter().filter_map(|host| host.peer()) {
+            assert!(peer.counters().suspicions <= 1, "seed {seed}");
+        }
+    }
+}
+
 /// A newcomer on a crowded machine may get no CPU time for seconds.
 #[test]
 fn a_silent_newcomer_of_a_wave_is_suspected_only_after_some_seconds() {
     const NODES: usize = 200;
     let mut world = World::new(1);
-    let places: Vec<_> = (0..NODES)
-        .map(|number| {
-            let place = world.build(Habitat::named(&format!("n{number}")));
-            world.start(place);
-            world.run(ms(20));
-            place
-        })
-        .collect();
+    let places = start(&mut world, NODES, ms(20));
     world.run(ms(100));
     world.pause(places[NODES - 1], Pause::Stopped);
     let is_suspected = |world: &World| {
@@ -67,8 +132,8 @@ fn nodes_that_run_late_send_no_more_than_others() {
 
 /// If both nodes compared, they would send each other the same members.
 #[test]
-fn a_node_that_knows_many_members_lets_the_newcomer_that_it_greets_compare() {
-    for (members, compares) in [(10, 1), (40, 0)] {
+fn a_node_that_knows_far_more_members_lets_the_newcomer_that_it_greets_compare() {
+    for (members, compares) in [(6, 1), (7, 0), (40, 0)] {
         let mut town = Town::of_size(1, members);
         let (newcomer, from) = (town.id("n1"), town.address("n1"));
         let (mut peer, now) = town.take_out("n0");

@@ -249,3 +249,29 @@ fn what_was_quoted_once_is_no_evidence_again() {
     assert!(refused.count() <= 1, "{:?}", why.story);
     assert_eq!(town.anybody_failed(), None);
 }
+
+/// In this time, a live member may leave a ping unread for the length of a pause.
+#[test]
+fn an_answer_also_overrules_a_forged_refusal_while_many_nodes_start() {
+    for seed in 0..10 {
+        let mut town = Town::new(seed);
+        for name in NAMES {
+            town.move_in(name);
+        }
+        town.run(secs(5));
+        let newcomers: Vec<_> = (0..40).map(|number| format!("n{number}")).collect();
+        for name in &newcomers[..20] {
+            town.move_in(name).run(Duration::from_millis(3));
+        }
+        for name in &newcomers[20..] {
+            for victim in NAMES {
+                let others: Vec<_> = NAMES.into_iter().filter(|it| *it != victim).collect();
+                forge(&mut town, victim, &others, &[1, 0, 0, 0, 0, 7]);
+            }
+            town.move_in(name).run(Duration::from_millis(3));
+        }
+        town.run(secs(2));
+        assert!(town.world.traffic().pauses > 0);
+        assert_eq!(town.anybody_failed(), None, "seed {seed}");
+    }
+}

@@ -65,6 +65,13 @@ impl Batching {
         (goes_on && is_wave).then_some(wait)
     }
 
+    /// Whether many nodes are starting now. A newcomer sees this in its first records,
+    /// before it has received many arrivals. A mass start does not count.
+    pub(super) fn many_start(&self, now: Mono) -> bool {
+        let many_named = self.starts >= MANY && now < self.starts_since + WAVE_SPAN;
+        (many_named || are_many(&self.arrivals, now, WAVE_SPAN)) && now >= self.mass_start_until
+    }
+
     /// How long a newcomer may be busy after its start. Zero if there was no wave lately.
     pub(super) fn busy_start(&self, now: Mono) -> Duration {
         let (at, wait) = self.last_wave;

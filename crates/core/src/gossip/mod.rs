@@ -174,6 +174,11 @@ impl Gossip {
         self.batching.busy_start(now)
     }
 
+    /// Whether many nodes are starting now. A mass start does not count.
+    pub(crate) fn many_start(&self, now: Mono) -> bool {
+        self.batching.many_start(now)
+    }
+
     // --- members ---
 
     /// A member is alive now.

@@ -159,8 +159,15 @@ impl Membership {
         }
     }
 
-    /// An address has refused a packet or stream of this node.
-    pub(crate) fn refused(&mut self, now: Now, address: SocketAddr, rng: &mut ChaCha12Rng) {
+    /// An address has refused a packet or stream of this node. `pause`: how long a live
+    /// member there may leave a ping unread.
+    pub(crate) fn refused(
+        &mut self,
+        now: Now,
+        address: SocketAddr,
+        pause: Duration,
+        rng: &mut ChaCha12Rng,
+    ) {
         let member = self.table.live_at(address).map(|entry| entry.info.id);
         if let Some(id) = member {
             self.damping.refused(now.mono, id);
@@ -168,7 +175,7 @@ impl Membership {
         let table = &self.table;
         let pings = self
             .detector
-            .handle_refusal(now.mono, table, address, member);
+            .handle_refusal(now.mono, table, address, member, pause);
         if let Some(pings) = pings {
             for ping in pings {
                 self.send_ping(ping);

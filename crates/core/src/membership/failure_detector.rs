@@ -238,17 +238,19 @@ impl FailureDetector {
     /// An address has refused us, and `member` is listed there. The refusal may
     /// be forged, or come from a firewall. So the member gets one more ping
     /// before the refusal confirms a crash. Returns `None` if no probe is
-    /// checking this address for a crash.
+    /// checking this address for a crash. `pause`: how long the member may leave
+    /// that ping unread.
     pub(super) fn handle_refusal(
         &mut self,
         now: Mono,
         table: &Table,
         address: SocketAddr,
         member: Option<NodeId>,
+        pause: Duration,
     ) -> Option<Vec<Act>> {
         let confirms = |probe: &Probe| probe.address == address && probe.reason.confirms();
         let confirming = self.probes.matching(confirms);
-        let rtt = self.round_trip_to(table, member);
+        let rtt = self.round_trip_to(table, member) + pause;
         let mut pings = Vec::new();
         for seq in &confirming {
             if let Some(probe) = self.probes.refuse(now, *seq, rtt) {

@@ -118,7 +118,7 @@ impl Peer {
         }
         self.examinations.handle_unreachable(peer);
         self.leave.handle_refusal(peer);
-        self.membership.refused(now, peer, &mut self.rng);
+        self.handle_refusal(now, peer);
     }
 
     /// A beacon or a multicast rumor has arrived on a discovery socket.

@@ -27,6 +27,7 @@ mod newcomer;
 mod outbox;
 mod pack;
 mod packet;
+mod pause;
 mod reach;
 mod refusals;
 mod refuse;
@@ -40,12 +41,13 @@ mod tend;
 pub use crate::types::*;
 pub use examine::{ExamineAlso, LASTS_MAX as EXAMINATION_LASTS, SUBJECTS_MAX as EXAMINED_MAX};
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use rand_chacha::ChaCha12Rng;
 use rand_core::SeedableRng;
 
-use crate::clock::Now;
+use crate::clock::{Mono, Now};
 use crate::discovery::Discovery;
 use crate::entries::Entries;
 use crate::gossip::Gossip;
@@ -268,7 +270,23 @@ impl Peer {
         self.outbox.poll()
     }
 
+    /// Call this when the peer socket is empty. If it returns a time, the shell may leave
+    /// further packets and the timers alone for so long. Then it must read the socket, and
+    /// call this again. There are such pauses only while many nodes start.
+    pub fn pause(&mut self, now: Mono) -> Option<Duration> {
+        let many_start = self.rumors.gossip.many_start(now);
+        let received = self.outbox.counters.packets_received;
+        self.outbox.pauses.next(now, received, many_start)
+    }
+
     // --- helpers ---
+
+    /// An address has refused a packet or a stream. The refusal may be forged, so the member
+    /// there can overrule it by an answer. While many nodes start, the member may pause first.
+    fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
+        let pause = pause::PAUSE * u32::from(self.rumors.gossip.many_start(now.mono));
+        self.membership.refused(now, address, pause, &mut self.rng);
+    }
 
     fn thaw(&mut self, now: Now, seed: [u8; 32]) {
         let gap = self.late(now);

@@ -9,6 +9,7 @@ use super::address::Whereabouts;
 use super::detour::Detours;
 use super::limits::Limits;
 use super::pack::Packer;
+use super::pause::Pauses;
 use super::reach::Reach;
 use crate::clock::Mono;
 use crate::seal::{Channel, Seal};
@@ -31,6 +32,7 @@ pub(super) struct Outbox {
     /// The time of the latest call.
     pub(super) present: Mono,
     pub(super) wake: Option<(Mono, Timer)>,
+    pub(super) pauses: Pauses,
     pub(super) persist_at: Option<Mono>,
     /// Whether this process is an examiner. An examiner asks no address for a
     /// proof.
@@ -50,6 +52,7 @@ impl Outbox {
             counters: Counters::default(),
             present: now,
             wake: None,
+            pauses: Pauses::default(),
             persist_at: None,
             examiner,
             outputs: VecDeque::new(),
@@ -85,14 +88,9 @@ impl Outbox {
     pub(super) fn send_packet(
         &mut self,
         address: SocketAddr,
-        mut packet: Packet,
+        packet: &Packet,
         rng: &mut ChaCha12Rng,
     ) {
-        // Probes do not ask for an echo, because the ack proves the address as
-        // well.
-        if packet.challenge.is_none() && !packet.brief {
-            packet.challenge = self.wanted_echo(address);
-        }
         let plain = packet.encode(&self.packer.cluster);
         let sealed = self.seal.seal_to(self.present, address, &plain, rng);
         assert!(

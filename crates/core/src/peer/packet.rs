@@ -13,9 +13,14 @@ use crate::membership::Heard;
 use crate::types::{Event, MemberState};
 use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, section};
 
-/// After its first welcome, a newcomer knows at most this many members: itself,
-/// the node that sent the welcome, and the members in it.
-const KNOWS_MANY: usize = WELCOME_MEMBERS + 2;
+/// A welcome has no record of its sender, nor of its receiver.
+const UNNAMED: usize = 2;
+/// After its first welcome, a newcomer knows at most this many members.
+const KNOWS_MANY: usize = WELCOME_MEMBERS + UNNAMED;
+/// A node knows far more members than another one if it knows more than this many times
+/// as many. With a smaller difference, the other node may belong to a separate part of
+/// the cluster. Such a node would not compare at once.
+const FAR_MORE: usize = 3;
 
 /// The node whose id is the sender of a packet.
 #[derive(Clone, Copy)]
@@ -361,12 +366,13 @@ impl Peer {
         self.entries
             .handle_digest(Moment { now, members }, from, equal);
         self.drain_entries(now);
-        // This welcome answers our own hello. If we know many members, the
-        // other node is the newcomer, and will compare by itself. If both nodes
-        // compared, both would send the same members.
+        // This welcome answers our own hello. If we know many members, or far more than
+        // it names, the other node is the newcomer, and will compare by itself. If both
+        // nodes compared, both would send the same members.
+        let knows = packet.members.records.len() + UNNAMED;
         let greeted = packet.meeting.greeting == Some(Greeting::Welcome)
             && self.member_sync.newcomer.is_active()
-            && self.membership.live().len() > KNOWS_MANY;
+            && self.membership.live().len() > KNOWS_MANY.min(knows * FAR_MORE);
         let asks = probe.ping.is_some() || greeted;
         let (wave, known) = (
             self.rumors.gossip.wave(now.mono),

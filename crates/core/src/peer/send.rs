@@ -59,7 +59,19 @@ impl Peer {
         if packet.echo.is_none() {
             packet.echo = to.and_then(|to| self.proof_for(to));
         }
-        self.outbox.send_packet(address, packet, &mut self.rng);
+        if packet.challenge.is_none() && self.asks_for_echo(&packet) {
+            packet.challenge = self.outbox.wanted_echo(address);
+        }
+        self.outbox.send_packet(address, &packet, &mut self.rng);
+    }
+
+    /// Whether this packet asks an address without a proof for an echo. A probe does not,
+    /// because its ack proves the address as well. While many nodes start, gossip does not
+    /// either: its receivers change all the time, and they have nothing to answer.
+    fn asks_for_echo(&self, packet: &Packet) -> bool {
+        let is_gossip = !packet.rumors.is_empty() && packet.meeting.greeting.is_none();
+        let many_start = || self.rumors.gossip.many_start(self.outbox.present);
+        !packet.brief && !(is_gossip && many_start())
     }
 
     /// The member's cookie, if the member might not have a window for our salt
@@ -183,7 +195,7 @@ impl Peer {
                 self.membership.stream_lost(now, peer, &mut self.rng);
             }
             (EndOfStream::Refused, _) if stream.ours => {
-                self.membership.refused(now, stream.address, &mut self.rng);
+                self.handle_refusal(now, stream.address);
             }
             _ => {}
         }

@@ -3,7 +3,7 @@
 //! A process works in the same order as the node's shell. First the core learns
 //! whether the process slept. Then the core gets the input, and the process
 //! carries out all outputs. A process reads all waiting input before it checks
-//! its timer.
+//! its timer. After that, it pauses if the core allows it.
 
 use std::time::Duration;
 
@@ -116,6 +116,25 @@ impl World {
             return self.plan_going_on(to);
         }
         self.feed(to, arrival);
+        self.pause_reading(to);
+    }
+
+    /// Begins a pause if the process has read all input, and if the core allows one.
+    /// All input waits for its end. That is stricter than the node, which lets only the
+    /// packets of its peer socket wait.
+    fn pause_reading(&mut self, place: Place) {
+        let host = &mut self.hosts[place];
+        let mono = host.clock.now(self.now).mono;
+        let process = host.process.as_mut().filter(|process| !process.goes_on);
+        let Some(pause) = process.and_then(|process| process.peer.pause(mono)) else {
+            return;
+        };
+        self.traffic.pauses += 1;
+        self.do_what_is_due(place);
+        if let Some(process) = &mut self.hosts[place].process {
+            process.busy_until = process.busy_until.max(self.now) + pause.as_nanos() as Ns;
+        }
+        self.plan_going_on(place);
     }
 
     /// Plans when a process with waiting input or unfinished work continues.
@@ -163,6 +182,7 @@ impl World {
             }
         }
         self.do_what_is_due(place);
+        self.pause_reading(place);
     }
 
     /// The same for a process that shares CPU cores. It handles one batch of
@@ -188,6 +208,7 @@ impl World {
                 self.plan_going_on(place);
             }
         }
+        self.pause_reading(place);
     }
 
     fn wake(&mut self, place: Place, life: u32) {

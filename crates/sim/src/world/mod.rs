@@ -107,6 +107,8 @@ pub struct Traffic {
     pub frame_bytes_max: usize,
     /// Inputs passed to nodes.
     pub inputs: u64,
+    /// Pauses in which a node let its packets wait.
+    pub pauses: u64,
 }
 
 /// A future event.

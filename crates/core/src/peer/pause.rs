@@ -1,0 +1,103 @@
+//! Pause: decides when the shell reads several packets after one wake-up.
+//!
+//! A wake-up takes more CPU time than the packet that causes it, for the sender and for
+//! the receiver. While many nodes start, each node gets hundreds of packets in a second,
+//! and none of them is urgent. So if packets follow each other closely in this time, the
+//! shell *pauses*: packets and timers wait, and the shell handles all of them at the end
+//! of the pause. After a pause without a packet, each packet wakes the shell again.
+//!
+//! Source: network cards do the same, and call it interrupt moderation. Mogul,
+//! Ramakrishnan (TOCS 1997) describe the change between interrupts and polling.
+
+use std::time::Duration;
+
+use crate::clock::Mono;
+
+/// The length of a pause. It is so short that the core does not consider a timer late.
+/// A regular probe waits five times as long for its answer.
+pub(super) const PAUSE: Duration = Duration::from_millis(18);
+/// More packets than this within [`PAUSE`] are a flood. A socket with the usual settings
+/// of the system has room for about 90 full packets.
+const PACKETS_MAX: u64 = 64;
+/// After a flood, there is no pause for this time, because the socket could overflow.
+const AFTER_FLOOD: Duration = Duration::from_secs(1);
+
+/// How closely the latest packets have followed each other.
+#[derive(Debug, Default)]
+pub(super) struct Pauses {
+    /// The number of all packets that the shell had received at its last read.
+    received: u64,
+    /// The time of the last read that found packets.
+    read_at: Option<Mono>,
+    /// The number of packets since `counted_since`.
+    counted: u64,
+    counted_since: Mono,
+    flood_until: Mono,
+    is_pausing: bool,
+}
+
+impl Pauses {
+    /// The shell has emptied its socket. Returns the length of the pause that follows.
+    /// `received`: the number of all packets so far. `many_start`: many nodes start now.
+    pub(super) fn next(&mut self, now: Mono, received: u64, many_start: bool) -> Option<Duration> {
+        let packets = received - std::mem::replace(&mut self.received, received);
+        if packets == 0 {
+            self.is_pausing = false;
+            return None;
+        }
+        let read_before = self.read_at.replace(now);
+        if now >= self.counted_since + PAUSE {
+            (self.counted_since, self.counted) = (now, 0);
+        }
+        self.counted += packets;
+        if self.counted > PACKETS_MAX {
+            self.flood_until = now + AFTER_FLOOD;
+        }
+        let follows = self.is_pausing || read_before.is_some_and(|at| now < at + PAUSE);
+        self.is_pausing = many_start && follows && now >= self.flood_until;
+        self.is_pausing.then_some(PAUSE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a pause follows each read. A read is its time in ms, and its packets.
+    fn pauses<const N: usize>(many_start: bool, reads: [(u64, u64); N]) -> [bool; N] {
+        let (mut pauses, mut received) = (Pauses::default(), 0);
+        reads.map(|(ms, packets)| {
+            received += packets;
+            let now = Mono::from_millis(ms);
+            pauses.next(now, received, many_start).is_some()
+        })
+    }
+
+    #[test]
+    fn packets_that_follow_each_other_closely_begin_pauses_and_an_empty_pause_ends_them() {
+        let reads = [(0, 1), (50, 1), (55, 1), (76, 3), (97, 0), (98, 1)];
+        assert_eq!(
+            pauses(true, reads),
+            [false, false, true, true, false, false]
+        );
+        assert_eq!(pauses(false, reads), [false; 6]);
+    }
+
+    #[test]
+    fn no_pause_follows_a_flood() {
+        let flood = [
+            (0, 1),
+            (1, 1),
+            (21, PACKETS_MAX + 1),
+            (22, 1),
+            (500, 1),
+            (501, 1),
+        ];
+        assert_eq!(
+            pauses(true, flood),
+            [false, true, false, false, false, false]
+        );
+        let over = [(0, PACKETS_MAX), (1, 1), (1_000, 1), (1_001, 1)];
+        assert_eq!(pauses(true, over), [false, false, false, true]);
+    }
+}
