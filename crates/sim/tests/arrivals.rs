@@ -55,7 +55,7 @@ fn fifty_nodes_that_start_within_a_tenth_of_a_second_need_few_packets() {
     let runs = (1..=8).map(|seed| arrive(World::new(seed), 50, ms(2), QUICK));
     let (packets, complete): (Vec<_>, Vec<_>) = runs.unzip();
     let mean = packets.iter().sum::<f64>() / packets.len() as f64;
-    assert!(mean < 2.8, "{packets:?}");
+    assert!(mean < 2.66, "{packets:?}");
     assert!(complete.iter().all(|time| *time < secs(1)), "{complete:?}");
 }
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use dui_core::{Event, Input, Keyring, MemberState};
-use dui_sim::{Town, key, secs};
+use dui_sim::{Pause, Town, key, ms, secs};
 
 const NAMES: [&str; 10] = [
     "ann", "bo", "cy", "dee", "eve", "fay", "gus", "hal", "ida", "joe",
@@ -250,28 +250,35 @@ fn what_was_quoted_once_is_no_evidence_again() {
     assert_eq!(town.anybody_failed(), None);
 }
 
-/// In this time, a live member may leave a ping unread for the length of a pause.
-#[test]
-fn an_answer_also_overrules_a_forged_refusal_while_many_nodes_start() {
-    for seed in 0..10 {
-        let mut town = Town::new(seed);
-        for name in NAMES {
-            town.move_in(name);
-        }
-        town.run(secs(5));
-        let newcomers: Vec<_> = (0..40).map(|number| format!("n{number}")).collect();
-        for name in &newcomers[..20] {
-            town.move_in(name).run(Duration::from_millis(3));
-        }
-        for name in &newcomers[20..] {
-            for victim in NAMES {
-                let others: Vec<_> = NAMES.into_iter().filter(|it| *it != victim).collect();
-                forge(&mut town, victim, &others, &[1, 0, 0, 0, 0, 7]);
-            }
-            town.move_in(name).run(Duration::from_millis(3));
-        }
-        town.run(secs(2));
-        assert!(town.world.traffic().pauses > 0);
-        assert_eq!(town.anybody_failed(), None, "seed {seed}");
+/// Whether forged refusals make a member fail that reads no packet for as long as a pause.
+/// This happens `after` many nodes have started.
+fn fails_by_a_pause(seed: u64, after: Duration) -> bool {
+    let mut town = Town::new(seed);
+    for name in NAMES {
+        town.move_in(name);
     }
+    town.run(secs(15));
+    let newcomers: Vec<_> = (0..10).map(|number| format!("n{number}")).collect();
+    for name in &newcomers {
+        town.move_in(name).run(ms(30));
+    }
+    town.run(after);
+    let others = newcomers.iter().map(String::as_str);
+    let others: Vec<_> = others.chain(NAMES.into_iter().skip(1)).collect();
+    let ann = town.place("ann");
+    town.world.pause(ann, Pause::Stopped);
+    for _ in 0..18 {
+        forge(&mut town, "ann", &others, &[1, 0, 0, 0, 0, 7]);
+        town.run(ms(1));
+    }
+    town.world.pause(ann, Pause::No);
+    town.run(secs(1));
+    town.anybody_failed().is_some()
+}
+
+#[test]
+fn while_many_nodes_start_a_member_may_pause_before_it_overrules_a_refusal() {
+    let fails = |after| (0..10).any(|seed| fails_by_a_pause(seed, after));
+    assert!(!fails(ms(100)));
+    assert!(fails(secs(15)), "at other times, it has to answer sooner");
 }
