@@ -430,7 +430,7 @@ mod tests {
 
     /// This happens when hundreds of nodes start on one machine.
     #[test]
-    fn forty_lines_in_a_second_take_twelve_writes() {
+    fn forty_lines_in_a_second_take_nine_writes() {
         let start = Instant::now();
         let mut writer = Writer {
             file: tempfile::tempfile().unwrap(),
@@ -449,7 +449,7 @@ mod tests {
                 };
             }
         }
-        assert_eq!(writes, 12);
+        assert_eq!(writes, 9);
         assert!(!writer.gathers(ready, QUEUE_BYTES_MAX / 2));
     }
 
