@@ -72,6 +72,14 @@ impl Batching {
         (many_named || are_many(&self.arrivals, now, WAVE_SPAN)) && now >= self.mass_start_until
     }
 
+    /// Whether another node may see that many nodes are starting. It can know of more starts
+    /// than this one, so half as many are enough.
+    pub(super) fn several_start(&self, now: Mono) -> bool {
+        let named = self.starts * usize::from(now < self.starts_since + MASS_SPAN);
+        let arrived = self.arrivals.iter().filter(|at| now < **at + MASS_SPAN);
+        named + arrived.count() >= MANY / 2
+    }
+
     /// How long a newcomer may be busy after its start. Zero if there was no wave lately.
     pub(super) fn busy_start(&self, now: Mono) -> Duration {
         let (at, wait) = self.last_wave;

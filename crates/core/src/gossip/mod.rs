@@ -179,6 +179,11 @@ impl Gossip {
         self.batching.many_start(now)
     }
 
+    /// Whether another node may see that many nodes are starting.
+    pub(crate) fn several_start(&self, now: Mono) -> bool {
+        self.batching.several_start(now)
+    }
+
     // --- members ---
 
     /// A member is alive now.

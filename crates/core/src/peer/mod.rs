@@ -284,7 +284,7 @@ impl Peer {
     /// An address has refused a packet or a stream. The refusal may be forged, so the member
     /// there can overrule it by an answer. While many nodes start, the member may pause first.
     fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
-        let pause = pause::PAUSE * u32::from(self.rumors.gossip.many_start(now.mono));
+        let pause = pause::PAUSE * u32::from(self.rumors.gossip.several_start(now.mono));
         self.membership.refused(now, address, pause, &mut self.rng);
     }
 

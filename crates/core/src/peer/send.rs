@@ -70,8 +70,8 @@ impl Peer {
     /// either: its receivers change all the time, and they have nothing to answer.
     fn asks_for_echo(&self, packet: &Packet) -> bool {
         let is_gossip = !packet.rumors.is_empty() && packet.meeting.greeting.is_none();
-        let many_start = || self.rumors.gossip.many_start(self.outbox.present);
-        !packet.brief && !(is_gossip && many_start())
+        let is_spared = is_gossip && self.rumors.gossip.many_start(self.outbox.present);
+        !(packet.brief || is_spared)
     }
 
     /// The member's cookie, if the member might not have a window for our salt
