@@ -294,6 +294,8 @@ async fn half_blind(town: &Town, dirs: &Path, blind_leader: bool) -> (Node, Node
         fs::write(file, bytes).unwrap();
     }
     sees(&left.handle(), lost_name, MemberState::Failed).await;
+    // Otherwise the next wait could end for the old run, which fails afterwards.
+    sees(&left.handle(), name, MemberState::Failed).await;
     let blind = Node::start(durable(town, name, dirs, 3)).await.unwrap();
     sees(&left.handle(), name, MemberState::Alive).await;
     (blind, left, old)
