@@ -14,7 +14,7 @@ use std::time::Duration;
 use dui_core::diagnosis::{
     Diagnosis, Examination, Local, Network, PeerSeen, Provider as Tried, Taken, diagnose,
 };
-use dui_core::{EXAMINATION_LASTS, ExamineAlso, KeyFingerprint, Refusal};
+use dui_core::{EXAMINATION_LASTS, ExamineAlso, Refusal};
 use nix::sys::socket::{getsockopt, sockopt};
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
@@ -216,11 +216,11 @@ async fn look_closely(
         also.possible = knock(own.ip(), port).await;
     }
     let mut seen = examine(handle, also.clone()).await?;
-    drop_explained(&mut seen);
-    if has_late_stranger(&seen) {
+    seen.drop_explained();
+    if seen.has_late_stranger() {
         // This time, the core examines them, too.
         seen = examine(handle, also).await?;
-        drop_explained(&mut seen);
+        seen.drop_explained();
     }
     for (name, peers) in other_clusters(&seen) {
         let mut options = kit.options.clone();
@@ -261,35 +261,6 @@ async fn examine(handle: &Handle, also: ExamineAlso) -> Result<Examination, Hand
         }
     }
     Err(HandleError::Stopped)
-}
-
-/// Whether the first packet of a node with another key has come during the examination.
-/// Only an examination of that node can show whether its cluster is separate on purpose.
-fn has_late_stranger(seen: &Examination) -> bool {
-    let mut examined = vec![seen.own.ip()];
-    examined.extend(seen.peers.iter().map(|peer| peer.address.ip()));
-    let for_keys = seen.refusals.iter().filter(|it| key_of(it).is_some());
-    let mut senders = for_keys.filter_map(Refusal::from);
-    seen.left_out == 0 && senders.any(|from| !examined.contains(&from.ip()))
-}
-
-/// Drops the refusals for a key of a cluster that is separate on purpose. The nodes of that
-/// cluster take turns to send beacons. So an examination cannot know all of them.
-fn drop_explained(seen: &mut Examination) {
-    let foreign = seen.peers.iter().filter(|peer| seen.is_foreign(peer));
-    let refusals = foreign.filter_map(|peer| peer.refusal.as_ref());
-    let keys: Vec<_> = refusals.filter_map(key_of).collect();
-    let is_explained = |refusal: &Refusal| key_of(refusal).is_some_and(|key| keys.contains(&key));
-    seen.refusals.retain(|refusal| !is_explained(refusal));
-}
-
-/// The key for which a node was refused.
-fn key_of(refusal: &Refusal) -> Option<KeyFingerprint> {
-    match refusal {
-        Refusal::OtherKey { theirs, .. } => Some(*theirs),
-        Refusal::NotSealed { .. } => Some(KeyFingerprint::NONE),
-        _ => None,
-    }
 }
 
 /// Groups the peers that have another cluster name but may belong to this cluster,
@@ -432,71 +403,4 @@ fn mtu(network: Network) -> Option<u32> {
     socket.connect((neighbour, 9)).ok()?;
     let mtu = getsockopt(&socket, sockopt::IpMtu).ok()?;
     u32::try_from(mtu).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use dui_core::diagnosis::{StreamSeen, TurnedAway};
-
-    use super::*;
-
-    fn at(host: u8) -> SocketAddr {
-        SocketAddr::from(([10, 0, 0, host], 7781))
-    }
-
-    fn refusal(host: u8, key: u8) -> Refusal {
-        Refusal::OtherKey {
-            theirs: KeyFingerprint([key; 4]),
-            ours: "07070707".into(),
-            from: at(host),
-        }
-    }
-
-    /// A member, and a node of a cluster with another name and the key 9, were examined.
-    fn examined(refusals: Vec<Refusal>) -> Examination {
-        let member = PeerSeen {
-            address: at(2),
-            name: None,
-            state: None,
-            expected: true,
-            there: Default::default(),
-            back: Default::default(),
-            links: Default::default(),
-            stream: StreamSeen::Answered,
-            refused: false,
-            denied: false,
-            speaks: false,
-            clock_ahead_ms: None,
-            seen: None,
-            refusal: None,
-            turned_away: None,
-        };
-        let foreign = PeerSeen {
-            address: at(3),
-            expected: false,
-            stream: StreamSeen::Silent,
-            refusal: Some(refusal(3, 9)),
-            turned_away: Some(TurnedAway::default()),
-            ..member.clone()
-        };
-        Examination {
-            own: at(1),
-            member: false,
-            peers: vec![member, foreign],
-            left_out: 0,
-            refusals,
-            heard: Default::default(),
-        }
-    }
-
-    #[test]
-    fn a_late_node_of_a_separate_cluster_is_no_finding_and_another_late_node_is_examined() {
-        for (key, is_examined) in [(9, false), (8, true)] {
-            let mut seen = examined(vec![refusal(3, 9), refusal(4, key)]);
-            assert!(has_late_stranger(&seen));
-            drop_explained(&mut seen);
-            assert_eq!(has_late_stranger(&seen), is_examined);
-            assert_eq!(seen.refusals.len(), usize::from(is_examined));
-        }
-    }
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 pub use judge::diagnose;
 
-use crate::types::{MemberState, Refusal};
+use crate::types::{Cause, MemberState, Refusal};
 use crate::wire::{Way, Ways};
 
 /// The results of an examination.
@@ -58,11 +58,35 @@ impl Examination {
         other_name && !peer.expected && self.has_friends()
     }
 
+    /// Whether the first packet of a node with another key has come during the examination.
+    /// Only an examination of that node can show whether its cluster is separate on purpose.
+    pub fn has_late_stranger(&self) -> bool {
+        let mut examined = vec![self.own.ip()];
+        examined.extend(self.peers.iter().map(|peer| peer.address.ip()));
+        let for_keys = self.refusals.iter().filter(|it| is_for_key(it));
+        let mut senders = for_keys.filter_map(Refusal::from);
+        self.left_out == 0 && senders.any(|from| !examined.contains(&from.ip()))
+    }
+
+    /// Drops the refusals for a key of a cluster that is separate on purpose. The nodes of that
+    /// cluster take turns to send beacons. So an examination cannot know all of them.
+    pub fn drop_explained(&mut self) {
+        let foreign = self.peers.iter().filter(|peer| self.is_foreign(peer));
+        let refusals = foreign.filter_map(|peer| peer.refusal.as_ref());
+        let for_keys = refusals.filter(|it| is_for_key(it));
+        let keys: Vec<Cause<'_>> = for_keys.map(Refusal::cause).collect();
+        self.refusals.retain(|it| !keys.contains(&it.cause()));
+    }
+
     /// Whether a peer of our own cluster has answered.
     pub(super) fn has_friends(&self) -> bool {
         let mut peers = self.peers.iter();
         peers.any(|peer| peer.refusal.is_none() && peer.answered())
     }
+}
+
+fn is_for_key(refusal: &Refusal) -> bool {
+    matches!(refusal.cause(), Cause::Key(_))
 }
 
 /// The results for one peer.

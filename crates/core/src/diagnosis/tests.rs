@@ -462,3 +462,23 @@ fn a_network_has_a_prefix_in_either_family() {
     assert!(!holds(net("fd77::1", 64), "fd78::1"));
     assert!(!holds(net("10.0.0.1", 0), "fd77::1"));
 }
+
+#[test]
+fn a_late_node_of_a_separate_cluster_is_no_finding_and_another_late_node_is_examined() {
+    let foreign = PeerSeen {
+        expected: false,
+        refusal: Some(other_key(3)),
+        turned_away: Some(TurnedAway::default()),
+        ..mute(3, StreamSeen::Silent)
+    };
+    let (ours, from) = ("07070707".into(), at(4));
+    let keyless = Refusal::NotSealed { ours, from };
+    for (late, is_examined) in [(other_key(4), false), (keyless, true)] {
+        let mut seen = seen(vec![well(2), foreign.clone()]);
+        seen.refusals = vec![other_key(3), late];
+        assert!(seen.has_late_stranger());
+        seen.drop_explained();
+        assert_eq!(seen.has_late_stranger(), is_examined);
+        assert_eq!(seen.refusals.len(), usize::from(is_examined));
+    }
+}
