@@ -4,8 +4,8 @@
 //! The core gets both as arguments. Its timers use `CLOCK_BOOTTIME`, which
 //! continues while the machine sleeps. So the core notices that the machine has
 //! slept. The timers of tokio use `CLOCK_MONOTONIC`, which stops in that time. So
-//! after a sleep, a timer may fire too late, but never too early. The first packet
-//! after the sleep gives the core the right time.
+//! after a sleep, such a timer may fire too late, but never too early. The
+//! [alarm](crate::alarm) of the core uses the core's clock.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

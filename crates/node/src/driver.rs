@@ -10,13 +10,13 @@ use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 
-use dui_core::{Fatal, Input};
+use dui_core::{Fatal, Input, Mono};
 use tokio::io::Ready;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, yield_now};
-use tokio::time::{Instant, sleep_until};
 
+use crate::alarm::Alarm;
 use crate::clock;
 use crate::core_handle::{Request, Requests};
 use crate::discovery::Find;
@@ -39,6 +39,7 @@ const WRITES_MAX: usize = 128;
 pub(crate) struct Driver {
     pub(crate) shell: Shell,
     pub(crate) home: Home,
+    pub(crate) alarm: Alarm,
     pub(crate) stream_events: mpsc::Receiver<StreamEvent>,
     pub(crate) requests: Requests,
     /// Reports changes of the network. `None` on loopback, where the network does
@@ -78,18 +79,14 @@ impl Driver {
         let Self {
             mut shell,
             mut home,
+            mut alarm,
             mut stream_events,
             mut requests,
             mut follower,
             mut stop,
         } = *self;
         let mut buffer = udp::receive_buffer();
-        let timer = sleep_until(Instant::now());
-        tokio::pin!(timer);
         let mut moving = Moving::default();
-        // The time for which the timer is set. The timer is only set again if this
-        // changes, because that takes longer than a comparison.
-        let mut armed_for = None;
         // Whether more packets wait than fitted into the last batch.
         let mut flooded = false;
 
@@ -97,12 +94,9 @@ impl Driver {
         while shell.fatal.is_none() {
             // During a pause, the timers wait for its end, because their answers may be in
             // the socket.
-            let next = shell.next_timer().filter(|_| !home.udp.is_pausing());
-            if armed_for != Some(next) {
-                // After a `reset` to a later time, tokio would still wake up the
-                // thread at the earlier time.
-                timer.set(sleep_until(clock::instant_of(next)));
-                armed_for = Some(next);
+            if !home.udp.is_due() {
+                let next = home.udp.pause_end().or(shell.next_timer());
+                alarm.set(next.unwrap_or(Mono::MAX));
             }
             let wake = {
                 let others = async {
@@ -132,11 +126,11 @@ impl Driver {
                         ready = home.udp.wait() => Wake::Packets(ready),
                         wake = others => wake,
                         () = moving.due() => Wake::Move,
-                        () = &mut timer => Wake::Timer,
+                        rung = alarm.rings() => rung.map_or(Wake::Stop, |()| Wake::Timer),
                     },
                 }
             };
-            let runs_timers = !home.udp.is_pausing() || matches!(wake, Wake::Packets(_));
+            let runs_timers = home.udp.pause_end().is_none() || matches!(wake, Wake::Packets(_));
             match wake {
                 Wake::Packets(Ok(ready)) => {
                     flooded = take_packets(&mut shell, home.udp.socket(), ready, &mut buffer).await;
@@ -169,8 +163,8 @@ impl Driver {
                 Wake::Move => {
                     moving.go(&mut home, &mut shell, &mut buffer).await;
                 }
-                // A timer of the core is due. It is handled after this `match`.
-                Wake::Timer => armed_for = None,
+                // A timer of the core is handled after this `match`.
+                Wake::Timer => {}
             }
             if !runs_timers {
                 continue;

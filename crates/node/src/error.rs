@@ -128,6 +128,15 @@ pub enum StartError {
         /// The error of the system.
         source: io::Error,
     },
+    /// The system does not create a timer.
+    #[error(
+        "cannot create a timer: {source}{}",
+        if is_out_of_files(source) { format!("; {FILES_REMEDY}") } else { String::new() }
+    )]
+    Timer {
+        /// The error of the system.
+        source: io::Error,
+    },
     /// The system returns no random bytes.
     #[error(
         "the system gives no random bytes ({0}): a node without them would be predictable; make \

@@ -22,6 +22,7 @@
 //! ```
 
 mod admission;
+mod alarm;
 mod arrivals;
 mod binding;
 mod budget;

@@ -12,6 +12,7 @@ use dui_managers::voters::Rules as Voting;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+use crate::alarm::Alarm;
 use crate::budget::Budget;
 use crate::consistent::{Policy, Replica};
 use crate::core_handle::CoreHandle;
@@ -168,6 +169,7 @@ impl Node {
                 reckoned_ms: state.reckoning.as_ref().and_then(Reckoning::now_ms),
             },
         };
+        let alarm = Alarm::new().map_err(|source| StartError::Timer { source })?;
         let seed = clock::entropy().map_err(StartError::Entropy)?;
         let mut peer = Box::new(peer(config, clock::now(), seed));
         peer.load(clock::now(), kept);
@@ -204,6 +206,7 @@ impl Node {
                 .then(|| Follower::start(rules, location, watch_network(), shell.known())),
             shell,
             home,
+            alarm,
             stream_events,
             requests,
             stop: stopping,

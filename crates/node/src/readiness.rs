@@ -4,15 +4,16 @@
 //! [pauses](dui_core::Peer::pause). Then the runtime does not watch the socket, and the
 //! node reads the socket at the end of each pause.
 
+use std::future::pending;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dui_core::Mono;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{Interest, Ready};
-use tokio::time::{Sleep, sleep};
 
+use crate::clock;
 use crate::udp::{self, PeerSocket};
 
 const QUEUES: Interest = Interest::READABLE.add(Interest::ERROR);
@@ -33,7 +34,7 @@ pub(crate) struct Readiness {
 enum Wakes {
     Packet(AsyncFd<Arc<PeerSocket>>),
     /// The end of a pause.
-    Time(Pin<Box<Sleep>>),
+    Time(Mono),
 }
 
 impl Readiness {
@@ -54,38 +55,47 @@ impl Readiness {
         &self.socket
     }
 
-    /// Whether packets may wait in the socket, and do not wake the node.
-    pub(crate) fn is_pausing(&self) -> bool {
-        matches!(self.wakes, Wakes::Time(_))
+    /// The end of the present pause. Until then, packets do not wake the node. The caller
+    /// must call [`Self::wait`] again at this time.
+    pub(crate) fn pause_end(&self) -> Option<Mono> {
+        match self.wakes {
+            Wakes::Packet(_) => None,
+            Wakes::Time(end) => Some(end),
+        }
+    }
+
+    /// Whether the node has to read the socket without a further packet.
+    pub(crate) fn is_due(&self) -> bool {
+        !self.is_drained || self.pause_end().is_some_and(|end| end <= clock::mono())
     }
 
     /// Waits until the node has to read the socket, and returns the queues to read. After
     /// that, this does not wait again until [`Self::drained`] is called. Safe to cancel.
     pub(crate) async fn wait(&mut self) -> io::Result<Ready> {
         let mut queues = Ready::READABLE | Ready::ERROR;
-        match &mut self.wakes {
-            _ if !self.is_drained => {}
+        match &self.wakes {
+            _ if self.is_due() => {}
             Wakes::Packet(socket) => {
                 let mut guard = socket.ready(QUEUES).await?;
                 queues = guard.ready();
                 guard.clear_ready();
             }
-            Wakes::Time(end) => end.await,
+            Wakes::Time(_) => pending().await,
         }
         self.is_drained = false;
         Ok(queues)
     }
 
-    /// Handles that the node has read all packets and reports. `pause`: how long further
-    /// ones may wait.
-    pub(crate) fn drained(&mut self, pause: Option<Duration>) {
+    /// Handles that the node has read all packets and reports. `pause_end`: until when
+    /// further ones may wait.
+    pub(crate) fn drained(&mut self, pause_end: Option<Mono>) {
         self.is_drained = true;
-        let after = |time| Wakes::Time(Box::pin(sleep(time)));
-        if let Some(pause) = pause {
-            self.wakes = after(pause);
-        } else if self.is_pausing() {
+        if let Some(end) = pause_end {
+            self.wakes = Wakes::Time(end);
+        } else if self.pause_end().is_some() {
             let watched = udp::watched(self.socket.clone(), QUEUES);
-            self.wakes = watched.map_or_else(|_| after(RETRY), Wakes::Packet);
+            let retry = |_| Wakes::Time(clock::mono() + RETRY);
+            self.wakes = watched.map_or_else(retry, Wakes::Packet);
         }
     }
 }
@@ -96,7 +106,7 @@ mod tests {
 
     use std::net::UdpSocket;
 
-    use tokio::time::{Instant, timeout};
+    use tokio::time::timeout;
 
     use super::*;
     use crate::udp::Look;
@@ -112,15 +122,16 @@ mod tests {
         let socket = readiness.socket().clone();
         let receives = || matches!(socket.receive(&mut udp::receive_buffer()), Look::Found(_));
 
-        let began = Instant::now();
-        readiness.drained(Some(PAUSE));
+        readiness.drained(Some(Mono::MAX));
         socket.send(here, b"during the pause");
+        assert!(timeout(PAUSE, readiness.wait()).await.is_err());
+        readiness.drained(Some(clock::mono()));
         readiness.wait().await.unwrap();
-        assert!(began.elapsed() >= PAUSE && receives());
+        assert!(receives());
 
         socket.send(here, b"before the runtime watches the socket again");
         readiness.drained(None);
-        assert!(!readiness.is_pausing());
+        assert_eq!(readiness.pause_end(), None);
         assert!(readiness.wait().await.unwrap().is_readable());
         let again = timeout(PAUSE, readiness.wait()).await;
         assert!(again.is_ok() && receives(), "the socket was not drained");

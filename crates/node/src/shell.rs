@@ -128,9 +128,10 @@ impl Shell {
         self.wake_at.into_iter().chain(give_up_at).min()
     }
 
-    /// The peer socket is empty. Returns how long packets and timers may wait now.
-    pub(crate) fn pause(&mut self) -> Option<Duration> {
-        self.peer.pause(clock::mono())
+    /// The peer socket is empty. Returns until when packets and timers may wait now.
+    pub(crate) fn pause(&mut self) -> Option<Mono> {
+        let now = clock::mono();
+        self.peer.pause(now).map(|pause| now + pause)
     }
 
     /// Passes one input to the core, and carries out its outputs.

@@ -1,0 +1,111 @@
+//! Alarm: wakes the driver at a time of the core, with one wake-up.
+//!
+//! A timer of tokio often wakes the thread twice: first at the beginning of its slot of
+//! 64 ms in the timer wheel, and then at its time. A node has little work after most
+//! wake-ups, so the wake-up itself takes most of the CPU time. This is a timer of the
+//! kernel (`timerfd_create(2)`), on the clock of the core.
+
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, RawFd};
+use std::time::Duration;
+
+use dui_core::Mono;
+use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use crate::{clock, udp};
+
+/// A timer that rings once for each time that it is set.
+#[derive(Debug)]
+pub(crate) struct Alarm {
+    timer: AsyncFd<Timer>,
+    /// The time at which the kernel rings. `None` after [`Self::rings`] has returned.
+    set_for: Option<Mono>,
+}
+
+#[derive(Debug)]
+struct Timer(TimerFd);
+
+impl AsRawFd for Timer {
+    fn as_raw_fd(&self) -> RawFd {
+        self.0.as_fd().as_raw_fd()
+    }
+}
+
+impl Alarm {
+    /// Creates an alarm that is not set.
+    ///
+    /// # Errors
+    /// If the process has no free file descriptor.
+    pub(crate) fn new() -> io::Result<Self> {
+        let timer = TimerFd::new(ClockId::CLOCK_BOOTTIME, TimerFlags::TFD_CLOEXEC)?;
+        Ok(Self {
+            timer: udp::watched(Timer(timer), Interest::READABLE)?,
+            set_for: None,
+        })
+    }
+
+    /// Replaces the time of the alarm. If the time has passed, the alarm rings at once.
+    /// The time is rounded up to a millisecond, so that close timers share a wake-up.
+    pub(crate) fn set(&mut self, at: Mono) {
+        let ms = u64::try_from(at.as_nanos().div_ceil(1_000_000));
+        let at = Duration::from_millis(ms.unwrap_or(u64::MAX));
+        if self.set_for.replace(at) != Some(at) {
+            // libfaketime would shift an absolute time. A wait of zero would stop the timer.
+            let wait = at
+                .saturating_sub(clock::mono())
+                .max(Duration::from_nanos(1));
+            let (once, relative) = (Expiration::OneShot(wait.into()), TimerSetTimeFlags::empty());
+            let set = self.timer.get_ref().0.set(once, relative);
+            set.expect("the descriptor is a timer, and the time is valid");
+        }
+    }
+
+    /// Waits for the time. It may also return for the time that was set before. Safe to cancel.
+    ///
+    /// # Errors
+    /// If the runtime stops.
+    pub(crate) async fn rings(&mut self) -> io::Result<()> {
+        // The timer needs no read, because each new time resets it.
+        self.timer.readable().await?.clear_ready();
+        self.set_for = None;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::clock::mono;
+
+    const SOON: Duration = Duration::from_millis(20);
+    const DEADLINE: Duration = Duration::from_secs(30);
+
+    #[tokio::test]
+    async fn an_alarm_rings_once_and_not_before_its_latest_time() {
+        let mut alarm = Alarm::new().unwrap();
+        alarm.set(mono() + DEADLINE * 2);
+        let at = mono() + SOON;
+        alarm.set(at);
+        timeout(DEADLINE, alarm.rings()).await.unwrap().unwrap();
+        assert!(mono() >= at);
+        assert!(timeout(SOON, alarm.rings()).await.is_err());
+
+        alarm.set(Mono::MAX);
+        assert!(timeout(SOON, alarm.rings()).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn an_alarm_rings_each_time_that_it_is_set_for_the_past() {
+        let mut alarm = Alarm::new().unwrap();
+        for at in [Mono::ZERO, Mono::ZERO, mono()] {
+            alarm.set(at);
+            timeout(DEADLINE, alarm.rings()).await.unwrap().unwrap();
+        }
+    }
+}
