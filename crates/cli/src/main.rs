@@ -71,6 +71,11 @@ const LAST_LINES: Duration = Duration::from_secs(1);
 fn main() {
     completion::answer();
     let command = args::parse().command;
+    if let Command::Run(_) = command
+        && let Err(failure) = run::check_free_files()
+    {
+        end(Err(failure));
+    }
     // Use one thread: a node mostly waits, and each further thread takes memory.
     // Check for packets often. Under load, each step of a task takes some time, and
     // probes must not wait for sixty steps.

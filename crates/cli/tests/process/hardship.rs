@@ -3,6 +3,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
+use std::process::Command;
 
 use nix::pty::openpty;
 use nix::sys::signal::{Signal, kill};
@@ -138,4 +139,22 @@ fn a_hang_up_without_a_terminal_reloads_the_log_level() {
     });
     ann.signal(Signal::SIGTERM);
     assert_eq!(ann.exit_code(), Some(0));
+}
+
+#[test]
+fn each_limit_of_open_files_that_is_too_low_is_named() {
+    let run = Cluster::new("few-files").run(&[]);
+    for limit in 5..35 {
+        let mut limited = Command::new("sh");
+        limited.args(["-c", &format!("ulimit -n {limit}; exec \"$@\""), "sh"]);
+        let ended = output(
+            limited
+                .args(["timeout", "10"])
+                .arg(run.get_program())
+                .args(run.get_args()),
+        );
+        let said = stderr(&ended);
+        assert_eq!(ended.status.code(), Some(78), "{limit}: {said}");
+        assert!(said.contains("ulimit -n"), "{limit}: {said}");
+    }
 }
