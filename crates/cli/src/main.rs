@@ -20,6 +20,7 @@ mod doctor;
 mod exec;
 mod failure;
 mod file_version;
+mod free_files;
 mod glob;
 mod guard;
 mod handler;
@@ -71,9 +72,7 @@ const LAST_LINES: Duration = Duration::from_secs(1);
 fn main() {
     completion::answer();
     let command = args::parse().command;
-    if let Command::Run(_) = command
-        && let Err(failure) = run::check_free_files()
-    {
+    if let Err(failure) = free_files::check(&command) {
         end(Err(failure));
     }
     // Use one thread: a node mostly waits, and each further thread takes memory.

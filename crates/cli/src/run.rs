@@ -11,9 +11,7 @@
 //! them. Therefore, signals always have an effect.
 
 use std::hint::black_box;
-use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,21 +50,6 @@ const UNUSED_MEMORY_KEPT: Duration = Duration::from_secs(30);
 const MORE_THAN_THERE_IS: usize = 1 << 47;
 /// How long to wait for the last writes.
 const LAST_WRITE: Duration = Duration::from_secs(1);
-/// How many file descriptors must be free at the start. A lone manager opens about 25.
-const FILES_MIN: usize = 32;
-
-/// Checks that a node can open its files and sockets. Otherwise any step of the start
-/// could fail, and blame a disk or a network. Call this before the runtime is created.
-pub(crate) fn check_free_files() -> Result<(), Failure> {
-    // `open` tries again, and logs the error.
-    let _ = raise_own_file_limit();
-    let opened = (0..FILES_MIN).map(|_| io::stderr().as_fd().try_clone_to_owned());
-    let all = opened.collect::<io::Result<Vec<_>>>();
-    all.map(drop).map_err(|error| {
-        let needs = format!("a node needs {FILES_MIN} free file descriptors");
-        Failure::config(format!("{needs}: {error}; {FILES_REMEDY}"))
-    })
-}
 
 /// Runs a node until it must stop. Returns the exit code.
 pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {

@@ -180,7 +180,7 @@ const EXIT_STATUS: &[(&str, &str)] = &[
     ),
     ("2", "The command line is wrong"),
     ("3", "No node answers"),
-    ("78", "\"dui run\" needs another configuration"),
+    ("78", "The configuration is wrong"),
 ];
 
 /// Adds the groups, examples, variables and exit codes to the definition of the

@@ -143,8 +143,11 @@ fn a_hang_up_without_a_terminal_reloads_the_log_level() {
 
 #[test]
 fn each_limit_of_open_files_that_is_too_low_is_named() {
-    let run = Cluster::new("few-files").run(&[]);
-    for limit in 5..35 {
+    let node = Cluster::new("few-files").run(&[]);
+    let mut members = Command::new(node.get_program());
+    members.arg("members");
+    let of_node = (5..35).map(|limit| (&node, limit));
+    for (run, limit) in of_node.chain((5..15).map(|limit| (&members, limit))) {
         let mut limited = Command::new("sh");
         limited.args(["-c", &format!("ulimit -n {limit}; exec \"$@\""), "sh"]);
         let ended = output(

@@ -1,0 +1,36 @@
+//! Free files: checks that a command can open its files and sockets.
+//!
+//! Without enough file descriptors, any step of a command could fail, and blame a disk
+//! or a network. The runtime even panics.
+
+use std::io;
+use std::os::fd::AsFd;
+
+use dui_node::FILES_REMEDY;
+
+use crate::args::Command;
+use crate::failure::Failure;
+use crate::parent::raise_own_file_limit;
+
+/// How many file descriptors a node needs. A lone manager opens about 25.
+const NODE_MIN: usize = 32;
+/// How many file descriptors other commands need. The runtime opens six.
+const COMMAND_MIN: usize = 12;
+
+/// Checks that enough file descriptors are free. Call this before the runtime is created.
+pub(crate) fn check(command: &Command) -> Result<(), Failure> {
+    let (what, needed) = match command {
+        Command::Run(_) => {
+            // The node tries again when it has a log, and logs the error.
+            let _ = raise_own_file_limit();
+            ("a node", NODE_MIN)
+        }
+        _ => ("this command", COMMAND_MIN),
+    };
+    let opened = (0..needed).map(|_| io::stderr().as_fd().try_clone_to_owned());
+    let all = opened.collect::<io::Result<Vec<_>>>();
+    all.map(drop).map_err(|error| {
+        let needs = format!("{what} needs {needed} free file descriptors");
+        Failure::config(format!("{needs}: {error}; {FILES_REMEDY}"))
+    })
+}
