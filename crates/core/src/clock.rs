@@ -68,6 +68,11 @@ impl HybridClock {
         }
     }
 
+    /// Whether the next timestamp is certainly above this one.
+    pub fn has_reached(&self, timestamp: Timestamp) -> bool {
+        timestamp <= self.last
+    }
+
     /// Goes back to the wall clock, if that clock was wrong and is now right.
     /// Everything with a timestamp from the wrong time needs a new timestamp.
     pub fn rewind(&mut self, now: Now) {

@@ -80,6 +80,21 @@ fn a_clock_set_back_uses_no_timestamp_twice() {
 }
 
 #[test]
+fn a_write_replaces_a_loaded_entry_of_another_node_that_is_ahead_of_the_clock() {
+    let mut town = Town::of(4, ["ann", "bo"]);
+    town.run(secs(5));
+    let before = put(&mut town, "colour", "bo", "blue");
+    town.run(secs(1));
+    town.kill("bo").kill("ann");
+    town.set_clock_ahead("ann", -5_000).start("ann");
+    assert_eq!(get(&mut town, "colour", "ann").as_deref(), Some("blue"));
+    let after = put(&mut town, "colour", "ann", "red");
+    assert!(after.version > before.version);
+    town.run(ms(5));
+    assert_eq!(get(&mut town, "colour", "ann").as_deref(), Some("red"));
+}
+
+#[test]
 fn what_has_a_ttl_expires_without_a_write() {
     let mut town = Town::of(5, ["ann"]);
     let name = key("session");

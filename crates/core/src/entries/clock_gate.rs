@@ -169,6 +169,11 @@ impl ClockGate {
         }
     }
 
+    /// Whether the next version is certainly above this timestamp.
+    pub(super) fn has_reached(&self, timestamp: Timestamp) -> bool {
+        self.clock.has_reached(timestamp)
+    }
+
     /// A timestamp was received and accepted.
     pub(crate) fn resume(&mut self, now: Now, timestamp: Timestamp) {
         self.clock.resume(now, timestamp);

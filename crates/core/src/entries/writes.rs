@@ -24,6 +24,9 @@ const WAITING_MAX: usize = 65_536;
 /// Maximum number of entries that expire or are removed in one call, so that
 /// other work does not wait too long.
 const DUE_MAX: usize = 1_000;
+/// Maximum number of writes whose searches are prepared together. What they read fits
+/// into the smallest cache of a CPU.
+const PRELOADED_MAX: usize = 32;
 
 /// Accepts a write, or refuses it. Readers see the write when it is durable.
 pub(super) fn accept(
@@ -33,7 +36,8 @@ pub(super) fn accept(
     Wanted { acks, within }: Wanted,
 ) -> Result<PendingWrite, WriteError> {
     let key = write.key().as_str();
-    let before = state.store.get(key);
+    let before = replaced_entry_matters(state, write).then(|| state.store.get(key));
+    let before = before.flatten();
     check(state, now, write, acks, before.as_ref())?;
     // The version must be higher than that of the replaced entry, even if the
     // wall clock is behind.
@@ -53,6 +57,17 @@ pub(super) fn accept(
     let ticket = state.tickets.open(now.mono.saturating_add(within));
     state.pending.take(ticket, entry, acks);
     Ok(PendingWrite { ticket, version })
+}
+
+/// Whether the node must search the entry that a write replaces before it accepts the
+/// write. The entry may have a later timestamp than the clock, or the write may need its
+/// memory. Usually neither is possible.
+fn replaced_entry_matters(state: &State, write: &Write<'_>) -> bool {
+    let used = state.store.cost() + state.pending.own();
+    let fits = state
+        .budget
+        .check(used, Cost::default(), Cost::to_be(write));
+    fits.is_err() || !state.gate.has_reached(state.store.latest())
 }
 
 fn check(
@@ -100,8 +115,13 @@ fn check(
 /// A batch is durable, so readers can see its writes now.
 pub(super) fn handle_stored(state: &mut State, gossip: &mut Gossip, at: Moment<'_>, batch: u64) {
     let Durable { own, confirm } = state.pending.stored(batch);
-    for taken in own {
-        publish(state, gossip, at, taken);
+    let mut own = own.into_iter();
+    while own.len() > 0 {
+        let next = own.as_slice().iter().take(PRELOADED_MAX);
+        state.store.preload(next.map(|it| it.entry.key_bytes()));
+        for taken in own.by_ref().take(PRELOADED_MAX) {
+            publish(state, gossip, at, taken);
+        }
     }
     gossip::confirm(state, confirm);
 }

@@ -13,6 +13,7 @@
 //! be fuller. But this would fragment the memory.
 
 mod due;
+mod preload;
 
 use std::cmp::Ordering;
 
@@ -289,13 +290,10 @@ fn child_of<V>(children: &[Child<V>], key: &Key) -> usize {
     }
 }
 
-/// The place of a key, or the place where it has to be inserted. Keys are
-/// hashes, so they are spread evenly. The search begins at the place that
-/// follows from this. It touches less memory than a binary search. If the keys
-/// are not hashes, it may have to walk along the whole node.
-fn place_of<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> Result<usize, usize> {
+/// The most likely place of a key. Keys are hashes, so they are spread evenly.
+fn guess<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> usize {
     let (Some(first), Some(last)) = (items.first(), items.last()) else {
-        return Err(0);
+        return 0;
     };
     let last_place = items.len() - 1;
     let lowest = head(key_of(first));
@@ -303,7 +301,14 @@ fn place_of<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> Result<us
     let span = head(key_of(last)).saturating_sub(lowest) >> 6;
     let far = head(key).saturating_sub(lowest) >> 6;
     let guess = far.saturating_mul(last_place as u64) / span.max(1);
-    let mut place = (guess as usize).min(last_place);
+    (guess as usize).min(last_place)
+}
+
+/// The place of a key, or the place where it has to be inserted. The search begins
+/// at the most likely place. It touches less memory than a binary search. If the keys
+/// are not hashes, it may have to walk along the whole node.
+fn place_of<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> Result<usize, usize> {
+    let mut place = guess(items, &key_of, key);
     let order = |place: usize| order(key_of(&items[place]), key);
     while place > 0 && order(place).is_gt() {
         place -= 1;

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use super::held::{Cost, Held, Origins};
 use super::steady::Jump;
+use crate::clock::Timestamp;
 use crate::entry::{Entry, Kind, names_of};
 use crate::reconcile::{HIGHEST, Key, LOWEST, Set, Tree};
 
@@ -42,6 +43,8 @@ pub(crate) struct Store {
     /// [`steady`](super::steady).
     spared: Spared,
     life_ms: u64,
+    /// No entry has a later timestamp. The entry with this one may be gone.
+    latest: Timestamp,
 }
 
 /// The result of a search for a key. It is valid until the store changes.
@@ -93,6 +96,7 @@ impl Store {
             cost: Cost::default(),
             spared: Spared::new(),
             life_ms: tombstone_life.as_millis() as u64,
+            latest: Timestamp(0),
         }
     }
 
@@ -116,7 +120,7 @@ impl Store {
         let mut named: Vec<(Key, Held)> = Vec::with_capacity(kept.len());
         for entry in kept {
             let name = entry.name();
-            self.cost = self.cost + Cost::of(&entry);
+            self.count(&entry);
             named.push((name, self.origins.hold(entry)));
         }
         named.sort_unstable_by_key(|(name, _)| *name);
@@ -151,6 +155,13 @@ impl Store {
         let held = named.find(|(_, held)| held.key_bytes() == key);
         let held = held.map(|(name, held)| (*name, held.entry(&self.origins)));
         Found { lowest, held }
+    }
+
+    /// Makes the next searches for these keys faster; see [`Tree::preload`].
+    pub(crate) fn preload<'a>(&self, keys: impl ExactSizeIterator<Item = &'a [u8]>) {
+        let names = keys.map(|key| names_of(key).0);
+        let last_byte = |held: &Held| held.key_bytes().last().copied();
+        self.by_name.preload(names, last_byte);
     }
 
     /// The entry with this name.
@@ -229,6 +240,11 @@ impl Store {
             tombstones: self.origins.bytes(),
         };
         self.cost + origins
+    }
+
+    /// No entry has a later timestamp than this.
+    pub(crate) fn latest(&self) -> Timestamp {
+        self.latest
     }
 
     /// Fingerprint of all entries, or 0 if there are none.
@@ -365,7 +381,7 @@ impl Store {
     fn place(&mut self, found: Found, entry: Entry) -> Option<Entry> {
         let name = found.name_of(&entry);
         let held = found.held.map(|(name, _)| name);
-        self.cost = self.cost + Cost::of(&entry);
+        self.count(&entry);
         let item = self.origins.hold(entry.clone());
         let due_ms = item.due_ms(self.life_ms);
         let before = match held {
@@ -384,6 +400,12 @@ impl Store {
             (true, true) | (false, false) => {}
         }
         before
+    }
+
+    /// Adds a new entry to all sums.
+    fn count(&mut self, entry: &Entry) {
+        self.cost = self.cost + Cost::of(entry);
+        self.latest = self.latest.max(entry.version().timestamp);
     }
 
     /// Subtracts a removed entry from all sums.

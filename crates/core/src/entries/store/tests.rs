@@ -71,6 +71,7 @@ fn judge(entries: &Store) {
     assert_eq!(all.len(), entries.len());
     assert_eq!(entries.by_name.print(), Fingerprint::of(&names));
     for (entry, name) in all.iter().zip(&names) {
+        assert!(entry.version().timestamp <= entries.latest());
         assert_eq!(entries.named(name).as_ref(), Some(entry));
         assert_eq!(entries.get(entry.key()).as_ref(), Some(entry));
     }

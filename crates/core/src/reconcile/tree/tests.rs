@@ -162,3 +162,17 @@ fn a_tree_that_loses_everything_is_empty() {
     assert_eq!(tree.print(), Fingerprint::default());
     assert_eq!(tree.range(&LOWEST, &HIGHEST).count(), 0);
 }
+
+#[test]
+fn a_preload_reads_the_value_that_each_search_will_find_first() {
+    let mut tree = Tree::default();
+    for n in 0..20_000 {
+        tree.insert(key(n), n);
+    }
+    let read = std::cell::RefCell::new(Vec::new());
+    let wanted: Vec<u64> = (0..20_000).step_by(7).collect();
+    // No item comes after the highest key.
+    let keys: Vec<Key> = wanted.iter().map(|n| key(*n)).chain([HIGHEST]).collect();
+    tree.preload(keys.into_iter(), |value| read.borrow_mut().push(*value));
+    assert_eq!(read.into_inner(), wanted);
+}

@@ -1,0 +1,60 @@
+//! Preload: fetches the memory for many searches at the same time.
+//!
+//! A search in a large tree waits for main memory about five times, one after the other.
+//! But a CPU can wait for many reads at once, if no read needs the result of another. So
+//! this module takes one step for all keys before it takes the next step. After that, the
+//! searches find their data in the cache. The method is group prefetching (Chen et al.,
+//! "Improving Hash Join Performance through Prefetching", ICDE 2004).
+
+use std::hint::black_box;
+
+use super::{Key, Node, Tree, child_of, guess, place_of};
+
+/// A tree with fewer items stays in the cache anyway.
+const ITEMS_MIN: usize = 4_096;
+/// Most searches end at most this many items from the most likely place.
+const NEAR: usize = 3;
+
+impl<V> Tree<V> {
+    /// Reads the memory that searches from these keys on will read. `read` gets the value
+    /// that each search finds first. It may read the memory to which the value points.
+    pub fn preload<T>(&self, keys: impl ExactSizeIterator<Item = Key>, read: impl Fn(&V) -> T) {
+        if keys.len() < 2 || self.len() < ITEMS_MIN {
+            return;
+        }
+        let mut searches: Vec<(Key, &Node<V>)> = keys.map(|key| (key, &self.root)).collect();
+        let mut found = Vec::with_capacity(searches.len());
+        // All leaves have the same depth, so all searches end in the same round.
+        while !searches.is_empty() {
+            for (key, node) in &searches {
+                match node {
+                    Node::Inner(children) => read_near(children, |child| &child.lo, key),
+                    Node::Leaf(items) => read_near(items, |(own, _)| own, key),
+                }
+            }
+            searches.retain_mut(|(key, node)| match *node {
+                Node::Inner(children) => {
+                    *node = &children[child_of(children, key)].node;
+                    true
+                }
+                Node::Leaf(items) => {
+                    let (Ok(place) | Err(place)) = place_of(items, |(own, _)| own, key);
+                    found.extend(items.get(place));
+                    false
+                }
+            });
+        }
+        for (_, value) in found {
+            black_box(read(value));
+        }
+    }
+}
+
+/// Reads the items around the most likely place of a key. No branch depends on what is
+/// read, so the CPU need not wait for it.
+fn read_near<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) {
+    let first = guess(items, &key_of, key).saturating_sub(NEAR);
+    let last = items.len().saturating_sub(1);
+    let near = (first..=first + 2 * NEAR).filter_map(|place| items.get(place.min(last)));
+    black_box(near.fold(0, |all, item| all ^ key_of(item)[0]));
+}
