@@ -84,6 +84,9 @@ pub trait DiskFile: fmt::Debug + Send {
     /// An error of the disk. It is then unknown which contents are durable. A later
     /// sync may succeed even if contents are lost.
     fn sync(&mut self) -> io::Result<()>;
+    /// Tells the system that it need not keep the synced bytes before this offset in
+    /// its cache. The file does not change.
+    fn uncache(&mut self, _end: u64) {}
 }
 
 /// Whether the disk is full, or the user has reached a quota.

@@ -58,6 +58,8 @@ struct Contents {
     seen: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<(usize, Vec<u8>)>,
+    /// The bytes before this offset are not in the cache of the system.
+    uncached: usize,
 }
 
 #[derive(Debug)]
@@ -118,6 +120,14 @@ impl Memory {
         disk
     }
 
+    /// How many bytes of all files are in the cache of the system.
+    pub fn cached(&self) -> usize {
+        let state = self.state();
+        let files = state.names.values().map(|index| &state.files[*index]);
+        let cached = files.map(|file| file.seen.len().saturating_sub(file.uncached));
+        cached.sum()
+    }
+
     /// A disk with one file.
     pub fn with_file(name: &str, bytes: &[u8]) -> Self {
         let disk = Self::default();
@@ -125,7 +135,7 @@ impl Memory {
         let contents = Contents {
             seen: bytes.to_vec(),
             durable: bytes.to_vec(),
-            pending: Vec::new(),
+            ..Contents::default()
         };
         *disk.state() = State {
             files: vec![contents],
@@ -401,6 +411,10 @@ impl DiskFile for MemoryFile {
             true => Err(io::Error::other("the disk lost it")),
             false => Ok(()),
         }
+    }
+
+    fn uncache(&mut self, end: u64) {
+        self.0.state().files[self.1].uncached = end as usize;
     }
 }
 

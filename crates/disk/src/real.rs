@@ -269,6 +269,16 @@ impl DiskFile for File {
     fn sync(&mut self) -> io::Result<()> {
         self.sync_data()
     }
+
+    #[cfg(target_os = "linux")]
+    fn uncache(&mut self, end: u64) {
+        use rustix::fs::{Advice, fadvise};
+        // Without a length, the advice would apply to the whole file.
+        if let Some(length) = std::num::NonZeroU64::new(end) {
+            // If the system ignores the advice, it only keeps the bytes.
+            let _ = fadvise(&*self, 0, Some(length), Advice::DontNeed);
+        }
+    }
 }
 
 // --- inside a data directory ---

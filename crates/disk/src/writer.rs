@@ -80,6 +80,13 @@ impl Appender {
         Ok(())
     }
 
+    /// Removes the synced frames from the cache of the system. Call this from time to
+    /// time if only the next start reads them. Then further frames use the same memory.
+    /// In a virtual machine, the first use of fresh memory takes longer than a sync.
+    pub fn uncache(&mut self) {
+        self.file.uncache(self.end);
+    }
+
     /// Writes this many zeros ahead if less than a quarter of them is left. Returns
     /// whether there are enough zeros. A full disk is no error, because writes also
     /// work without zeros.

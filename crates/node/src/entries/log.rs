@@ -251,6 +251,7 @@ impl Log {
         let made = current.make_room(2 * self.room_bytes).and_then(|_| {
             if current.room() > before {
                 current.sync()?;
+                current.uncache();
             }
             Ok(())
         });
@@ -320,6 +321,7 @@ impl Log {
         let added = file.write(body).and_then(|()| {
             if file.unsynced() >= SYNC_BYTES {
                 file.sync()?;
+                file.uncache();
                 // A lost log accepts no records, so it needs no space yet.
                 if !self.lost {
                     leave_space(&*self.disk)?;

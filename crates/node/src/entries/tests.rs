@@ -110,6 +110,23 @@ fn a_record_does_not_wait_until_there_is_room_for_it() {
 }
 
 #[test]
+fn logs_and_checkpoints_leave_the_cache_while_they_grow() {
+    let disk = Memory::default();
+    let (mut log, ..) = open(&disk).unwrap();
+    let part = record(1, &[1; 100_000]);
+    for _ in 0..100 {
+        log.append(&part).unwrap();
+        log.make_room();
+        assert!(disk.cached() < 3 << 20, "{}", disk.cached());
+    }
+    log.begin_checkpoint().unwrap();
+    for _ in 0..100 {
+        log.add_to_checkpoint(&part).unwrap();
+        assert!(disk.cached() < 7 << 20, "{}", disk.cached());
+    }
+}
+
+#[test]
 fn a_disk_that_fails_while_it_makes_room_loses_nothing() {
     let large = record(1, &[1; 300_000]);
     for calls in 0..2 {
