@@ -5,15 +5,14 @@
 
 use std::time::Duration;
 
-use axum::RequestExt;
 use axum::body::{Bytes, HttpBody};
 use axum::extract::{FromRequest, Request};
 use dui_client::Code;
 use dui_node::{Buffer, Pace};
-use http_body_util::{BodyExt, LengthLimitError};
+use http_body_util::BodyExt;
 use tokio::time::timeout_at;
 
-use crate::in_flight::InFlight;
+use crate::in_flight::{BODY_BYTES_MAX, InFlight};
 use crate::refusal::Refusal;
 
 /// Each mebibyte of a body must arrive within this time, and so must the rest.
@@ -39,16 +38,20 @@ impl<S: Send + Sync> FromRequest<S> for Body {
     }
 }
 
-/// The parts of a body as they arrive, with their time limit.
+/// The parts of a body as they arrive, with their limits of time and size.
 pub(crate) struct Parts {
     body: axum::body::Body,
+    /// How many more bytes the route takes.
+    room: usize,
     pace: Pace,
 }
 
 impl Parts {
     pub(crate) fn of(request: Request) -> Self {
+        let in_flight = request.extensions().get();
         Self {
-            body: request.into_limited_body(),
+            room: in_flight.map_or(BODY_BYTES_MAX, InFlight::body_max),
+            body: request.into_body(),
             pace: Pace::new(INTERVAL),
         }
     }
@@ -69,25 +72,22 @@ impl Parts {
                 // Ignore frames after the data (trailers).
                 Some(Ok(frame)) => {
                     if let Ok(part) = frame.into_data() {
+                        self.room = self.room.checked_sub(part.len()).ok_or_else(too_large)?;
                         self.pace.pass(part.len());
                         return Ok(Some(part));
                     }
                 }
-                Some(Err(error)) => return Err(broken(&error)),
+                Some(Err(error)) => {
+                    let detail = format!("the body broke off: {error}");
+                    return Err(Refusal::new(Code::BadRequest, detail));
+                }
             }
         }
         Ok(None)
     }
 }
 
-fn broken(error: &axum::Error) -> Refusal {
-    let mut cause = std::error::Error::source(error);
-    while let Some(inner) = cause {
-        if inner.is::<LengthLimitError>() {
-            let detail = "the body is larger than this route takes: store large data elsewhere and send a reference to it";
-            return Refusal::new(Code::BodyTooLarge, detail);
-        }
-        cause = inner.source();
-    }
-    Refusal::new(Code::BadRequest, format!("the body broke off: {error}"))
+fn too_large() -> Refusal {
+    let detail = "the body is larger than this route takes: store large data elsewhere and send a reference to it";
+    Refusal::new(Code::BodyTooLarge, detail)
 }

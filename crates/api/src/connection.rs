@@ -1,6 +1,7 @@
 //! Connection: what a handler knows about the connection on which its request has
 //! arrived.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use dui_node::Admitted;
@@ -11,6 +12,8 @@ use crate::socket::Stage;
 /// The data of a connection. Each of its requests has them as an extension.
 #[derive(Clone)]
 pub(crate) struct Connection {
+    /// The address of the client.
+    pub(crate) peer: SocketAddr,
     pub(crate) closing: Closing,
     pub(crate) stage: Arc<Stage>,
     pub(crate) place: Arc<Admitted>,

@@ -1,14 +1,20 @@
 //! Etags: the version of an entry, in the header of an answer and in conditions.
 
-use std::fmt::Display;
+use std::fmt::{Display, Write};
 
 use axum::http::header::IF_NONE_MATCH;
 use axum::http::{HeaderMap, HeaderValue};
 
+/// The length of the etag of a shared entry. If a text fills its allocation, a header
+/// takes it without a further one.
+const SHARED_BYTES: usize = 51;
+
 /// Creates the etag of a version. The version consists of hexadecimal digits,
 /// perhaps with a dash.
 pub(crate) fn etag(version: impl Display) -> HeaderValue {
-    let quoted = ["\"", &version.to_string(), "\""].concat();
+    let mut quoted = String::with_capacity(SHARED_BYTES);
+    // Writing to a string cannot fail.
+    let _ = write!(quoted, "\"{version}\"");
     // This cannot fail, because a header can contain every such text.
     HeaderValue::try_from(quoted).unwrap_or_else(|_| HeaderValue::from_static("\"\""))
 }

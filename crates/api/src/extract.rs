@@ -1,5 +1,6 @@
 //! Extraction: reads and checks the parts of a request that a handler needs.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
 
 use axum::extract::FromRequestParts;
@@ -38,9 +39,9 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
 fn check_text(query: &str) -> Result<(), Refusal> {
     for pair in query.split('&') {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let why = match decode(value, true).map(String::from_utf8) {
-            Some(Ok(_)) => continue,
-            Some(Err(_)) => "its value is not UTF-8: encode text as UTF-8, then its bytes as %XX",
+        let why = match decode(value, true) {
+            Some(bytes) if str::from_utf8(&bytes).is_ok() => continue,
+            Some(_) => "its value is not UTF-8: encode text as UTF-8, then its bytes as %XX",
             None => "a % is not followed by two hexadecimal digits: encode % itself as %25",
         };
         let shown: String = name.chars().take(32).collect();
@@ -51,7 +52,7 @@ fn check_text(query: &str) -> Result<(), Refusal> {
 
 /// Decodes percent-encoded text. In a query, a plus means a space. `None` if a `%`
 /// does not have two digits after it. The library would accept that.
-pub(crate) fn decode(text: &str, plus: bool) -> Option<Vec<u8>> {
+pub(crate) fn decode(text: &str, plus: bool) -> Option<Cow<'_, [u8]>> {
     let is_code = |rest: &str| {
         let digits = rest.as_bytes().get(..2);
         digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
@@ -62,7 +63,7 @@ pub(crate) fn decode(text: &str, plus: bool) -> Option<Vec<u8>> {
     Some(if plus {
         percent_decode_str(&text.replace('+', " ")).collect()
     } else {
-        percent_decode_str(text).collect()
+        percent_decode_str(text).into()
     })
 }
 

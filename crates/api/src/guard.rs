@@ -48,7 +48,16 @@ pub(crate) struct Routes {
     /// The node that the guard protects. `None`: there is no guard.
     pub(crate) app: Option<App>,
     pub(crate) router: Router,
+    /// Only a port with a guard uses this.
+    pub(crate) shortcut: Shortcut,
 }
+
+/// Finds the handler of a frequent request faster than the router. `None` for other
+/// requests.
+pub(crate) type Shortcut = fn(&Request) -> Option<fn(Request, App) -> Answering>;
+
+/// The work of a handler.
+pub(crate) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 impl Service<Request> for Routes {
     type Response = Response;
@@ -67,6 +76,7 @@ impl Service<Request> for Routes {
 /// A request that the guard has checked. It has no answer yet.
 pub(crate) struct Checked {
     router: Router,
+    shortcut: Shortcut,
     request: Request,
     /// `None` if the port has no guard.
     verdict: Option<Verdict>,
@@ -96,7 +106,11 @@ impl Routes {
 
     /// Decides whether a request is served.
     pub(crate) fn check(self, mut request: Request) -> Checked {
-        let Self { app, router } = self;
+        let Self {
+            app,
+            router,
+            shortcut,
+        } = self;
         let verdict = app.map(|app| {
             let (began, call) = (Instant::now(), Call::of(&request));
             let admitted = admit(&app, call.as_ref(), &mut request);
@@ -109,6 +123,7 @@ impl Routes {
         });
         Checked {
             router,
+            shortcut,
             request,
             verdict,
         }
@@ -128,6 +143,7 @@ impl Checked {
     pub(crate) async fn answer(self) -> Result<Response, Infallible> {
         let Self {
             mut router,
+            shortcut,
             request,
             verdict,
         } = self;
@@ -146,7 +162,13 @@ impl Checked {
             None => request.method().is_safe(),
         };
         let response = match admitted {
-            Ok(Passed { in_flight, .. }) => in_flight.answered(router.call(request).await?, reads),
+            Ok(Passed { in_flight, .. }) => {
+                let response = match shortcut(&request) {
+                    Some(handler) => handler(request, app.clone()).await,
+                    None => router.call(request).await?,
+                };
+                in_flight.answered(response, reads)
+            }
             Err(refusal) => refusal.into_response(),
         };
         app.requests()
@@ -283,10 +305,15 @@ fn check_rebinding(request: &Request) -> Result<(), Refusal> {
     }
 }
 
-/// The address of the client. `None` if the server has not provided it.
+/// The address of the client. Our own server provides it with the connection, and the
+/// server of axum as `ConnectInfo`. `None` if the server has not provided it.
 pub(crate) fn peer(request: &Request) -> Option<IpAddr> {
-    let peer = request.extensions().get::<ConnectInfo<SocketAddr>>();
-    peer.map(|peer| peer.0.ip().to_canonical())
+    let extensions = request.extensions();
+    let peer = match extensions.get::<Connection>() {
+        Some(connection) => connection.peer,
+        None => extensions.get::<ConnectInfo<SocketAddr>>()?.0,
+    };
+    Some(peer.ip().to_canonical())
 }
 
 /// Whether the client is on this host. Without its address, this is `false`.

@@ -8,7 +8,7 @@
 use std::pin::Pin;
 
 use axum::body::{Body, Bytes};
-use axum::extract::{ConnectInfo, Request};
+use axum::extract::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -30,7 +30,7 @@ pub(crate) type Switched = (Stream, Bytes);
 /// Serves a connection until it ends. If its client uses HTTP/2, returns the
 /// connection at once.
 pub(crate) async fn serve(stream: Stream, session: &Session) -> hyper::Result<Option<Switched>> {
-    let (peer, connection) = (session.peer, session.connection.clone());
+    let connection = session.connection.clone();
     let mut closing = connection.closing.clone();
     let (place, stage) = (connection.place.clone(), connection.stage.clone());
     let socket = Socket::new(stream, place.clone(), stage.clone());
@@ -39,9 +39,7 @@ pub(crate) async fn serve(stream: Stream, session: &Session) -> hyper::Result<Op
         place.works();
         stage.request();
         let mut request = request.map(Body::new);
-        let extensions = request.extensions_mut();
-        extensions.insert(ConnectInfo(peer));
-        extensions.insert(connection.clone());
+        request.extensions_mut().insert(connection.clone());
         let (routes, stage) = (routes.clone(), stage.clone());
         async move {
             let answer = routes.answer(request).await;
@@ -73,7 +71,7 @@ pub(crate) async fn serve(stream: Stream, session: &Session) -> hyper::Result<Op
         return Ok(Some((socket.into_stream(), parts.read_buf)));
     }
     if socket.is_tls_misplaced() {
-        session.port.note_protocol(peer, "tls");
+        session.port.note_protocol(session.connection.peer, "tls");
     }
     socket.end(error).await;
     ended.map(|()| None)

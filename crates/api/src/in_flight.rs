@@ -33,6 +33,9 @@ pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 /// Replaces [`FREE_BYTES`] for a request that takes [`REQUEST_BYTES`].
 const INCLUDED_BYTES: usize = 512;
 
+/// The largest body of a request whose route has no limit of its own.
+pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
+
 /// What one request takes from the budget. It is returned when the last clone is
 /// dropped.
 #[derive(Clone, Debug)]
@@ -45,6 +48,8 @@ struct Share {
     free: usize,
     /// The size of the answer, as far as it is known.
     answer: AtomicUsize,
+    /// The largest body that the route takes.
+    body_max: AtomicUsize,
 }
 
 impl InFlight {
@@ -63,6 +68,7 @@ impl InFlight {
                 false => FREE_BYTES,
             },
             answer: AtomicUsize::new(0),
+            body_max: AtomicUsize::new(BODY_BYTES_MAX),
         }));
         if is_beside_others {
             in_flight.take(REQUEST_BYTES)?;
@@ -79,6 +85,16 @@ impl InFlight {
     /// The client whose limits apply. `None` if no limits for single clients apply.
     pub(crate) fn into_client(self) -> Option<Consumer> {
         self.0.account.consumer().cloned()
+    }
+
+    /// Sets the largest body that the route takes.
+    pub(crate) fn limit_body(&self, bytes_max: usize) {
+        self.0.body_max.store(bytes_max, Ordering::Relaxed);
+    }
+
+    /// The largest body that the route takes.
+    pub(crate) fn body_max(&self) -> usize {
+        self.0.body_max.load(Ordering::Relaxed)
     }
 
     /// Takes this many more bytes for the body.

@@ -1,18 +1,17 @@
 //! Permission: the role that a client needs for a route.
 
 use std::future::ready;
-use std::pin::Pin;
 
-use axum::extract::{DefaultBodyLimit, Request};
+use axum::extract::Request;
 use axum::handler::Handler;
-use axum::response::{IntoResponse, Response};
-use futures_util::future::Either;
+use axum::response::IntoResponse;
 
 use crate::app::App;
 use crate::audit::Command;
 use crate::auth::{Principal, Role};
 use crate::events::PAYLOAD_BYTES_MAX;
-use crate::guard::{client, peer};
+use crate::guard::{Answering, client, peer};
+use crate::in_flight::InFlight;
 use crate::refusal::Refusal;
 
 /// The role that a client needs for a route.
@@ -63,7 +62,7 @@ impl Needs {
 #[derive(Clone, Debug)]
 pub(crate) struct Restricted<H> {
     needs: Needs,
-    body_limit: DefaultBodyLimit,
+    body_bytes_max: usize,
     handler: H,
 }
 
@@ -71,7 +70,7 @@ impl<H> Restricted<H> {
     pub(crate) fn new(needs: Needs, handler: H) -> Self {
         Self {
             needs,
-            body_limit: DefaultBodyLimit::max(PAYLOAD_BYTES_MAX),
+            body_bytes_max: PAYLOAD_BYTES_MAX,
             handler,
         }
     }
@@ -79,29 +78,31 @@ impl<H> Restricted<H> {
     /// The same handler, but for bodies of up to this many bytes.
     pub(crate) fn with_body(self, bytes_max: usize) -> Self {
         Self {
-            body_limit: DefaultBodyLimit::max(bytes_max),
+            body_bytes_max: bytes_max,
             ..self
         }
     }
 }
 
-impl<T, H: Handler<T, App>> Handler<T, App> for Restricted<H> {
-    type Future = Either<H::Future, Pin<Box<dyn Future<Output = Response> + Send>>>;
+impl<T, H: Handler<T, App, Future = Answering>> Handler<T, App> for Restricted<H> {
+    type Future = Answering;
 
-    fn call(self, mut request: Request, app: App) -> Self::Future {
+    fn call(self, request: Request, app: App) -> Self::Future {
         let command = match self.needs.check(&app, &request) {
             Ok(command) => command,
-            Err(refusal) => return Either::Right(Box::pin(ready(refusal.into_response()))),
+            Err(refusal) => return Box::pin(ready(refusal.into_response())),
         };
-        self.body_limit.apply(&mut request);
+        if let Some(in_flight) = request.extensions().get::<InFlight>() {
+            in_flight.limit_body(self.body_bytes_max);
+        }
         let response = self.handler.call(request, app);
         let Some(command) = command else {
-            return Either::Left(response);
+            return response;
         };
-        Either::Right(Box::pin(async move {
+        Box::pin(async move {
             let response = response.await;
             command.answered(&response);
             response
-        }))
+        })
     }
 }

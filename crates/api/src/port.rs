@@ -160,6 +160,7 @@ impl Port {
                 routes: Routes {
                     app: app.clone(),
                     router: Router::clone(router),
+                    shortcut: routes::shortcut,
                 },
                 place,
                 keep_alive: true,
@@ -177,7 +178,11 @@ impl Port {
         Some(Accepted {
             port: self.clone(),
             tls: self.tls(),
-            routes: Routes { app: None, router },
+            routes: Routes {
+                app: None,
+                router,
+                shortcut: |_| None,
+            },
             place,
             keep_alive: false,
             head_timeout: REFUSED_TIMEOUT,

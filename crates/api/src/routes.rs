@@ -7,6 +7,7 @@
 
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::handler::Handler;
 use axum::http::{Method, Uri};
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post, put};
@@ -20,7 +21,7 @@ use crate::consistent::txn::TXN_BYTES_MAX;
 use crate::consistent::{elections, lease, locks, txn};
 use crate::etcd::Call;
 use crate::flat::flatten;
-use crate::guard::Routes;
+use crate::guard::{Answering, Routes};
 use crate::openapi::{Always, allow_empty_body, frame, health_port};
 use crate::permission::{Needs, Restricted};
 use crate::recover::BACKUP_BYTES_MAX;
@@ -39,6 +40,15 @@ struct Described {
     needs: Needs,
 }
 
+/// The method that the table calls by this name.
+#[rustfmt::skip]
+macro_rules! method {
+    (get) => { Method::GET };
+    (put) => { Method::PUT };
+    (post) => { Method::POST };
+    (delete) => { Method::DELETE };
+}
+
 /// Makes the routers and the document from the table. A number in brackets is the
 /// largest body of a route, if the usual limit does not apply. A route of the
 /// client port does not compile without a role. A route for admins does not compile
@@ -55,6 +65,22 @@ macro_rules! routes {
                 let router = add(router, $path, $method(handler$(.with_body($body_bytes_max))?));
             )+
             router
+        }
+
+        /// The handler of a request with a key in its path.
+        fn with_key(request: &Request) -> Option<fn(Request, App) -> Answering> {
+            $(
+                if let Some(before) = $path.strip_suffix("{*key}")
+                    && request.method() == method!($method)
+                    && request.uri().path().starts_with(before)
+                {
+                    return Some(|request, app| {
+                        let handler = Restricted::new(Needs::$role$(($command))?, $($handler)::+);
+                        handler$(.with_body($body_bytes_max))?.call(request, app)
+                    });
+                }
+            )+
+            None
         }
 
         fn health_routes() -> Router<App> {
@@ -169,7 +195,11 @@ fn add(router: Router<App>, path: &str, methods: MethodRouter<App>) -> Router<Ap
 pub fn client_router(app: App) -> Router {
     let router = unguarded(app.clone());
     let app = Some(app);
-    Router::new().fallback_service(Routes { app, router })
+    Router::new().fallback_service(Routes {
+        app,
+        router,
+        shortcut,
+    })
 }
 
 /// The routes of [`client_router`] without the guard. Our own server calls the guard
@@ -181,6 +211,15 @@ pub(crate) fn unguarded(app: App) -> Router {
         .fallback(other_path)
         .method_not_allowed_fallback(wrong_method)
         .with_state(app)
+}
+
+/// Finds the handler of a frequent request of the client port, without the router. The
+/// router would find the same handler, but it would copy the route and the path first.
+pub(crate) fn shortcut(request: &Request) -> Option<fn(Request, App) -> Answering> {
+    if request.method() == Method::POST && request.uri().path().starts_with("/etcdserverpb.") {
+        return Some(|request, app| other_path.call(request, app));
+    }
+    with_key(request)
 }
 
 /// The routes for orchestrators: `/healthz`, `/startupz`, `/readyz` and `/metrics`.
@@ -505,5 +544,23 @@ mod tests {
                 assert!(explained, "{name}.{field}: {of}");
             }
         }
+    }
+
+    #[test]
+    fn only_routes_with_a_key_have_a_shortcut() {
+        let has_shortcut = |method: &str, path: &str| {
+            let request = Request::builder().method(method).uri(path);
+            shortcut(&request.body(axum::body::Body::empty()).unwrap()).is_some()
+        };
+        for (method, path, _) in ROUTES {
+            let (method, uri) = (method.to_uppercase(), path.replace(['{', '}'], ""));
+            let has_key = path.ends_with("/{key}");
+            assert_eq!(has_shortcut(&method, &uri), has_key, "{method} {path}");
+            for other in ["HEAD", "PATCH", "put"] {
+                assert!(!has_shortcut(other, &uri), "{other} {path}");
+            }
+        }
+        assert!(has_shortcut("POST", "/etcdserverpb.KV/Put"));
+        assert!(!has_shortcut("HEAD", "/etcdserverpb.KV/Put"));
     }
 }

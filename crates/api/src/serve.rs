@@ -212,12 +212,12 @@ async fn connection(
     let refused = shown.map(|shown| Box::pin(accepted.port.clone().refuses(shown)));
     let place = Arc::new(accepted.place);
     let session = Session {
-        peer,
         port: accepted.port,
         routes: accepted.routes,
         keep_alive: accepted.keep_alive,
         head_timeout: accepted.head_timeout,
         connection: Connection {
+            peer,
             closing,
             stage,
             place: place.clone(),

@@ -1,6 +1,5 @@
 //! Session: what is needed to serve a connection, in every version of HTTP.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::connection::Connection;
@@ -9,7 +8,6 @@ use crate::port::Port;
 
 /// The routes, the limits and the client of a connection.
 pub(crate) struct Session {
-    pub(crate) peer: SocketAddr,
     pub(crate) port: Port,
     pub(crate) routes: Routes,
     /// `false` if the client only gets a refusal. Then the connection ends after

@@ -38,6 +38,10 @@ const LINGER: Duration = Duration::from_secs(1);
 /// belong to other programs on this host.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
 
+/// The head and the body of an answer are joined if they have at most this size. The
+/// system sends one small buffer faster than two.
+const JOINED_BYTES_MAX: usize = 1024;
+
 /// What a connection is doing now.
 #[derive(Debug, Default)]
 pub(crate) struct Stage {
@@ -282,8 +286,17 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        let length = parts.iter().map(|part| part.len()).sum();
+        if length <= JOINED_BYTES_MAX {
+            let (mut joined, mut end) = ([0; JOINED_BYTES_MAX], 0);
+            for part in parts {
+                joined[end..end + part.len()].copy_from_slice(part);
+                end += part.len();
+            }
+            return self.poll_write(context, &joined[..end]);
+        }
         if self.rejects() {
-            return Poll::Ready(Ok(parts.iter().map(|part| part.len()).sum()));
+            return Poll::Ready(Ok(length));
         }
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
         self.wrote(context, written)

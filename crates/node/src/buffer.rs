@@ -34,7 +34,18 @@ struct Mapping {
 
 impl Buffer {
     /// Appends bytes.
+    #[inline]
     pub fn push(&mut self, bytes: &[u8]) {
+        // JSON is written in parts of a few bytes, which almost always fit.
+        if self.heap.len() + bytes.len() <= self.heap.capacity().min(HEAP_BYTES_MAX) {
+            self.heap.extend_from_slice(bytes);
+        } else {
+            self.push_beyond_heap(bytes);
+        }
+    }
+
+    /// Appends bytes for which the heap has no room yet.
+    fn push_beyond_heap(&mut self, bytes: &[u8]) {
         let length = self.len() + bytes.len();
         let room = self.mapping.as_ref().map_or(0, |it| it.memory.len());
         if length > HEAP_BYTES_MAX.max(room) {
@@ -115,6 +126,12 @@ impl io::Write for Buffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.push(bytes);
         Ok(bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.push(bytes);
+        Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::extract::{ConnectInfo, Request};
+use axum::extract::Request;
 use dui_node::Consumer;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
@@ -51,7 +51,6 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// from it.
 pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyper::Result<()> {
     let Session {
-        peer,
         port,
         routes,
         keep_alive,
@@ -59,7 +58,8 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         connection,
     } = session;
     let mut closing = connection.closing.clone();
-    let strangers = Strangers::new(port.strangers().clone(), Consumer::at(peer.ip()));
+    let client = Consumer::at(connection.peer.ip());
+    let strangers = Strangers::new(port.strangers().clone(), client);
     let streams = Arc::new(Streams::new(connection.place.clone(), strangers));
     let opened = tokio::select! {
         opened = timeout(head_timeout, Socket::open(stream, begun, streams.clone())) => opened,
@@ -76,9 +76,7 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
             ..connection.clone()
         };
         let mut request = request.map(Body::new);
-        let extensions = request.extensions_mut();
-        extensions.insert(ConnectInfo(peer));
-        extensions.insert(connection);
+        request.extensions_mut().insert(connection);
         // The guard decides before the request gets a task. Otherwise a stranger could
         // start any number of tasks before the first one is counted.
         let checked = routes.clone().check(request);

@@ -64,6 +64,9 @@ impl<S: Send + Sync> FromRequestParts<S> for Options {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
         refuse_conditions(&parts.headers)?;
+        if parts.uri.query().is_none() {
+            return WriteQuery::default().options();
+        }
         let Query(query) = Query::<WriteQuery>::from_request_parts(parts, state).await?;
         query.options()
     }
