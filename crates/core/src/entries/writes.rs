@@ -24,7 +24,7 @@ const WAITING_MAX: usize = 65_536;
 /// Maximum number of entries that expire or are removed in one call, so that
 /// other work does not wait too long.
 const DUE_MAX: usize = 1_000;
-/// Maximum number of writes whose searches are prepared together. What they read fits
+/// Maximum number of writes whose searches are prepared together. Their data fits
 /// into the smallest cache of a CPU.
 const PRELOADED_MAX: usize = 32;
 
