@@ -12,10 +12,12 @@
 //! had handed over. On a slow disk, everything but the heartbeats takes longer:
 //! see `election_timeout`.
 
+mod commits;
 mod compaction;
 mod heartbeat;
 mod network;
 mod parts;
+mod probes;
 mod status;
 mod transport;
 

@@ -15,16 +15,19 @@ use dui_core::NodeId;
 use dui_managers::election_timeout::ElectionTimeout;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::rpc;
+use futures_util::Stream;
 use openraft::AnyError;
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 
 use super::transport::{Lane, Transport};
+use super::{commits, probes};
 use crate::rpc::{NOT_SAVED, REQUEST_BYTES, Request, Response, SnapshotPart};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{Snapshot, pieces};
@@ -38,6 +41,10 @@ const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 /// Time until a snapshot is sent again that the other manager could not save. The library
 /// would send it again at once, but a disk can stay full for hours.
 const NOT_SAVED_PAUSE: Duration = Duration::from_secs(5);
+
+/// The answers to a stream of requests with records.
+type Appending<'s> = BoxFuture<'s, Result<BoxStream<'s, Appended>, RPCError<Types>>>;
+type Appended = Result<StreamAppendResult<Types>, RPCError<Types>>;
 
 /// Makes connections for the library.
 #[derive(Clone)]
@@ -57,6 +64,8 @@ pub(super) struct Link {
     network: Network,
     to: NodeId,
     lane: Lane,
+    /// Whether the manager has lacked a record of an earlier leader.
+    is_behind: bool,
 }
 
 impl Network {
@@ -65,6 +74,7 @@ impl Network {
             network: self.clone(),
             to: to.0,
             lane,
+            is_behind: false,
         }
     }
 
@@ -113,6 +123,20 @@ impl Link {
         let bytes = transport.call(self.to, lane, call, option.hard_ttl()).await;
         let bytes = bytes.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
         Response::decode(&bytes).map_err(|bad| RPCError::Network(NetworkError::new(&bad)))
+    }
+
+    async fn append(
+        &self,
+        request: AppendEntriesRequest<Types>,
+        option: &RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        match self
+            .ask(&Request::Append(request), self.lane, option)
+            .await?
+        {
+            Response::Append(answer) => Ok(answer),
+            other => Err(unexpected(&other)),
+        }
     }
 
     async fn ask_for_vote(
@@ -251,10 +275,22 @@ impl RaftNetworkV2<Types> for Link {
             Lane::Heartbeat => option,
             Lane::Log | Lane::Bulk | Lane::Program => RPCOption::new(self.network.append_timeout()),
         };
-        match self.ask(&Request::Append(rpc), self.lane, &option).await? {
-            Response::Append(answer) => Ok(answer),
-            other => Err(unexpected(&other)),
+        if !self.is_behind
+            && let Some(shorter) = probes::without_old_records(&rpc)
+        {
+            match self.append(shorter, &option).await? {
+                AppendEntriesResponse::Conflict => self.is_behind = true,
+                answer => return Ok(answer),
+            }
         }
+        self.append(rpc, &option).await
+    }
+
+    fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> Appending<'s>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    {
+        stream_append_sequential(self, Box::pin(commits::merged(requests)), option)
     }
 
     async fn vote(
@@ -316,6 +352,7 @@ mod tests {
 
     use std::sync::Mutex;
 
+    use super::super::probes::tests::request;
     use super::super::transport::ResponseFuture;
     use super::*;
 
@@ -328,6 +365,47 @@ mod tests {
             self.0.lock().unwrap().push(timeout);
             let accepted = Response::Append(AppendEntriesResponse::Success);
             Box::pin(async move { Ok(accepted.encode()) })
+        }
+    }
+
+    /// A manager with a log of this length. It notes how many records each request has.
+    struct Holder(u64, Mutex<Vec<usize>>);
+
+    impl Transport for Holder {
+        fn call(&self, _: NodeId, _: Lane, call: Vec<u8>, _: Duration) -> ResponseFuture {
+            let Ok(Some((_, Request::Append(append)))) = Request::decode(&call) else {
+                panic!("another request");
+            };
+            self.1.lock().unwrap().push(append.entries.len());
+            let answer = match append.prev_log_id.is_none_or(|id| id.index < self.0) {
+                true => AppendEntriesResponse::Success,
+                false => AppendEntriesResponse::Conflict,
+            };
+            Box::pin(async move { Ok(Response::Append(answer).encode()) })
+        }
+    }
+
+    fn network(transport: Arc<dyn Transport>) -> Network {
+        Network {
+            cluster: ClusterId(7),
+            transport,
+            election_timeout: ElectionTimeout::of(Duration::ZERO),
+            reported: Arc::default(),
+            sendings: Arc::default(),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_new_leader_sends_old_records_only_to_a_follower_that_lacks_them() {
+        for (length, sent) in [(3, &[1, 1][..]), (2, &[1, 4, 4])] {
+            let follower = Arc::new(Holder(length, Mutex::default()));
+            let mut link = network(follower.clone()).link(RaftId(NodeId(2)), Lane::Log);
+            for _ in 0..2 {
+                let option = RPCOption::new(APPEND_TIMEOUT_MIN);
+                let answer = link.append_entries(request(3, &[1, 1, 2, 3]), option);
+                assert!(answer.await.unwrap().is_success());
+            }
+            assert_eq!(*follower.1.lock().unwrap(), sent);
         }
     }
 
@@ -346,25 +424,17 @@ mod tests {
             let follower = Arc::new(Follower::default());
             let own_sync = Duration::from_millis(own_sync_ms);
             let mut network = Network {
-                cluster: ClusterId(7),
-                transport: follower.clone(),
                 election_timeout: ElectionTimeout::of(own_sync),
                 reported: Arc::new(AtomicU64::new(reported_ms)),
-                sendings: Arc::default(),
+                ..network(follower.clone())
             };
             let links = [
                 network.new_client(to, &kind).await,
                 network.new_heartbeat_client(to, &kind).await,
             ];
             for mut link in links {
-                let append = AppendEntriesRequest {
-                    vote: Vote::new_committed(3, RaftId(NodeId(1))),
-                    prev_log_id: None,
-                    entries: Vec::new(),
-                    leader_commit: None,
-                };
                 let option = RPCOption::new(HEARTBEAT);
-                link.append_entries(append, option).await.unwrap();
+                link.append_entries(request(3, &[]), option).await.unwrap();
             }
             let limits = follower.0.lock().unwrap().clone();
             assert_eq!(limits, [Duration::from_millis(limit_ms), HEARTBEAT]);

@@ -1,0 +1,82 @@
+//! Commits: a busy leader reports a commit together with its next records.
+//!
+//! After each commit, the library sends a request without records, which only has the
+//! commit index. A follower gets one request at a time. So if a client writes one change
+//! after the other, each change needs two requests, and waits for the one before it.
+//!
+//! While records follow each other closely, such a request waits for a moment. If the next
+//! records come in this time, they replace it, because their request has the commit index,
+//! too. In a quiet cluster, followers learn of each commit at once.
+
+use std::time::Duration;
+
+use futures_util::stream::{self, Stream, StreamExt};
+use openraft::raft::AppendEntriesRequest;
+use tokio::time::{Instant, timeout};
+
+use crate::types::Types;
+
+/// The leader is busy if less than this time is between two requests with records.
+const BUSY_WITHIN: Duration = Duration::from_millis(3);
+/// How long a request without records waits for the next request.
+const WAIT_MAX: Duration = Duration::from_millis(1);
+
+type Append = AppendEntriesRequest<Types>;
+
+/// The requests for one follower, without those that the next request replaces.
+pub(super) fn merged(requests: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
+    let start = (requests.fuse(), None::<Instant>, false);
+    stream::unfold(start, |(mut requests, mut last, mut is_busy)| async move {
+        let mut request = requests.next().await?;
+        if is_busy
+            && request.entries.is_empty()
+            && let Ok(Some(next)) = timeout(WAIT_MAX, requests.next()).await
+        {
+            request = next;
+        }
+        is_busy = false;
+        if !request.entries.is_empty() {
+            let now = Instant::now();
+            is_busy = last
+                .replace(now)
+                .is_some_and(|last| now - last < BUSY_WITHIN);
+        }
+        Some((request, (requests, last, is_busy)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep_until;
+
+    use super::*;
+    use crate::group::probes::tests::request;
+
+    /// Plays requests, each at its time in ms and with this many records. Returns when
+    /// requests are sent, and how many records they have.
+    async fn sent(made: &'static [(u64, usize)]) -> Vec<(u128, usize)> {
+        let began = Instant::now();
+        let requests = stream::iter(made).then(|&(ms, records)| async move {
+            sleep_until(began + Duration::from_millis(ms)).await;
+            request(1, &vec![1; records])
+        });
+        let note = |request: Append| (began.elapsed().as_millis(), request.entries.len());
+        merged(Box::pin(requests)).map(note).collect().await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_quiet_leader_reports_each_commit_at_once() {
+        let made = &[(0, 1), (1, 0), (10, 1), (11, 0), (11, 1)];
+        let all = [(0, 1), (1, 0), (10, 1), (11, 0), (11, 1)];
+        assert_eq!(sent(made).await, all);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_leader_reports_a_commit_with_the_next_records_or_a_moment_later() {
+        let made = &[(0, 1), (2, 1), (3, 0), (3, 2), (4, 0), (50, 1)];
+        assert_eq!(sent(made).await, [(0, 1), (2, 1), (3, 2), (5, 0), (50, 1)]);
+        // The last commit of a stream is sent, too.
+        let made = &[(0, 1), (2, 1), (3, 0)];
+        assert_eq!(sent(made).await, [(0, 1), (2, 1), (3, 0)]);
+    }
+}

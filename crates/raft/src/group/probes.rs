@@ -1,0 +1,65 @@
+//! Probes: a new leader does not send records that a follower already has.
+//!
+//! A new leader does not know how long the log of a follower is. The library finds this
+//! out by a binary search, and each step sends a full request of old records. Clients wait
+//! for this search, and with a long log it sends thousands of records.
+//!
+//! Usually the follower has all records of earlier terms. So the leader first sends the
+//! request without them, and names the last of them as the record before the request. If
+//! the follower has this record, it has all records before it (Raft, section 5.3).
+
+use openraft::raft::AppendEntriesRequest;
+
+use crate::types::Types;
+
+/// The same request without the records of earlier leaders. `None` if it has none.
+pub(super) fn without_old_records(
+    request: &AppendEntriesRequest<Types>,
+) -> Option<AppendEntriesRequest<Types>> {
+    let leader = request.vote.leader_id;
+    let entries = &request.entries;
+    let (old, new) = entries.split_at(entries.partition_point(|it| it.log_id.leader_id < leader));
+    Some(AppendEntriesRequest {
+        vote: request.vote,
+        prev_log_id: Some(old.last()?.log_id),
+        entries: new.to_vec(),
+        leader_commit: request.leader_commit,
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use dui_core::NodeId;
+    use openraft::EntryPayload;
+
+    use super::*;
+    use crate::types::{Entry, LogId, RaftId, Vote};
+
+    /// A request of the leader of `term`, with the first records of a log. They are from
+    /// these terms.
+    pub(in crate::group) fn request(term: u64, terms: &[u64]) -> AppendEntriesRequest<Types> {
+        let vote = |term| Vote::new_committed(term, RaftId(NodeId(1)));
+        let entry = |(index, &term)| Entry {
+            log_id: LogId::new(vote(term).leader_id, index),
+            payload: EntryPayload::Blank,
+        };
+        AppendEntriesRequest {
+            vote: vote(term),
+            prev_log_id: None,
+            entries: (0..).zip(terms).map(entry).collect(),
+            leader_commit: None,
+        }
+    }
+
+    #[test]
+    fn the_last_old_record_becomes_the_record_before_the_request() {
+        let shorter = |terms| {
+            let shorter = without_old_records(&request(3, terms))?;
+            Some((shorter.prev_log_id?.index, shorter.entries.len()))
+        };
+        assert_eq!(shorter(&[1, 2, 2, 3, 3]), Some((2, 2)));
+        assert_eq!(shorter(&[1, 2]), Some((1, 0)));
+        assert_eq!(shorter(&[3, 3]), None);
+        assert_eq!(shorter(&[]), None);
+    }
+}
