@@ -15,6 +15,7 @@ use dui_managers::rpc::{Operation, Request, Response};
 use dui_managers::state::{Command, State};
 use dui_managers::voters::Step;
 use dui_raft::group::{Group, GroupError, Lane, Transport};
+use dui_raft::state_machine::Agreed;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -32,6 +33,8 @@ const PREPARE_MAX: Duration = Duration::from_millis(750);
 /// How long to wait for an answer that shows that a manager has read its state. Such a
 /// manager answers much sooner.
 const READY_MAX: Duration = Duration::from_millis(100);
+/// How long a leader that has handed over waits for the first records of its successor.
+const CLAIM_MAX: Duration = Duration::from_millis(100);
 
 /// How long a round may take. With a majority, all rounds are faster.
 const ROUND_MAX: Duration = Duration::from_secs(10);
@@ -212,6 +215,16 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
     let _ = timeout(ABANDON_MAX, asking).await;
 }
 
+/// Waits until the claim of a leader after `term` is applied here. Then all writes of
+/// this manager's clients have their results. If the process ended before, these clients
+/// would not know whether their writes were done.
+async fn await_successor(group: &Group, term: u64) {
+    let mut agreed = group.agreed();
+    let is_claimed = |agreed: &Agreed| agreed.state.election().is_some_and(|it| it.term > term);
+    // The successor may be leaving, too.
+    let _ = timeout(CLAIM_MAX, agreed.wait_for(is_claimed)).await;
+}
+
 /// The data for a manager that leaves its group.
 pub(crate) struct Departure {
     pub(crate) group: Group,
@@ -293,6 +306,7 @@ impl Departure {
                 }
             };
             if tokio::time::timeout_at(patience, handed).await.is_ok() {
+                await_successor(&self.group, status.term).await;
                 return Ok(());
             }
         }
@@ -331,6 +345,29 @@ mod tests {
 
     use super::*;
     use crate::managers::pair::Pair;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_former_leader_waits_for_the_claim_of_the_next_one_but_not_for_ever() {
+        let pair = Pair::start().await;
+        let claim = |term| {
+            let (leader, above) = (NodeId(1), 0);
+            pair.leader.write(Command::Elected {
+                leader,
+                term,
+                above,
+            })
+        };
+        let waited = async || {
+            let began = Instant::now();
+            await_successor(&pair.follower, 5).await;
+            began.elapsed()
+        };
+        claim(5).await.unwrap();
+        assert_eq!(waited().await, CLAIM_MAX);
+        claim(6).await.unwrap();
+        assert!(waited().await < CLAIM_MAX);
+        pair.stop().await;
+    }
 
     #[tokio::test]
     async fn a_leader_that_is_cut_off_refuses_a_change_for_want_of_a_majority() {
