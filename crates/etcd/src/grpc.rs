@@ -14,7 +14,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::task::JoinSet;
 use tonic::body::Body;
-use tonic::server::{Grpc, StreamingService, UnaryService};
+use tonic::server::{Grpc, StreamingService};
 use tonic::{Code, Status, Streaming};
 
 use crate::caller::Caller;
@@ -27,9 +27,8 @@ use crate::memory;
 use crate::methods::{self, Handler, Method};
 use crate::service::Etcd;
 use crate::tunnels::WINDOW_MAX;
+use crate::unary::{self, BodyError, REQUEST_BYTES_MAX, too_long};
 
-/// The longest request that a node reads, as in etcd. The store only accepts 1.5 MiB.
-pub(crate) const REQUEST_BYTES_MAX: usize = 2 << 20;
 /// If a client sends this header with `true`, it gets an error when there is no leader.
 const WANTS_LEADER: &str = "hasleader";
 
@@ -43,9 +42,6 @@ const GIVEN_UP_MAX: usize = 100_000;
 /// How many bytes of one forwarded request or stream can wait here. The connection has
 /// no limit of its own, so a stream that waits for its client stops no other one.
 const REQUEST_WINDOW: u32 = 256 << 10;
-
-/// The error type that the HTTP libraries use for bodies.
-pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Etcd {
     /// Answers a request of gRPC. Its content type begins with
@@ -77,6 +73,10 @@ impl Etcd {
             Ok(method) => method,
             Err(status) => return status.into_http(),
         };
+        if matches!(method.handler, Handler::Unary(_) | Handler::Long(_)) {
+            let answered = self.answer_once(method, request.into_body(), origin).await;
+            return answered.unwrap_or_else(Status::into_http);
+        }
         let call = Call {
             etcd: self.clone(),
             method,
@@ -84,14 +84,29 @@ impl Etcd {
             wants_leader,
         };
         let mut grpc = Grpc::new(Raw).max_decoding_message_size(REQUEST_BYTES_MAX);
-        if !matches!(method.handler, Handler::Unary(_) | Handler::Long(_)) {
-            return grpc.streaming(call, request).await;
-        }
-        let response = grpc.unary(call, request).await;
-        match Status::from_header_map(response.headers()) {
-            Some(error) if is_too_long(&error) => too_long().into_http(),
-            _ => response,
-        }
+        // In a box, this large future needs no memory in other calls.
+        Box::pin(grpc.streaming(call, request)).await
+    }
+
+    /// Answers a call with one request and one response.
+    async fn answer_once<B>(
+        &self,
+        method: &'static Method,
+        body: B,
+        origin: Origin,
+    ) -> Result<Response<Body>, Status>
+    where
+        B: HttpBody<Data = Bytes>,
+        B::Error: Into<BodyError>,
+    {
+        let request = unary::request(body).await?;
+        // The client port has already counted the requests of its own clients.
+        let _place = match origin {
+            Origin::Client => None,
+            Origin::Node => memory::place_for(request.len(), self.budget())
+                .map_err(|_| Problem::TooManyRequests.status())?,
+        };
+        unary::response(&self.call(method, request, origin).await?)
     }
 
     /// Serves the requests that other nodes forward, until this node stops. Run
@@ -143,13 +158,7 @@ fn is_too_long(error: &Status) -> bool {
     error.code() == Code::OutOfRange && error.message().contains("message length too large")
 }
 
-/// The same error as from gRPC's library for Go.
-fn too_long() -> Status {
-    let why = format!("grpc: received message larger than max ({REQUEST_BYTES_MAX})");
-    Status::resource_exhausted(why)
-}
-
-/// A request, with everything that the handler of its method needs.
+/// A stream, with everything that the handler of its method needs.
 #[derive(Clone)]
 struct Call {
     etcd: Etcd,
@@ -159,31 +168,6 @@ struct Call {
 }
 
 type Answer<T> = Pin<Box<dyn Future<Output = Result<tonic::Response<T>, Status>> + Send>>;
-
-impl UnaryService<Bytes> for Call {
-    type Response = Bytes;
-    type Future = Answer<Bytes>;
-
-    fn call(&mut self, request: tonic::Request<Bytes>) -> Self::Future {
-        let Self {
-            etcd,
-            method,
-            origin,
-            ..
-        } = self.clone();
-        Box::pin(async move {
-            let request = request.into_inner();
-            // The client port has already counted the requests of its own clients.
-            let _place = match origin {
-                Origin::Client => None,
-                Origin::Node => memory::place_for(request.len(), etcd.budget())
-                    .map_err(|_| Problem::TooManyRequests.status())?,
-            };
-            let response = etcd.call(method, request, origin).await?;
-            Ok(tonic::Response::new(response))
-        })
-    }
-}
 
 impl StreamingService<Bytes> for Call {
     type Response = Bytes;

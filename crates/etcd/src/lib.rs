@@ -35,6 +35,7 @@ mod proto;
 mod service;
 mod snapshot;
 mod tunnels;
+mod unary;
 mod watch;
 
 pub use caller::Caller;

@@ -26,11 +26,11 @@ use self::refusal::http_status;
 use crate::calls::Origin;
 use crate::codec::{Requests, Responses, decode};
 use crate::error::Problem;
-use crate::grpc::{BodyError, REQUEST_BYTES_MAX};
 use crate::kv;
 use crate::leaderless::while_led;
 use crate::methods::{self, Access, Found, Handler, Length};
 use crate::service::{Etcd, apart};
+use crate::unary::{BodyError, REQUEST_BYTES_MAX};
 
 /// The longest request. In JSON, bytes take a third more space.
 const JSON_BYTES_MAX: usize = REQUEST_BYTES_MAX * 4 / 3;
