@@ -39,6 +39,9 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 /// when a new timer is earlier than all others of the runtime. The timers of
 /// requests are longer than this one, so they need no system call.
 const TIMER: Duration = Duration::from_secs(1);
+/// How many tasks a thread runs before it looks for new input. Consistent reads and writes
+/// of one round go to the managers together. Tokio's default of 61 gives small batches.
+const TASKS_PER_ROUND: u32 = 1_024;
 
 /// The threads that serve connections.
 #[derive(Debug, Default)]
@@ -74,7 +77,7 @@ impl HttpThreads {
     }
 
     /// Serves a connection on the node's own thread. Returns its remaining work if it
-    /// must move to another thread. Only connections with HTTP/1.1 move.
+    /// must move to another thread.
     pub(crate) fn until_busy(
         &self,
         work: Work,
@@ -134,7 +137,11 @@ impl HttpThread {
     /// Starts a thread. `None` if the system cannot start one. Then the node's own
     /// thread serves the connection.
     fn start() -> Option<Self> {
-        let runtime = Builder::new_current_thread().enable_all().build().ok()?;
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .event_interval(TASKS_PER_ROUND)
+            .build()
+            .ok()?;
         let handle = runtime.handle().clone();
         let (stop, mut stopped) = oneshot::channel::<()>();
         let serve = move || {

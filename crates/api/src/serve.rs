@@ -261,7 +261,12 @@ mod tests {
     use std::sync::Arc;
 
     use axum::Router;
+    use axum::body::Body;
+    use axum::http::Request;
     use axum::routing::get;
+    use http_body_util::BodyExt;
+    use hyper::client::conn::http2::{SendRequest, handshake};
+    use hyper_util::rt::{TokioExecutor, TokioIo};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::sync::Notify;
     use tokio::time::Instant;
@@ -316,8 +321,12 @@ mod tests {
         busy.server.await.unwrap();
     }
 
-    #[tokio::test]
-    async fn beside_many_connections_a_busy_one_moves_to_another_thread_and_a_quiet_one_stays() {
+    /// Checks that a busy connection moves, and that a quiet one stays. `connect` opens a
+    /// connection, and `ask` returns the body of an answer on it.
+    async fn check_moves<C>(
+        connect: impl AsyncFn(TcpStream) -> C,
+        ask: impl AsyncFn(&mut C) -> Vec<u8>,
+    ) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let own = std::thread::current().id();
@@ -327,23 +336,15 @@ mod tests {
         };
         let router = Router::new().route("/", get(place));
         let server = tokio::spawn(serve(listener, router, std::future::pending()));
-        let is_here = async |client: &mut TcpStream| {
-            let request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
-            client.write_all(request).await.unwrap();
-            let mut answer = Vec::new();
-            while !answer.ends_with(b"here.") && !answer.ends_with(b"away.") {
-                assert_ne!(client.read_buf(&mut answer).await.unwrap(), 0);
-            }
-            answer.ends_with(b"here.")
-        };
-        let mut busy = TcpStream::connect(address).await.unwrap();
-        let mut quiet = TcpStream::connect(address).await.unwrap();
+        let open = async || connect(TcpStream::connect(address).await.unwrap()).await;
+        let is_here = async |client: &mut C| ask(client).await.ends_with(b"here.");
+        let (mut busy, mut quiet) = (open().await, open().await);
         for _ in 0..100 {
             assert!(is_here(&mut busy).await && is_here(&mut quiet).await);
         }
         let mut others = Vec::new();
         for _ in 0..20 {
-            others.push(TcpStream::connect(address).await.unwrap());
+            others.push(open().await);
         }
         assert!(!is_here(&mut others[19]).await);
         for _ in 0..100 {
@@ -352,6 +353,37 @@ mod tests {
         assert!(!is_here(&mut busy).await);
         assert!(is_here(&mut quiet).await);
         server.abort();
+    }
+
+    #[tokio::test]
+    async fn beside_many_connections_a_busy_one_moves_to_another_thread_and_a_quiet_one_stays() {
+        let ask = async |client: &mut TcpStream| {
+            let request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+            client.write_all(request).await.unwrap();
+            let mut answer = Vec::new();
+            while !answer.ends_with(b"here.") && !answer.ends_with(b"away.") {
+                assert_ne!(client.read_buf(&mut answer).await.unwrap(), 0);
+            }
+            answer
+        };
+        check_moves(async |stream| stream, ask).await;
+    }
+
+    #[tokio::test]
+    async fn a_busy_connection_with_http2_moves_too() {
+        let connect = async |stream| {
+            let begun = handshake(TokioExecutor::new(), TokioIo::new(stream));
+            let (client, connection) = begun.await.unwrap();
+            tokio::spawn(connection);
+            client
+        };
+        let ask = async |client: &mut SendRequest<Body>| {
+            let request = Request::get("http://x/").body(Body::empty()).unwrap();
+            let answer = client.send_request(request).await.unwrap();
+            let body = answer.into_body().collect().await.unwrap();
+            body.to_bytes().to_vec()
+        };
+        check_moves(connect, ask).await;
     }
 
     #[tokio::test]

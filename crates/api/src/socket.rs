@@ -81,6 +81,18 @@ impl Stage {
         self.has_moved.store(true, Ordering::Relaxed);
     }
 
+    /// If the connection has moved, lets the current thread wait for its socket.
+    pub(crate) fn follow(&self, stream: &mut Stream, context: &Context<'_>) {
+        if !self.has_moved.load(Ordering::Relaxed) {
+            return;
+        }
+        self.has_moved.store(false, Ordering::Relaxed);
+        // After an error, the old thread goes on waiting for the socket. That is only slower.
+        let _ = stream.register_here();
+        // A write may wait at the old thread, which will not report the socket again.
+        context.waker().wake_by_ref();
+    }
+
     /// Handles that the answer to the request is ready.
     pub(crate) fn answer(&self) {
         self.set(ANSWER);
@@ -167,15 +179,6 @@ impl Socket {
         let _ = timeout(LINGER, ending).await;
     }
 
-    /// Lets the current thread wait for the socket, after the connection has moved.
-    fn follow(&mut self, context: &Context<'_>) {
-        self.stage.has_moved.store(false, Ordering::Relaxed);
-        // After an error, the old thread goes on waiting for the socket. That is only slower.
-        let _ = self.stream.register_here();
-        // A write may wait at the old thread, which will not report the socket again.
-        context.waker().wake_by_ref();
-    }
-
     /// Whether these bytes are the library's own answer to an unreadable head.
     fn rejects(&mut self) -> bool {
         self.rejected |= self.stage.is(HEAD);
@@ -246,9 +249,8 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.stage.has_moved.load(Ordering::Relaxed) {
-            self.follow(context);
-        }
+        let Self { stage, stream, .. } = &mut *self;
+        stage.follow(stream, context);
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_pending() {

@@ -15,7 +15,7 @@ use tokio::time::{Sleep, sleep};
 
 use super::streams::Streams;
 use crate::patience::Patience;
-use crate::socket::UNREAD_INTERVAL;
+use crate::socket::{Stage, UNREAD_INTERVAL};
 use crate::tls::Stream;
 
 /// The length of the text that each client sends first (RFC 9113, section 3.4).
@@ -34,6 +34,7 @@ pub(super) struct Socket {
     /// them yet.
     begun: Bytes,
     streams: Arc<Streams>,
+    stage: Arc<Stage>,
     /// How long the node waits until the client reads.
     patience: Patience,
     /// Whether the library has written since its last complete flush.
@@ -50,6 +51,7 @@ impl Socket {
         mut stream: Stream,
         begun: Bytes,
         streams: Arc<Streams>,
+        stage: Arc<Stage>,
     ) -> io::Result<Self> {
         let mut begun = Vec::from(begun);
         while begun.len() < PREFACE_BYTES {
@@ -61,6 +63,7 @@ impl Socket {
             stream,
             begun: begun.into(),
             streams,
+            stage,
             patience: Patience::new(UNREAD_INTERVAL),
             has_written: false,
             stranger_bytes: 0,
@@ -133,6 +136,8 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let Self { stage, stream, .. } = &mut *self;
+        stage.follow(stream, context);
         self.streams.check()?;
         if self.begun.is_empty() {
             return match self.streams.is_known() {

@@ -15,8 +15,8 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use axum::body::{Body, Bytes, HttpBody};
@@ -40,8 +40,9 @@ const HEAD_BYTES_MIN: usize = 10;
 #[derive(Debug)]
 pub(super) struct Streams {
     place: Arc<Admitted>,
-    /// How many requests of known clients are open.
-    open: AtomicUsize,
+    /// How many requests of known clients are open. If the connection has moved, its
+    /// requests run on two threads. So the port learns of changes under this lock.
+    open: Mutex<usize>,
     /// Whether a known client has sent a request.
     is_known: AtomicBool,
     pub(super) strangers: Strangers,
@@ -69,7 +70,7 @@ impl Streams {
     pub(super) fn new(place: Arc<Admitted>, strangers: Strangers) -> Self {
         Self {
             place,
-            open: AtomicUsize::new(0),
+            open: Mutex::new(0),
             is_known: AtomicBool::new(false),
             strangers,
             is_blocked: AtomicBool::new(false),
@@ -82,7 +83,12 @@ impl Streams {
 
     /// Whether a request of a known client is open.
     fn has_open(&self) -> bool {
-        self.open.load(Relaxed) > 0
+        *self.count() > 0
+    }
+
+    fn count(&self) -> MutexGuard<'_, usize> {
+        // A panic cannot leave half of a number.
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether an earlier request still needs memory: it is open, or its answer waits
@@ -106,7 +112,8 @@ impl Streams {
 
     /// Counts a request of a known client.
     pub(super) fn open(self: &Arc<Self>) -> OpenStream {
-        self.open.fetch_add(1, Relaxed);
+        let mut open = self.count();
+        *open += 1;
         self.is_known.store(true, Relaxed);
         self.place.works();
         OpenStream {
@@ -126,7 +133,7 @@ impl Streams {
     /// Counts bytes that were written to the connection.
     pub(super) fn wrote(&self, bytes: usize) {
         self.written.fetch_add(bytes, Relaxed);
-        // All requests of a connection run on one thread.
+        // Another thread may count an answer meanwhile. An estimate can miss it.
         let unsent = self.unsent_heads.load(Relaxed);
         let unsent = unsent.saturating_sub(bytes / HEAD_BYTES_MIN);
         self.unsent_heads.store(unsent, Relaxed);
@@ -141,7 +148,8 @@ impl Streams {
     /// Handles that the client reads again.
     pub(super) fn go_on(&self) {
         self.is_blocked.store(false, Relaxed);
-        if self.has_open() {
+        let open = self.count();
+        if *open > 0 {
             self.place.works();
         }
     }
@@ -162,7 +170,12 @@ impl Streams {
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        if self.stranger.is_none() && self.streams.open.fetch_sub(1, Relaxed) == 1 {
+        if self.stranger.is_some() {
+            return;
+        }
+        let mut open = self.streams.count();
+        *open -= 1;
+        if *open == 0 {
             self.streams.place.waits();
         }
     }
