@@ -26,7 +26,7 @@ use crate::methods::{Access, Answer, Handler, Method, Needs};
 use crate::once;
 use crate::service::{Etcd, TIME_MAX};
 
-/// The wait before a request is sent again. News of a new leader need some time to arrive.
+/// The longest wait before a request is sent again. News of a new leader end the wait.
 const PAUSE: Duration = Duration::from_millis(20);
 /// A long request may lose its node after it has waited for more than this
 /// time. Then the whole [`TIME_MAX`] is available again to find the next node.
@@ -54,10 +54,10 @@ impl Etcd {
         origin: Origin,
     ) -> Result<Bytes, Status> {
         let mut until = Instant::now() + TIME_MAX;
-        let mut tries = Tries::default();
+        let (mut tries, mut last) = (Tries::default(), None);
         loop {
             let place = self.place(method, &request, origin, until).await;
-            let began = Instant::now();
+            let (began, asked) = (Instant::now(), place.as_ref().ok().copied());
             let response = match place {
                 Ok(place) => self.call_at(place, method, &request, until).await,
                 Err(status) => Err(status),
@@ -73,7 +73,18 @@ impl Etcd {
             if Instant::now() + PAUSE >= until {
                 return Err(tries.result(status));
             }
-            sleep(PAUSE).await;
+            // In a box, the rare wait needs no memory in each request.
+            Box::pin(self.pause(asked, asked.is_some() && asked != last)).await;
+            last = asked;
+        }
+    }
+
+    /// Waits before the next try. `is_first`: the node that was `asked` has failed for the
+    /// first time. Then the wait ends as soon as another node leads.
+    async fn pause(&self, asked: Option<Place>, is_first: bool) {
+        tokio::select! {
+            () = sleep(PAUSE) => {}
+            () = self.consistent().other_leader(asked), if is_first => {}
         }
     }
 
@@ -146,14 +157,15 @@ impl Etcd {
             Needs::Nothing => true,
             Needs::Copy => has_copy(),
             Needs::Leader => false,
-            Needs::LeaderUnless(is_enough) => has_copy() && is_enough(request),
+            Needs::LeaderUnless(is_enough) => is_enough(request) && has_copy(),
         };
         if can_be_here {
             return Ok(Place::Here);
         }
         let limit = match origin {
             Origin::Client => until.saturating_duration_since(Instant::now()),
-            Origin::Node => Duration::ZERO,
+            // The other node may know a moment earlier that this node leads.
+            Origin::Node => PAUSE,
         };
         match self.consistent().leader(limit).await.map_err(failed)? {
             Place::There(_) if origin == Origin::Node => Err(Problem::NotLeader.status()),

@@ -8,6 +8,7 @@
 mod failure;
 mod leading;
 mod policy;
+mod reads;
 mod renewals;
 mod replica;
 mod seen;
@@ -54,6 +55,14 @@ impl Consistent {
     /// # Errors
     /// [`Failure::NoLeader`].
     pub async fn leader(&self, limit: Duration) -> Result<Place, Failure> {
+        if let Some(place) = self.replica().place() {
+            return Ok(place);
+        }
+        // In a box, the large future needs no memory in each request.
+        Box::pin(self.await_leader(limit)).await
+    }
+
+    async fn await_leader(&self, limit: Duration) -> Result<Place, Failure> {
         if let Ok(place) = timeout(limit, self.replica().leader(None)).await {
             return Ok(place);
         }
@@ -64,6 +73,12 @@ impl Consistent {
         Err(Failure::NoLeader(why.unwrap_or_else(|| {
             "the leader does not answer yet: try again".into()
         })))
+    }
+
+    /// Waits until this node knows another leader than `last`. If `last` is `None`, any
+    /// leader is enough.
+    pub async fn other_leader(&self, last: Option<Place>) {
+        self.replica().other_leader(last).await;
     }
 
     /// Waits until there is no leader, as far as this node knows.

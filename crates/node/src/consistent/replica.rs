@@ -18,6 +18,7 @@ use tokio::task::AbortHandle;
 
 use super::failure::{Failure, Place};
 use super::policy::{Next, Policy};
+use super::reads::Reads;
 use super::renewals::Renewals;
 use super::seen::Seen;
 use super::time::AgreedTime;
@@ -42,6 +43,7 @@ pub(crate) struct Replica {
     changes: watch::Sender<()>,
     time: Mutex<AgreedTime>,
     renewals: Renewals,
+    reads: Reads<Result<Store, Failure>>,
     pub(super) room: Semaphore,
 }
 
@@ -105,6 +107,7 @@ impl Replica {
             changes: watch::Sender::default(),
             time: Mutex::default(),
             renewals: Renewals::default(),
+            reads: Reads::new(),
             room: Semaphore::new(ROOM_KIB),
         }
     }
@@ -131,6 +134,11 @@ impl Replica {
         self.time().now_ms(clock::mono())
     }
 
+    /// The leader, if it can act.
+    pub(super) fn place(&self) -> Option<Place> {
+        self.known.borrow().place(self.me)
+    }
+
     /// Waits until any node leads, or until the node `wanted` leads.
     pub(super) async fn leader(&self, wanted: Option<NodeId>) -> Place {
         let mut updates = self.known.subscribe();
@@ -146,6 +154,14 @@ impl Replica {
             // This cannot fail, because the replica has the sender.
             let _ = updates.changed().await;
         }
+    }
+
+    /// Waits until this node knows another leader than `last`.
+    pub(super) async fn other_leader(&self, last: Option<Place>) {
+        let mut updates = self.known.subscribe();
+        let is_other = |known: &Known| known.place(self.me).is_some_and(|it| Some(it) != last);
+        // This cannot fail, because the replica has the sender.
+        let _ = updates.wait_for(is_other).await;
     }
 
     /// Waits until there is no leader.
@@ -258,7 +274,13 @@ impl Replica {
         let group = self.led_group()?;
         let kib = change.encoded_len() / 1_024 + 1;
         // The semaphore is never closed, so this cannot fail.
+        let is_alone = self.room.available_permits() == ROOM_KIB;
         let _room = self.room.acquire_many(kib.min(ROOM_KIB) as u32).await;
+        if !is_alone {
+            // First let this thread read the other requests that have arrived. Then the
+            // changes go to the log together, and share a sync and a request to each follower.
+            tokio::task::yield_now().await;
+        }
         self.propose(&group, change).await
     }
 
@@ -277,12 +299,16 @@ impl Replica {
     }
 
     /// Reads the entries. They contain all changes that were complete before this
-    /// call. The library asks the other managers only once for all calls at the
-    /// same moment.
+    /// call.
     pub(super) async fn read(&self) -> Result<Store, Failure> {
-        let group = self.led_group()?;
-        group.confirm().await?;
-        Ok(entries_of(&group))
+        // If this manager no longer leads, the last round may take long. Do not wait for it.
+        self.led_group()?;
+        let read = || async {
+            let group = self.led_group()?;
+            group.confirm().await?;
+            Ok(entries_of(&group))
+        };
+        self.reads.join(read).await
     }
 
     /// Renews a lease.

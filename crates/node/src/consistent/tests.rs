@@ -102,6 +102,18 @@ fn has(store: &Store, key: &str) -> bool {
 }
 
 #[tokio::test]
+async fn the_wait_for_another_leader_ends_with_the_news_of_one() {
+    let replica = replica();
+    let cy = NodeId(3 << 64);
+    let has_other = || is_ready(replica.other_leader(Some(Place::There(BO))));
+    assert!(!has_other());
+    see(&replica, led_by(BO, 1), None);
+    assert!(!has_other());
+    see(&replica, led_by(cy, 2), None);
+    assert!(has_other());
+}
+
+#[tokio::test]
 async fn the_leader_ends_a_lease_that_nobody_renews() {
     let (replica, group) = leader().await;
     grant(&replica, 7).await;

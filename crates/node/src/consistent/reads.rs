@@ -1,0 +1,124 @@
+//! Reads: all reads of one moment share one confirmation that this manager leads.
+//!
+//! A read must not use a confirmation that began before the read (Raft dissertation,
+//! section 6.4). So reads join the next round, and this round accepts no more reads when
+//! it begins. Only one round runs at a time.
+
+use std::mem;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::OnceCell;
+
+/// The reads that wait. `T` is the result of a round.
+#[derive(Debug)]
+pub(super) struct Reads<T> {
+    /// The round that has not begun yet.
+    next: Mutex<Arc<OnceCell<T>>>,
+    /// Locked while a round runs.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl<T: Clone> Reads<T> {
+    pub(super) fn new() -> Self {
+        Self {
+            next: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Returns the result of a round that begins after this call. One of the callers of
+    /// this round runs its `read`. If that caller is cancelled, another one runs its own.
+    pub(super) async fn join<F: Future<Output = T>>(&self, read: impl FnOnce() -> F) -> T {
+        let round = self.next().clone();
+        let run = || async {
+            // Other requests have arrived at the same time. Let them join.
+            tokio::task::yield_now().await;
+            let _turn = self.turn.lock().await;
+            self.close(&round);
+            read().await
+        };
+        // In a box, the future needs no memory in the other callers.
+        round.get_or_init(|| Box::pin(run())).await.clone()
+    }
+
+    /// Lets further reads join another round than this one.
+    fn close(&self, round: &Arc<OnceCell<T>>) {
+        let mut next = self.next();
+        if Arc::ptr_eq(&next, round) {
+            drop(mem::take(&mut *next));
+        }
+    }
+
+    fn next(&self) -> MutexGuard<'_, Arc<OnceCell<T>>> {
+        // Every change is complete before any code that could panic.
+        self.next.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use tokio::sync::{Semaphore, mpsc};
+    use tokio::task::JoinHandle;
+
+    use super::*;
+
+    /// Reads whose rounds end when the test allows it. The result of a round is the name
+    /// of the caller that has run it.
+    struct Rounds {
+        reads: Arc<Reads<char>>,
+        ends: Arc<Semaphore>,
+        begins: mpsc::UnboundedSender<char>,
+        begun: mpsc::UnboundedReceiver<char>,
+    }
+
+    impl Rounds {
+        fn new() -> Self {
+            let (begins, begun) = mpsc::unbounded_channel();
+            Self {
+                reads: Arc::new(Reads::new()),
+                ends: Arc::new(Semaphore::new(0)),
+                begins,
+                begun,
+            }
+        }
+
+        fn read(&self, name: char) -> JoinHandle<char> {
+            let (reads, ends, begins) =
+                (self.reads.clone(), self.ends.clone(), self.begins.clone());
+            let round = move || async move {
+                begins.send(name).unwrap();
+                ends.acquire().await.unwrap().forget();
+                name
+            };
+            tokio::spawn(async move { reads.join(round).await })
+        }
+    }
+
+    #[tokio::test]
+    async fn reads_share_a_round_unless_it_has_begun_before_them() {
+        let mut rounds = Rounds::new();
+        let [a, b] = ['a', 'b'].map(|name| rounds.read(name));
+        assert_eq!(rounds.begun.recv().await, Some('a'));
+        let [c, d] = ['c', 'd'].map(|name| rounds.read(name));
+        // They arrive while the first round runs.
+        tokio::task::yield_now().await;
+        rounds.ends.add_permits(4);
+        for (read, round) in [(a, 'a'), (b, 'a'), (c, 'c'), (d, 'c')] {
+            assert_eq!(read.await.unwrap(), round);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_round_goes_on_when_the_client_that_runs_it_gives_up() {
+        let mut rounds = Rounds::new();
+        let [a, b] = ['a', 'b'].map(|name| rounds.read(name));
+        assert_eq!(rounds.begun.recv().await, Some('a'));
+        a.abort();
+        assert_eq!(rounds.begun.recv().await, Some('b'));
+        let c = rounds.read('c');
+        rounds.ends.add_permits(2);
+        assert_eq!([b.await.unwrap(), c.await.unwrap()], ['b', 'c']);
+    }
+}
