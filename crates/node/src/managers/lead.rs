@@ -343,6 +343,8 @@ impl Departure {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use dui_managers::bootstrap::Decision;
+
     use super::*;
     use crate::managers::pair::Pair;
 
@@ -362,6 +364,9 @@ mod tests {
             await_successor(&pair.follower, 5).await;
             began.elapsed()
         };
+        let (decision, base) = (Decision::Created, 0);
+        let create = Command::Decide { decision, base };
+        pair.leader.write(create).await.unwrap();
         claim(5).await.unwrap();
         assert_eq!(waited().await, CLAIM_MAX);
         claim(6).await.unwrap();
