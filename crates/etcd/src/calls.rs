@@ -8,8 +8,8 @@
 //! ```
 //!
 //! A request is sent again in three cases: it has changed nothing, it only
-//! reads, or the managers know it by an id. In all other cases, the client
-//! learns that the result is unknown.
+//! reads or renews a lease, or the managers know it by an id. In all other cases,
+//! the client learns that the result is unknown.
 
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tonic::Status;
 
 use crate::codec::{Requests, Responses};
 use crate::error::{Problem, status as failed};
+use crate::lease::KEEP_ALIVE;
 use crate::lock::rounds::WAIT;
 use crate::methods::{Access, Answer, Handler, Method, Needs};
 use crate::once;
@@ -28,6 +29,8 @@ use crate::service::{Etcd, TIME_MAX};
 
 /// The longest wait before a request is sent again. News of a new leader end the wait.
 const PAUSE: Duration = Duration::from_millis(20);
+/// How long a former leader has to answer a request that can be sent again.
+const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
 /// A long request may lose its node after it has waited for more than this
 /// time. Then the whole [`TIME_MAX`] is available again to find the next node.
 const WAIT_MIN: Duration = Duration::from_secs(1);
@@ -104,7 +107,11 @@ impl Etcd {
             Place::Here => handler(self, request.clone()),
             Place::There(node) => {
                 let (client, request) = (self.consumer(), request.clone());
-                Box::pin(self.tunnels().call(node, method.path, client, request))
+                let call = self.tunnels().call(node, method.path, client, request);
+                match is_harmless(method) && !is_long(method) {
+                    true => Box::pin(unless(self.consistent().other_leader(Some(place)), call)),
+                    false => Box::pin(call),
+                }
             }
         };
         if is_long(method) {
@@ -186,10 +193,31 @@ fn is_long(method: &Method) -> bool {
 /// Whether a request with this result can be sent again.
 fn is_repeatable(method: &Method, status: &Status) -> bool {
     let nothing_done = Problem::NotLeader.is(status) || Problem::NoLeader.is(status);
+    nothing_done || is_unknown(status) && is_harmless(method)
+}
+
+/// Whether it does no harm if a request is carried out twice.
+fn is_harmless(method: &Method) -> bool {
     // A client that waits for a lock in rounds has a place in the queue. If its
     // request is sent again, the request finds this place.
-    let is_harmless = method.access == Access::Read || [once::PATH, WAIT].contains(&method.path);
-    nothing_done || is_unknown(status) && is_harmless
+    method.access == Access::Read || [once::PATH, WAIT, KEEP_ALIVE].contains(&method.path)
+}
+
+/// Waits for the response of a leader, unless that leader was `replaced` and does not
+/// answer. If its host has vanished, the connection needs seconds to notice that.
+async fn unless(
+    replaced: impl Future<Output = ()>,
+    response: impl Future<Output = Result<Bytes, Status>>,
+) -> Result<Bytes, Status> {
+    let silent = async {
+        replaced.await;
+        sleep(FORMER_LEADER_MAX).await;
+    };
+    tokio::select! {
+        biased;
+        response = response => response,
+        () = silent => Err(Problem::LeaderLost.status()),
+    }
 }
 
 /// Whether a request with this result may have been carried out.
@@ -241,6 +269,8 @@ fn for_stream(status: Status) -> Status {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use std::future::pending;
+
     use super::*;
     use crate::methods::by_path;
 
@@ -251,6 +281,19 @@ mod tests {
         }
         let other = for_stream(Problem::TimedOut.status());
         assert!(Problem::TimedOut.is(&other));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_renewal_does_not_wait_for_a_leader_that_was_replaced_and_is_silent() {
+        let answer = async |after| {
+            sleep(after).await;
+            Ok(Bytes::new())
+        };
+        assert!(unless(pending(), answer(TIME_MAX)).await.is_ok());
+        assert!(unless(async {}, answer(PAUSE)).await.is_ok());
+        let lost = unless(async {}, answer(TIME_MAX)).await.unwrap_err();
+        let repeats = |path| is_repeatable(by_path(path).method().unwrap(), &lost);
+        assert!(repeats(KEEP_ALIVE) && !repeats("/etcdserverpb.KV/Put"));
     }
 
     #[test]

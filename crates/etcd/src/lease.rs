@@ -14,6 +14,9 @@ use crate::proto::etcdserverpb::{
 };
 use crate::service::Etcd;
 
+/// The path of the method that renews leases.
+pub(crate) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+
 pub(crate) async fn grant(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     write(etcd, Change::Grant(with_id(request)?)).await
 }
