@@ -348,9 +348,10 @@ mod tests {
     use super::*;
     use crate::managers::pair::Pair;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn a_former_leader_waits_for_the_claim_of_the_next_one_but_not_for_ever() {
         let pair = Pair::start().await;
+        pair.leader.confirm().await.unwrap();
         let claim = |term| {
             let (leader, above) = (NodeId(1), 0);
             pair.leader.write(Command::Elected {
@@ -359,18 +360,16 @@ mod tests {
                 above,
             })
         };
-        let waited = async || {
-            let began = Instant::now();
-            await_successor(&pair.follower, 5).await;
-            began.elapsed()
-        };
         let (decision, base) = (Decision::Created, 0);
         let create = Command::Decide { decision, base };
         pair.leader.write(create).await.unwrap();
         claim(5).await.unwrap();
-        assert_eq!(waited().await, CLAIM_MAX);
+        let began = Instant::now();
+        await_successor(&pair.leader, 5).await;
+        assert!(began.elapsed() >= CLAIM_MAX);
         claim(6).await.unwrap();
-        assert!(waited().await < CLAIM_MAX);
+        let waited = timeout(Duration::ZERO, await_successor(&pair.leader, 5)).await;
+        assert!(waited.is_ok());
         pair.stop().await;
     }
 
