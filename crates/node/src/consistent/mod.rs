@@ -7,6 +7,7 @@
 
 mod failure;
 mod leading;
+mod news;
 mod policy;
 mod reads;
 mod renewals;
@@ -28,6 +29,7 @@ use crate::handle::Handle;
 pub use crate::streams::Tunnel;
 pub use failure::{Failure, Place};
 pub(crate) use leading::see;
+pub(crate) use news::follow_news;
 pub(crate) use policy::Policy;
 pub(crate) use replica::Replica;
 pub use replica::member_id;

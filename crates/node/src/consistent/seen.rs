@@ -3,6 +3,7 @@
 use dui_core::{LeaderNews, NodeId};
 use dui_managers::bootstrap::Decision;
 use dui_managers::ids::ClusterId;
+use dui_managers::join::Observed;
 use dui_managers::manager::{Facts, Manager};
 use dui_managers::status::RaftStatus;
 
@@ -28,12 +29,16 @@ pub(crate) struct Seen {
 impl Seen {
     /// Selects what is needed from the facts of a manager.
     pub(crate) fn of(facts: &Facts) -> Self {
-        let observed = &facts.observed;
         // A group might not count yet: the managers may still decide not to create
         // its cluster.
         let group = facts.group.as_ref();
         let group = group.filter(|group| group.state.decision() == Some(Decision::Created));
         let group = group.map(|group| (group.cluster, &group.raft));
+        Self::in_group(group, &facts.observed)
+    }
+
+    /// The same as [`Self::of`]. `group` is the group of this manager, if it counts.
+    pub(super) fn in_group(group: Option<(ClusterId, &RaftStatus)>, observed: &Observed) -> Self {
         let seen = Self::newest(group, observed.news.as_ref());
         Self {
             is_here: seen.leader.is_some_and(|id| observed.is_here(id)),

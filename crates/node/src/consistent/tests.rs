@@ -13,6 +13,7 @@ use dui_raft::past::Past;
 
 use super::*;
 use crate::managers::pair::Pair;
+use crate::{Node, Options, Port};
 
 const CLUSTER: ClusterId = ClusterId(7 << 64);
 const ANN: NodeId = NodeId(1 << 64);
@@ -111,6 +112,28 @@ async fn the_wait_for_another_leader_ends_with_the_news_of_one() {
     assert!(!has_other());
     see(&replica, led_by(cy, 2), None);
     assert!(has_other());
+}
+
+#[tokio::test]
+async fn a_manager_that_reads_its_state_learns_of_a_leader_from_the_news() {
+    let options = Options {
+        cluster: format!("news-{}", std::process::id()).parse().unwrap(),
+        peer_port: Port {
+            number: 0,
+            asked: true,
+        },
+        discovery: Vec::new(),
+        ..Options::default()
+    };
+    let node = Node::start(options).await.unwrap();
+    let (handle, replica) = (node.handle(), replica());
+    tokio::select! {
+        never = follow_news(&replica, &handle.core, &handle.history) => match never {},
+        place = timeout(PATIENCE, replica.leader(None)) => {
+            assert!(matches!(place, Ok(Place::There(_))), "{place:?}");
+        }
+    }
+    assert!(!replica.has_copy());
 }
 
 #[tokio::test]

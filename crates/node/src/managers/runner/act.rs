@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use super::Runner;
 use super::groups::Running;
+use crate::consistent::follow_news;
 use crate::managers::lead;
 use crate::managers::state::lock;
 
@@ -65,7 +66,13 @@ impl Runner {
     /// because they may need its vote before that.
     async fn run_group(&mut self, group: Group) -> Result<(), String> {
         *lock(&self.managers.group) = Some(group.clone());
-        if let Err(error) = group.loaded().await {
+        let following = follow_news(&self.managers.replica, &self.core, &self.history);
+        let loaded = tokio::select! {
+            biased;
+            loaded = group.loaded() => loaded,
+            never = following => match never {},
+        };
+        if let Err(error) = loaded {
             self.managers.drop_group();
             return Err(error.to_string());
         }

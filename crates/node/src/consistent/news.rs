@@ -1,0 +1,56 @@
+//! News: a manager that reads its state still finds the leader for its clients.
+//!
+//! With a large state, the manager handles no input for seconds after its start. The leader
+//! can change in this time, as in a rolling restart. So the manager follows the leader news,
+//! as a worker does.
+
+use std::convert::Infallible;
+use std::future::{pending, poll_fn};
+use std::pin::Pin;
+use std::sync::Arc;
+
+use dui_core::Event;
+use dui_managers::join::Observed;
+use futures_core::Stream;
+
+use super::replica::Replica;
+use super::seen::Seen;
+use crate::core_handle::CoreHandle;
+use crate::history::{History, NodeEvent};
+
+/// Tells the replica about each new leader, until this future is dropped.
+pub(crate) async fn follow_news(
+    replica: &Replica,
+    core: &CoreHandle,
+    history: &Arc<History>,
+) -> Infallible {
+    let mut events = history.subscribe_to(is_wanted);
+    loop {
+        let observed = core.ask(|peer, _| {
+            let news = peer.leader_news().cloned();
+            let leader = news.as_ref().and_then(|news| peer.member(news.leader));
+            let members = leader.into_iter().collect();
+            Observed {
+                members,
+                news,
+                ..Observed::default()
+            }
+        });
+        // If the node has stopped, it knows no leader.
+        let observed = observed.await.unwrap_or_default();
+        replica.see(Seen::in_group(None, &observed), |_| None);
+        let event = poll_fn(|context| Pin::new(&mut events).poll_next(context));
+        if event.await.is_none() {
+            return pending().await;
+        }
+    }
+}
+
+fn is_wanted(event: &NodeEvent) -> bool {
+    use Event::{LeaderNews, MemberAlive, MemberFailed, MemberLeft};
+    matches!(
+        event,
+        NodeEvent::Reset
+            | NodeEvent::Core(LeaderNews(_) | MemberAlive(_) | MemberFailed(_) | MemberLeft(_))
+    )
+}
