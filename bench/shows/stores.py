@@ -10,6 +10,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -67,6 +68,18 @@ class Store:
         raise FellShort(f"not within {LED_S} s: all members of {type(self).__name__} name one leader; "
                         + "; ".join(tail(log) for log in self.logs))
 
+    def wait_until_current(self, number):
+        """Waits until a member that was started again has applied all records that exist now."""
+        wanted, deadline = self.applied(self.leader()), time.monotonic() + LED_S
+        while self.applied(number) < wanted:
+            if time.monotonic() > deadline:
+                raise FellShort(f"not within {LED_S} s: member {number} has applied record {wanted}")
+            time.sleep(0.05)
+
+    def applied(self, number):
+        """The index of the last record that a member has applied."""
+        return int(call(self.places[number], "maintenance/status").get("raftAppliedIndex", 0))
+
     def end(self):
         """Ends all members, and deletes their data."""
         for member in self.members:
@@ -80,6 +93,12 @@ class Dui(Store):
     def command(self, number):
         return [*self._node(f"m{number}", self.ports[number]), "--expect", self.count,
                 "--data-dir", self.directory / str(number)]
+
+    def applied(self, number):
+        # While a manager reads its state, its status has the numbers of the leader.
+        metrics = ask(health(self.ports[number]), "GET", "/metrics")[1]
+        found = re.search(rb"^dui_raft_log_applied (\d+)", metrics, re.MULTILINE)
+        return int(found[1]) if found else 0
 
     def add(self):
         """Starts another manager, which is a stand-by. Returns its number."""
