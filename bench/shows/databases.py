@@ -82,6 +82,15 @@ class Database:
         finally:
             connection.close()
 
+    def standbys(self):
+        """How many standbys get the changes of this primary. The store may list one that is being copied anew."""
+        try:
+            standbys = json.loads(self.ask("GET", "/patroni")[1]).get("replication", [])
+        except (OSError, ValueError):
+            return 0
+        return sum(standby.get("state") == "streaming" and standby.get("application_name") != "pg_basebackup"
+                   for standby in standbys)
+
     def beats(self):
         """All moments until now at which this database accepted writes."""
         self._beats += [Beat(*map(int, line.split()), self.name) for line in self._file.readlines()]
@@ -146,7 +155,8 @@ class Databases:
                     or any(member.get("state") not in ("running", "streaming") for member in members)):
                 return None
         leaders = {member["name"] for answer in answers for member in answer["members"] if member["role"] == "leader"}
-        return next((database for database in self.all if leaders == {database.name}), None)
+        primary = next((database for database in self.all if leaders == {database.name}), None)
+        return primary if primary and primary.standbys() == len(self.all) - 1 else None
 
     def timeline(self):
         """The timeline of the latest primary."""
