@@ -8,6 +8,7 @@
 //! only some kinds of events is not woken for the others.
 
 use std::collections::{HashMap, VecDeque};
+use std::future::{pending, poll_fn};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -227,6 +228,15 @@ impl EventStream {
     /// number.
     pub fn position(&self) -> u64 {
         self.position.load(Relaxed)
+    }
+
+    /// The next event. Waits for ever after the node has begun to leave, because there
+    /// are no more events.
+    pub(crate) async fn next_event(&mut self) -> Sequenced {
+        match poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await {
+            Some(event) => event,
+            None => pending().await,
+        }
     }
 }
 

@@ -5,13 +5,10 @@
 //! as a worker does.
 
 use std::convert::Infallible;
-use std::future::{pending, poll_fn};
-use std::pin::Pin;
 use std::sync::Arc;
 
 use dui_core::Event;
 use dui_managers::join::Observed;
-use futures_core::Stream;
 
 use super::replica::Replica;
 use super::seen::Seen;
@@ -39,10 +36,7 @@ pub(crate) async fn follow_news(
         // If the node has stopped, it knows no leader.
         let observed = observed.await.unwrap_or_default();
         replica.see(Seen::in_group(None, &observed), |_| None);
-        let event = poll_fn(|context| Pin::new(&mut events).poll_next(context));
-        if event.await.is_none() {
-            return pending().await;
-        }
+        events.next_event().await;
     }
 }
 

@@ -10,7 +10,6 @@ mod files;
 mod groups;
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +18,6 @@ use dui_managers::join::Observed;
 use dui_managers::manager::{
     Done, Facts, Input, Lock, Manager, Order, Output, Reply, Setup, Ticket, Written,
 };
-use futures_core::Stream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::task::spawn_blocking;
@@ -152,7 +150,7 @@ impl Runner {
             () = self.core.stopped() => Wake::Over,
             Some(message) = self.messages.recv() => Wake::Message(message),
             agreed = self.groups.changed() => if agreed { Wake::Agreed } else { Wake::Group },
-            event = next_event(&mut self.events) => Wake::Event(event),
+            event = self.events.next_event() => Wake::Event(event),
             () = sleep_until(self.files_at), if durable => Wake::Files,
             () = sleep_until(at.unwrap_or_else(Instant::now)), if at.is_some() => Wake::Time,
         }
@@ -401,16 +399,6 @@ fn is_wanted(event: &NodeEvent, manager: bool) -> bool {
         NodeEvent::Core(Event::MemberAlive(member)) => manager || member.role == Role::Manager,
         NodeEvent::Core(event) => Manager::handles(event, manager),
         NodeEvent::View(..) | NodeEvent::Leaving => false,
-    }
-}
-
-/// The next event. Waits for ever after the node has begun to leave, because there
-/// are no more events.
-async fn next_event(events: &mut EventStream) -> Sequenced {
-    let next = std::future::poll_fn(|context| Pin::new(&mut *events).poll_next(context));
-    match next.await {
-        Some(event) => event,
-        None => std::future::pending().await,
     }
 }
 
