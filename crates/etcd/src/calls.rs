@@ -159,12 +159,12 @@ impl Etcd {
         origin: Origin,
         until: Instant,
     ) -> Result<Place, Status> {
-        let has_copy = || self.consistent().copy().is_some();
+        let has_copy = || self.consistent().has_copy();
         let can_be_here = match method.needs {
             Needs::Nothing => true,
             Needs::Copy => has_copy(),
             Needs::Leader => false,
-            Needs::LeaderUnless(is_enough) => is_enough(request) && has_copy(),
+            Needs::LeaderUnless(is_enough) => has_copy() && is_enough(request),
         };
         if can_be_here {
             return Ok(Place::Here);

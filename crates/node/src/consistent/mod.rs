@@ -114,6 +114,11 @@ impl Consistent {
 
     // --- on a manager that votes ---
 
+    /// Whether [`Self::copy`] has a result. This takes less time than a copy.
+    pub fn has_copy(&self) -> bool {
+        self.replica().has_copy() && self.0.managers.group().is_some()
+    }
+
     /// This manager's own copy of the entries, which may be old. The copy never
     /// changes, and takes no time to make. `None` if this node has no copy that is
     /// kept up to date.

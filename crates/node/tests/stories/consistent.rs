@@ -71,7 +71,7 @@ async fn every_node_finds_the_leader_which_alone_writes_and_every_voter_follows(
         follows(&manager.handle().consistent()).await;
     }
     let entries = will.handle().consistent();
-    assert!(entries.copy().is_none() && entries.changes().is_none());
+    assert!(!entries.has_copy() && entries.copy().is_none() && entries.changes().is_none());
 }
 
 #[tokio::test]
