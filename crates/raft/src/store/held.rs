@@ -127,6 +127,12 @@ pub(super) struct Kept {
     bytes: usize,
 }
 
+impl Kept {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
 impl Held {
     pub(super) fn vote(&self) -> Option<Vote> {
         self.vote

@@ -30,6 +30,7 @@ mod error;
 mod file;
 mod held;
 mod log;
+mod purged;
 mod restore;
 mod shared;
 mod snapshots;

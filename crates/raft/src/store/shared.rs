@@ -18,6 +18,7 @@ use openraft::storage::IOFlushed;
 
 use super::error::remedy;
 use super::held::{Change, Held, Kept};
+use super::purged;
 use crate::bugs::Bug;
 use crate::types::{LogId, Types};
 
@@ -67,9 +68,6 @@ pub(super) struct Frame {
     /// The number of entries in it.
     pub(super) records: u64,
     pub(super) waiting: Vec<IOFlushed<Types>>,
-    /// The entries that this frame purges. The writer frees them, so that no other task
-    /// has to wait for this.
-    purged: Vec<VecDeque<Kept>>,
 }
 
 impl fmt::Debug for Frame {
@@ -231,16 +229,13 @@ impl Shared {
         let mut rest = bytes.as_slice();
         for (change, length) in changes.into_iter().zip(lengths) {
             let is_record = matches!(change, Change::Append(_));
-            let purged = state.held.take(change, length)?;
+            purged::free(state.held.take(change, length)?);
             let (bytes, behind) = rest.split_at(length);
             rest = behind;
             if self.durable {
                 let frame = state.frame_for(length);
                 frame.body.extend_from_slice(bytes);
                 frame.records += u64::from(is_record);
-                if !purged.is_empty() {
-                    frame.purged.push(purged);
-                }
             } else {
                 state.counts.records += u64::from(is_record);
             }

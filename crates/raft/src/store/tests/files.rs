@@ -12,10 +12,33 @@ use openraft::storage::RaftLogStorage;
 use super::super::file::{FORMAT, Prepared, WHOLE, name_of};
 use super::super::held::Change;
 use super::{
-    Model, Step, block_on, contents, encode_entry, entry, live, load, log_id, open, open_with,
-    story, take, vote,
+    LogStore, Model, Step, block_on, contents, encode_entry, entry, live, load, log_id, open,
+    open_with, story, take, vote,
 };
 use crate::state_machine::StateMachine;
+
+#[test]
+fn other_tasks_and_the_writer_go_on_while_purged_entries_are_freed() {
+    for mut log in [open(&Memory::default()).unwrap().log, LogStore::in_memory()] {
+        block_on(async {
+            let history = live(&mut log, &[Step::Append(1_000, 1_000)]).await;
+            let last = history.now().last().unwrap();
+            log.save_committed(Some(last)).await.unwrap();
+            let entries: Vec<_> = log.committed_from(0).iter().map(Arc::downgrade).collect();
+            let left = || entries.iter().filter(|it| it.strong_count() > 0).count();
+            log.purge(last).await.unwrap();
+            log.close();
+            assert_eq!(left(), 1_000, "the caller and the writer free none");
+            let mut turns = 0;
+            while left() > 0 {
+                tokio::task::yield_now().await;
+                turns += 1;
+                assert!(turns < 10_000, "{} entries are left", left());
+            }
+            assert!(turns > 10, "{turns}");
+        });
+    }
+}
 
 #[test]
 fn a_file_is_removed_when_all_of_its_entries_are_purged() {

@@ -1,0 +1,28 @@
+//! Purged: frees the entries that a snapshot has replaced, a few at a time.
+//!
+//! There can be a million of them, and it takes tens of milliseconds to free them. No sync
+//! and no request can wait for that.
+
+use std::collections::VecDeque;
+
+use super::held::Kept;
+
+/// Other tasks run each time after entries with this many bytes are freed.
+const SLICE_BYTES: usize = 32 << 10;
+
+/// Frees the entries in a task of their own.
+pub(super) fn free(entries: VecDeque<Kept>) {
+    if entries.is_empty() {
+        return;
+    }
+    tokio::spawn(async move {
+        let mut bytes = 0;
+        for kept in entries {
+            bytes += kept.bytes();
+            if bytes >= SLICE_BYTES {
+                bytes = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+    });
+}
