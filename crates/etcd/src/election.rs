@@ -14,7 +14,8 @@ use tonic::Status;
 
 use crate::codec::{Responses, decode};
 use crate::error::{refused, status};
-use crate::lock::queue::{Place, find, places};
+use crate::lock::order::places;
+use crate::lock::queue::Place;
 use crate::proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ResignRequest,
@@ -62,10 +63,13 @@ pub(crate) async fn resign(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaderRequest { name } = decode(request)?;
     let header = etcd.header().await?;
-    let store = etcd.consistent().read().await.map_err(status)?;
-    let leader = find(&store, &places(&name));
+    etcd.consistent().read().await.map_err(status)?;
+    let order = etcd.orders().share(&name);
+    let (leader, revision) = order.read(etcd.consistent(), |order, store| {
+        (order.all().next().cloned(), store.revision())
+    })?;
     let leader = leader.ok_or_else(|| Status::unknown("election: no leader"))?;
-    Ok(response(&leader, store.revision(), &header))
+    Ok(response(&leader, revision, &header))
 }
 
 /// Sends the client each new leader, and each value that a leader announces.

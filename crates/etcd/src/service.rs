@@ -13,6 +13,7 @@ use tonic::Status;
 
 use crate::caller::Caller;
 use crate::error::{Problem, status};
+use crate::lock::order::Orders;
 use crate::tunnels::Tunnels;
 use crate::watch::Feeds;
 
@@ -31,6 +32,7 @@ struct Shared {
     consistent: Consistent,
     tunnels: Tunnels,
     feeds: Feeds,
+    orders: Orders,
     settings: Settings,
 }
 
@@ -73,6 +75,7 @@ impl Etcd {
         let shared = Shared {
             tunnels: Tunnels::new(consistent.clone()),
             feeds: Feeds::new(consistent.clone()),
+            orders: Orders::default(),
             handle,
             consistent,
             settings,
@@ -121,6 +124,11 @@ impl Etcd {
     /// The watches of all clients.
     pub(crate) fn feeds(&self) -> &Feeds {
         &self.0.feeds
+    }
+
+    /// The orders of the queues of locks and elections.
+    pub(crate) fn orders(&self) -> &Orders {
+        &self.0.orders
     }
 
     /// The settings of this API.

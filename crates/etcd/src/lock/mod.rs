@@ -1,5 +1,6 @@
 //! Lock: one client has the lock at a time. The next one is the client that has waited longest.
 
+pub(crate) mod order;
 pub(crate) mod queue;
 pub(crate) mod rounds;
 pub(crate) mod shown;

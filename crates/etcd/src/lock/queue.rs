@@ -22,6 +22,7 @@ use prost::Message;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
+use super::order::{Order, places};
 use crate::error::status;
 use crate::lease::new_id;
 use crate::service::{Etcd, TIME_MAX};
@@ -110,10 +111,9 @@ impl Place {
     ) -> Result<Self, Status> {
         let place = Self::new(name, lease);
         let store = etcd.consistent().read().await.map_err(status)?;
-        let held = find(&store, &place.range());
+        let held = place.held(&store).map(created);
         drop(store);
-        if let Some(held) = held {
-            let revision = created(&held);
+        if let Some(revision) = held {
             return Ok(Self { revision, ..place });
         }
         let (place, _) = Self::take(etcd, place.name, lease, value).await?;
@@ -173,12 +173,13 @@ impl Place {
         time: Duration,
     ) -> Result<(Turn, i64), Status> {
         let began = Instant::now();
+        let order = etcd.orders().share(&self.name);
         loop {
             // Another node may have become the leader, so this node's own copy can be old.
-            let store = etcd.consistent().read().await.map_err(status)?;
-            let (turn, revision) = (self.turn(&store, slots), store.revision());
-            // Drop the copy before the wait. Otherwise each change would need additional memory.
-            drop(store);
+            etcd.consistent().read().await.map_err(status)?;
+            let (turn, revision) = order.read(etcd.consistent(), |order, store| {
+                (self.turn(order, store, slots), store.revision())
+            })?;
             let Turn::Behind(others) = &turn else {
                 return Ok((turn, revision));
             };
@@ -210,21 +211,23 @@ impl Place {
     }
 
     /// Finds out whether it is the client's turn. `slots` must be at least 1.
-    fn turn(&self, store: &Store, slots: usize) -> Turn {
-        let own = find(store, &self.range());
-        if own.is_none_or(|own| created(&own) != self.revision) {
+    fn turn(&self, order: &Order, store: &Store, slots: usize) -> Turn {
+        if self
+            .held(store)
+            .is_none_or(|own| created(own) != self.revision)
+        {
             return Turn::Lost;
         }
-        let range = places(&self.name);
-        let earlier = newest(store, &range).map(|place| (created(place), place));
-        let mut earlier: Vec<_> = earlier.filter(|(at, _)| *at < self.revision).collect();
-        let Some(behind) = earlier.len().checked_sub(slots) else {
-            return Turn::First;
-        };
-        // Thousands of clients may do this at the same time. A complete sort would take too long.
-        earlier.select_nth_unstable_by_key(behind, |(at, _)| *at);
-        let last = earlier[behind..].iter().map(|(_, place)| (*place).clone());
-        Turn::Behind(last.collect())
+        let earlier: Vec<_> = order.before(self.revision).take(slots).cloned().collect();
+        match earlier.len() < slots {
+            true => Turn::First,
+            false => Turn::Behind(earlier),
+        }
+    }
+
+    /// The key of this lease, if it exists.
+    fn held<'a>(&'a self, store: &'a Store) -> Option<&'a Record> {
+        store.newest(Keys::One(&self.key)).next()
     }
 
     fn range(&self) -> RangeRequest {
@@ -352,25 +355,6 @@ pub(super) fn one(key: &[u8]) -> RangeRequest {
     }
 }
 
-/// A request that reads the keys of all clients in one queue.
-pub(crate) fn places(name: &[u8]) -> RangeRequest {
-    RangeRequest {
-        key: [name, b"/"].concat(),
-        // The byte `0` comes directly after the slash.
-        range_end: [name, b"0"].concat(),
-        ..RangeRequest::default()
-    }
-}
-
-/// The oldest key in a range.
-pub(crate) fn find(store: &Store, range: &RangeRequest) -> Option<Record> {
-    newest(store, range).min_by_key(|key| created(key)).cloned()
-}
-
-fn newest<'a>(store: &'a Store, range: &'a RangeRequest) -> impl Iterator<Item = &'a Record> {
-    store.newest(Keys::new(&range.key, &range.range_end))
-}
-
 /// The revision that created a key.
 fn created(key: &Record) -> i64 {
     key.fields().create_revision
@@ -457,9 +441,13 @@ mod tests {
         Change::Txn(place.while_held(place.deletion()))
     }
 
+    fn turn(place: &Place, store: &Store, slots: usize) -> Turn {
+        place.turn(&Order::of(store, &place.name), store, slots)
+    }
+
     /// The number of the place that this place waits for.
     fn waits_for(place: &Place, places: &[Place], store: &Store) -> Option<usize> {
-        match place.turn(store, 1) {
+        match turn(place, store, 1) {
             Turn::Behind(other) => places.iter().position(|it| it.key == other[0].key()),
             _ => None,
         }
@@ -478,15 +466,15 @@ mod tests {
     fn each_client_waits_for_the_one_before_it() {
         let mut store = Store::default();
         let places = queue(&mut store);
-        assert_eq!(places[0].turn(&store, 1), Turn::First);
+        assert_eq!(turn(&places[0], &store, 1), Turn::First);
         for (number, place) in places.iter().enumerate().skip(1) {
             assert_eq!(waits_for(place, &places, &store), Some(number - 1));
         }
         apply(&mut store, leave(&places[7]));
         assert_eq!(waits_for(&places[8], &places, &store), Some(6));
-        assert_eq!(places[7].turn(&store, 1), Turn::Lost);
+        assert_eq!(turn(&places[7], &store, 1), Turn::Lost);
         apply(&mut store, leave(&places[0]));
-        assert_eq!(places[1].turn(&store, 1), Turn::First);
+        assert_eq!(turn(&places[1], &store, 1), Turn::First);
     }
 
     #[test]
@@ -494,7 +482,7 @@ mod tests {
         let mut store = Store::default();
         let places = queue(&mut store);
         let first = |store: &Store| {
-            let is_first = |place: &&Place| place.turn(store, 3) == Turn::First;
+            let is_first = |place: &&Place| turn(place, store, 3) == Turn::First;
             places
                 .iter()
                 .filter(is_first)
@@ -506,7 +494,7 @@ mod tests {
         assert_eq!(first(&store), [1, 3, 4]);
         // The last client only watches the places directly before its own. So
         // few clients wake when one leaves.
-        let Turn::Behind(others) = places[19].turn(&store, 3) else {
+        let Turn::Behind(others) = turn(&places[19], &store, 3) else {
             panic!("it has to wait");
         };
         let leases = others.iter().map(|other| other.fields().lease);
@@ -526,7 +514,7 @@ mod tests {
         let txn = again.while_held(again.put(b""));
         again.revision = apply(&mut store, Change::Txn(txn)).revision;
         assert_eq!(waits_for(&again, &places, &store), Some(19));
-        assert_eq!(places[0].turn(&store, 1), Turn::Lost);
+        assert_eq!(turn(&places[0], &store, 1), Turn::Lost);
         // The request that gives up the earlier place must not end the new place.
         apply(&mut store, leave(&places[0]));
         assert_eq!(waits_for(&again, &places, &store), Some(19));
@@ -548,6 +536,6 @@ mod tests {
         assert_eq!(waits_for(place, &places, &store), Some(6));
         let later = place.withdrawal(revision);
         apply(&mut store, Change::Txn(later));
-        assert_eq!(place.turn(&store, 1), Turn::Lost);
+        assert_eq!(turn(place, &store, 1), Turn::Lost);
     }
 }

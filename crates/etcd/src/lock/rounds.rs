@@ -14,7 +14,7 @@ use dui_kv::Error;
 use prost::Message;
 use tonic::Status;
 
-use super::queue::{Place, Turn, find, places};
+use super::queue::{Place, Turn};
 use crate::codec::decode;
 use crate::error::refused;
 use crate::service::Etcd;
@@ -65,14 +65,15 @@ pub(crate) async fn wait(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let place = Place::keep(etcd, wanted.name, wanted.lease, &wanted.value).await?;
     let slots = wanted.slots.max(1) as usize;
     let time = Duration::from_millis(wanted.wait_ms);
+    let order = etcd.orders().share(&place.name);
     let (turn, _) = place.wait(etcd, slots, time).await?;
     let first = match turn {
         Turn::Lost => return Err(refused(Error::LeaseNotFound)),
         Turn::First => None,
-        Turn::Behind(_) => find(&etcd.copy()?, &places(&place.name)),
+        Turn::Behind(_) => order.read(etcd.consistent(), |order, _| order.all().next().cloned())?,
     };
     let standing = Standing {
-        key: place.key,
+        key: place.key.clone(),
         revision: place.revision,
         is_held: turn == Turn::First,
         first: first.map_or_else(Vec::new, |first| first.fields().value.into()),

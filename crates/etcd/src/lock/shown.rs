@@ -8,14 +8,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_kv::{Body, RangeRequest, Record, SortOrder, SortTarget, Store};
+use dui_kv::{Record, Store};
 use prost::Message;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
-use super::queue::{end_of_key, one, places, until_changed};
+use super::order::{Order, places};
+use super::queue::{end_of_key, one, until_changed};
 use crate::codec::decode;
-use crate::error::{refused, status};
+use crate::error::status;
 use crate::service::{Etcd, apart};
 
 /// The method that lists all queues. Etcd does not have this method.
@@ -25,7 +26,7 @@ pub const LIST: &str = "/dui.Lock/List";
 pub const LOOK: &str = "/dui.Lock/Look";
 
 /// The largest number of clients that are shown for one queue.
-const SHOWN_MAX: i64 = 200;
+const SHOWN_MAX: usize = 200;
 
 /// The request to show one queue.
 #[derive(Clone, PartialEq, Message)]
@@ -90,7 +91,7 @@ pub struct Shown {
 pub(crate) async fn list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
     let store = etcd.consistent().read().await.map_err(status)?;
     let now_ms = etcd.consistent().now_ms();
-    let queues = apart(move || all(&store, now_ms)).await??;
+    let queues = apart(move || all(&store, now_ms)).await?;
     Ok(Queues { queues }.encode_to_vec().into())
 }
 
@@ -99,11 +100,13 @@ pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let looked: Looked = decode(request)?;
     let time = Duration::from_millis(looked.wait_ms);
     let began = Instant::now();
+    let order = etcd.orders().share(&looked.name);
     loop {
-        let store = etcd.consistent().read().await.map_err(status)?;
-        let queue = queue(&store, &looked.name, etcd.consistent().now_ms())?;
-        let revision = store.revision();
-        drop(store);
+        etcd.consistent().read().await.map_err(status)?;
+        let now_ms = etcd.consistent().now_ms();
+        let (queue, revision) = order.read(etcd.consistent(), |order, store| {
+            (queue(order, store, &looked.name, now_ms), store.revision())
+        })?;
         let first = queue.places.first();
         let left = time.saturating_sub(began.elapsed());
         if left.is_zero() || first.map_or(0, |first| first.mod_revision) != looked.known {
@@ -121,34 +124,24 @@ pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     }
 }
 
-fn all(store: &Store, now_ms: u64) -> Result<Vec<Queue>, Status> {
+fn all(store: &Store, now_ms: u64) -> Vec<Queue> {
     let mut names = BTreeSet::new();
     for lease in store.leases() {
         let end = end_of_key(lease);
         let keys = store.lease_keys(lease);
         names.extend(keys.filter_map(|key| key.strip_suffix(end.as_bytes())));
     }
-    let queues = names.into_iter().map(|name| queue(store, name, now_ms));
-    queues.collect()
+    let queue = |name| queue(&Order::of(store, name), store, name, now_ms);
+    names.into_iter().map(queue).collect()
 }
 
-fn queue(store: &Store, name: &[u8], now_ms: u64) -> Result<Queue, Status> {
-    let range = RangeRequest {
-        limit: SHOWN_MAX,
-        sort_order: SortOrder::Ascend.into(),
-        sort_target: SortTarget::Create.into(),
-        ..places(name)
-    };
-    let mut queue = Queue {
+fn queue(order: &Order, store: &Store, name: &[u8], now_ms: u64) -> Queue {
+    let first = order.all().take(SHOWN_MAX);
+    Queue {
         name: name.into(),
-        ..Queue::default()
-    };
-    if let Body::Range(range) = store.range(&range).map_err(refused)?.body {
-        let shown = range.kvs.iter().map(|place| shown(place, store, now_ms));
-        queue.places = shown.collect();
-        queue.count = range.count as u64;
+        places: first.map(|place| shown(place, store, now_ms)).collect(),
+        count: order.all().len() as u64,
     }
-    Ok(queue)
 }
 
 fn shown(place: &Record, store: &Store, now_ms: u64) -> Shown {
@@ -198,7 +191,7 @@ mod tests {
                 }),
             );
         }
-        let queues = all(&store, 4_000).unwrap();
+        let queues = all(&store, 4_000);
         assert_eq!(queues.len(), 1);
         assert_eq!((&queues[0].name[..], queues[0].count), (&b"a/b"[..], 2));
         let places = queues[0].places.iter();

@@ -1,0 +1,244 @@
+//! Order: the places of a queue, sorted by the revisions that created them.
+//!
+//! The store sorts keys by name. So it must visit all places of a queue to find the one
+//! before a given place. With 10,000 clients, these visits would keep each new leader busy
+//! for many seconds. So all requests about a queue share one sorted list, and each request
+//! applies only the changes since the last one.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use dui_kv::{Keys, RangeRequest, Record, Store};
+use dui_node::consensus::ids::ClusterId;
+use dui_node::consistent::Consistent;
+use tonic::Status;
+
+use crate::error::Problem;
+
+/// A request that reads the keys of all clients in one queue.
+pub(crate) fn places(name: &[u8]) -> RangeRequest {
+    RangeRequest {
+        key: [name, b"/"].concat(),
+        // The byte `0` comes directly after the slash.
+        range_end: [name, b"0"].concat(),
+        ..RangeRequest::default()
+    }
+}
+
+/// The places of a queue at one revision.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Order {
+    revision: i64,
+    /// One transaction can create several keys. These are sorted by name.
+    places: BTreeMap<(i64, Vec<u8>), Record>,
+}
+
+impl Order {
+    /// Sorts the places of the queue with this name.
+    pub(super) fn of(store: &Store, name: &[u8]) -> Self {
+        let range = places(name);
+        let found = store.newest(Keys::new(&range.key, &range.range_end));
+        Self {
+            revision: store.revision(),
+            places: found.map(|place| (rank(place), place.clone())).collect(),
+        }
+    }
+
+    /// All places, the oldest first.
+    pub(crate) fn all(&self) -> impl ExactSizeIterator<Item = &Record> {
+        self.places.values()
+    }
+
+    /// The places that were created before this revision, the newest first.
+    pub(super) fn before(&self, revision: i64) -> impl Iterator<Item = &Record> {
+        let earlier = self.places.range(..(revision, Vec::new()));
+        earlier.rev().map(|(_, place)| place)
+    }
+
+    /// Applies the changes that a later copy of the same store has. Returns `None` if some of
+    /// them are compacted, or if it takes less time to sort the places again.
+    fn follow(&mut self, store: &Store, name: &[u8]) -> Option<()> {
+        let revisions = usize::try_from(store.revision() - self.revision).ok()?;
+        if revisions > self.places.len() {
+            return None;
+        }
+        let range = places(name);
+        let keys = Keys::new(&range.key, &range.range_end);
+        for change in store.changes(keys, self.revision + 1).ok()? {
+            match change.is_deletion() {
+                true => self.places.remove(&rank(store.before(change)?)),
+                false => self.places.insert(rank(change), change.clone()),
+            };
+        }
+        self.revision = store.revision();
+        Some(())
+    }
+}
+
+fn rank(place: &Record) -> (i64, Vec<u8>) {
+    let fields = place.fields();
+    (fields.create_revision, fields.key.into())
+}
+
+/// The orders of all queues for which requests are in progress, by name.
+#[derive(Debug, Default)]
+pub(crate) struct Orders(Mutex<BTreeMap<Vec<u8>, Used>>);
+
+#[derive(Debug, Default)]
+struct Used {
+    requests: usize,
+    cluster: Option<ClusterId>,
+    order: Order,
+}
+
+impl Used {
+    fn update(&mut self, cluster: ClusterId, store: &Store, name: &[u8]) {
+        let is_same = self.cluster.replace(cluster) == Some(cluster);
+        if !is_same || self.order.follow(store, name).is_none() {
+            self.order = Order::of(store, name);
+        }
+    }
+}
+
+impl Orders {
+    /// Keeps the order of a queue until the result is dropped.
+    pub(crate) fn share<'a>(&'a self, name: &'a [u8]) -> SharedOrder<'a> {
+        self.lock().entry(name.into()).or_default().requests += 1;
+        SharedOrder { orders: self, name }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Used>> {
+        // No code panics in the middle of a change.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The access of one request to the order of a queue.
+#[derive(Debug)]
+pub(crate) struct SharedOrder<'a> {
+    orders: &'a Orders,
+    name: &'a [u8],
+}
+
+impl SharedOrder<'_> {
+    /// Reads this node's own copy of the entries, and the order in that copy.
+    pub(crate) fn read<T>(
+        &self,
+        entries: &Consistent,
+        read: impl FnOnce(&Order, &Store) -> T,
+    ) -> Result<T, Status> {
+        let mut orders = self.orders.lock();
+        // A copy that is made under the lock is not older than the order.
+        let (used, (cluster, store)) = (orders.get_mut(self.name))
+            .zip(entries.copy_with_cluster())
+            .ok_or_else(|| Problem::NotLeader.status())?;
+        used.update(cluster, &store, self.name);
+        Ok(read(&used.order, &store))
+    }
+}
+
+impl Drop for SharedOrder<'_> {
+    fn drop(&mut self) {
+        let mut orders = self.orders.lock();
+        if let Some(used) = orders.get_mut(self.name) {
+            used.requests -= 1;
+            if used.requests == 0 {
+                orders.remove(self.name);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use dui_kv::{Change, Command, CompactionRequest, DeleteRangeRequest, PutRequest};
+
+    use super::*;
+
+    fn apply(store: &mut Store, change: Change) {
+        let change = Some(change);
+        store.apply(&Command { now_ms: 1, change }).unwrap();
+    }
+
+    fn put(store: &mut Store, key: &str) {
+        let put = PutRequest {
+            key: key.into(),
+            ..PutRequest::default()
+        };
+        apply(store, Change::Put(put));
+    }
+
+    fn delete(store: &mut Store, key: &str) {
+        let delete = DeleteRangeRequest {
+            key: key.into(),
+            ..DeleteRangeRequest::default()
+        };
+        apply(store, Change::Delete(delete));
+    }
+
+    /// The places `q/9` to `q/0`, created in this order.
+    fn queue() -> Store {
+        let mut store = Store::default();
+        for number in (0..10).rev() {
+            put(&mut store, &format!("q/{number}"));
+        }
+        store
+    }
+
+    #[test]
+    fn an_order_follows_a_few_changes_without_sorting_again() {
+        let mut store = queue();
+        let mut order = Order::of(&store, b"q");
+        for key in ["q/5", "q/new", "q/brief", "other"] {
+            put(&mut store, key);
+        }
+        for key in ["q/9", "q/3", "q/brief"] {
+            delete(&mut store, key);
+        }
+        put(&mut store, "q/9");
+        assert_eq!(order.follow(&store, b"q"), Some(()));
+        assert_eq!(order, Order::of(&store, b"q"));
+        let ends = order.all().map(|place| place.key()[2]);
+        assert_eq!(ends.collect::<Vec<_>>(), b"87654210n9");
+    }
+
+    #[test]
+    fn an_order_is_right_after_a_compaction_at_any_revision() {
+        for kept in 0..4 {
+            let (mut store, mut used) = (queue(), Used::default());
+            used.update(ClusterId(1), &store, b"q");
+            for key in ["q/9", "q/3", "q/4"] {
+                delete(&mut store, key);
+            }
+            let compaction = CompactionRequest {
+                revision: store.revision() - kept,
+                ..CompactionRequest::default()
+            };
+            apply(&mut store, Change::Compact(compaction));
+            used.update(ClusterId(1), &store, b"q");
+            assert_eq!(used.order, Order::of(&store, b"q"), "{kept}");
+        }
+    }
+
+    #[test]
+    fn another_cluster_has_another_order_at_the_same_revision() {
+        let (mut one, mut other, mut used) = (queue(), queue(), Used::default());
+        put(&mut one, "q/one");
+        put(&mut other, "q/other");
+        used.update(ClusterId(1), &one, b"q");
+        used.update(ClusterId(2), &other, b"q");
+        assert_eq!(used.order, Order::of(&other, b"q"));
+    }
+
+    #[test]
+    fn an_order_is_freed_with_its_last_request() {
+        let orders = Orders::default();
+        let (first, second) = (orders.share(b"q"), orders.share(b"q"));
+        drop(first);
+        assert_eq!(orders.lock().len(), 1);
+        drop(second);
+        assert!(orders.lock().is_empty());
+    }
+}
