@@ -193,9 +193,12 @@ impl Disk for Directory {
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut held = self.held();
         fs::rename(self.path.join(from), self.path.join(to))?;
-        if let Some(file) = held.remove(from) {
-            held.insert(to.into(), file);
-        }
+        let moved = held.remove(from);
+        let replaced = moved.and_then(|file| held.insert(to.into(), file));
+        // The system frees the replaced file when it is closed. For a snapshot that takes
+        // long, and the log needs the lock after each sync.
+        drop(held);
+        drop(replaced);
         Ok(())
     }
 
