@@ -52,8 +52,8 @@ impl Versions {
         } else {
             self.count(keys, revision)
         };
-        sort(&mut kvs, request);
         let more = kvs.len() > limit;
+        sort_first(&mut kvs, limit, request);
         kvs.truncate(limit);
         Range {
             kvs,
@@ -205,7 +205,9 @@ fn is_sorted_by_key(request: &RangeRequest) -> bool {
     request.sort_target() == SortTarget::Key && request.sort_order() != SortOrder::Descend
 }
 
-fn sort(kvs: &mut [Record], request: &RangeRequest) {
+/// Moves the first `limit` records of the requested order to the beginning, in that order.
+/// Each client of a lock asks for the oldest key of the queue, so the others stay unsorted.
+fn sort_first(kvs: &mut [Record], limit: usize, request: &RangeRequest) {
     if is_sorted_by_key(request) {
         return;
     }
@@ -218,12 +220,17 @@ fn sort(kvs: &mut [Record], request: &RangeRequest) {
             SortTarget::Mod => one.mod_revision.cmp(&other.mod_revision),
             SortTarget::Value => one.value.cmp(other.value),
         };
-        match request.sort_order() {
+        let ordering = match request.sort_order() {
             SortOrder::Descend => ordering.reverse(),
             SortOrder::None | SortOrder::Ascend => ordering,
-        }
+        };
+        ordering.then_with(|| one.key.cmp(other.key))
     };
-    kvs.sort_by(compare);
+    let unsorted = match limit < kvs.len() {
+        true => kvs.select_nth_unstable_by(limit - 1, compare).0,
+        false => kvs,
+    };
+    unsorted.sort_unstable_by(compare);
 }
 
 fn has_filter(request: &RangeRequest) -> bool {
