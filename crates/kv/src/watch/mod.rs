@@ -10,7 +10,7 @@
 
 mod index;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 
@@ -44,13 +44,22 @@ struct Watch {
     /// The first revision that the watch has not read.
     next: i64,
     /// Whether the watch may have something to read. If not, no change since
-    /// `next` was about its keys.
+    /// `next` was an event for it.
     is_behind: bool,
 }
 
 impl Watch {
     fn keys(&self) -> Keys<'_> {
         Keys::new(&self.request.key, &self.request.range_end)
+    }
+
+    /// Whether the filters of the watch let this change pass.
+    fn wants(&self, change: &Record) -> bool {
+        let kind = || match change.is_deletion() {
+            true => FilterType::NoDelete,
+            false => FilterType::NoPut,
+        };
+        !self.request.filters().any(|unwanted| unwanted == kind())
     }
 
     /// Called when the keys of the watch may have changed at this revision.
@@ -128,6 +137,9 @@ impl Watches {
         if request.key.is_empty() {
             request.key.push(0);
         }
+        // Each change is compared with the filters. A client can repeat them very often.
+        let filters: BTreeSet<FilterType> = request.filters().collect();
+        request.filters = filters.into_iter().map(i32::from).collect();
         let next = if start == 0 {
             store.revision() + 1
         } else {
@@ -164,7 +176,7 @@ impl Watches {
                     let revision = change.mod_revision();
                     for id in self.index.find(change.key()) {
                         let watch = self.all.get_mut(&id);
-                        if watch.is_some_and(|watch| watch.wake(revision)) {
+                        if watch.is_some_and(|watch| watch.wants(change) && watch.wake(revision)) {
                             woken.push(id);
                         }
                     }
@@ -198,7 +210,6 @@ impl Watches {
         let Some(watch) = watch.filter(|watch| watch.is_behind) else {
             return Ok(None);
         };
-        let unwanted: Vec<FilterType> = watch.request.filters().collect();
         let (changes, mut revision) = store.next_changes(watch.keys(), watch.next)?;
         let mut events: Vec<Event> = Vec::new();
         let (mut bytes, mut last) = (0, 0);
@@ -209,11 +220,7 @@ impl Watches {
                 break;
             }
             last = changed;
-            let kind = match change.is_deletion() {
-                true => FilterType::NoDelete,
-                false => FilterType::NoPut,
-            };
-            if !unwanted.contains(&kind) {
+            if watch.wants(change) {
                 let wants_old = watch.request.prev_kv;
                 let before = wants_old.then(|| store.before(change)).flatten();
                 let event = Event {

@@ -145,6 +145,23 @@ fn revisions(watches: &mut Watches, id: u64, store: &Store) -> Vec<i64> {
 }
 
 #[test]
+fn a_change_that_a_filter_drops_wakes_no_watch() {
+    let mut store = Store::default();
+    let mut watches = Watches::new(1, &store);
+    let mut add = |unwanted: FilterType| {
+        let request = WatchCreateRequest {
+            filters: vec![unwanted.into(); 1_000],
+            ..watch("a", 0)
+        };
+        watches.add(request, &store).unwrap()
+    };
+    let (without_puts, with_puts) = (add(FilterType::NoPut), add(FilterType::NoDelete));
+    write(&mut store, "a", 1);
+    assert_eq!(watches.update(&store), [with_puts]);
+    assert!(watches.is_current(without_puts));
+}
+
+#[test]
 fn a_long_history_is_read_in_parts() {
     let mut store = Store::default();
     write(&mut store, "other", 10_000);
