@@ -63,8 +63,9 @@ pub(crate) async fn resign(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaderRequest { name } = decode(request)?;
     let header = etcd.header().await?;
-    etcd.consistent().read().await.map_err(status)?;
+    // Requests that wait for the same read also share the order.
     let order = etcd.orders().share(&name);
+    etcd.consistent().read().await.map_err(status)?;
     let (leader, revision) = order.read(etcd.consistent(), |order, store| {
         (order.all().next().cloned(), store.revision())
     })?;
@@ -212,7 +213,11 @@ impl Candidates {
     fn change(&mut self, record: &Record) {
         let fields = record.fields();
         if record.is_deletion() {
-            self.all.retain(|(_, key), _| key != fields.key);
+            // Usually the leader leaves. Then the other candidates need no visit.
+            match self.all.first_entry() {
+                Some(leader) if leader.get().key() == fields.key => drop(leader.remove()),
+                _ => self.all.retain(|(_, key), _| key != fields.key),
+            }
         } else {
             let place = (fields.create_revision, fields.key.into());
             self.all.insert(place, record.clone());

@@ -58,13 +58,13 @@ impl Order {
     /// Applies the changes that a later copy of the same store has. Returns `None` if some of
     /// them are compacted, or if it takes less time to sort the places again.
     fn follow(&mut self, store: &Store, name: &[u8]) -> Option<()> {
-        let revisions = usize::try_from(store.revision() - self.revision).ok()?;
-        if revisions > self.places.len() {
-            return None;
-        }
         let range = places(name);
         let keys = Keys::new(&range.key, &range.range_end);
-        for change in store.changes(keys, self.revision + 1).ok()? {
+        let changes = store.changes(keys, self.revision + 1).ok()?;
+        if store.revision() < self.revision || changes.size_hint().1? > self.places.len() {
+            return None;
+        }
+        for change in changes {
             match change.is_deletion() {
                 true => self.places.remove(&rank(store.before(change)?)),
                 false => self.places.insert(rank(change), change.clone()),
@@ -143,7 +143,10 @@ impl Drop for SharedOrder<'_> {
         if let Some(used) = orders.get_mut(self.name) {
             used.requests -= 1;
             if used.requests == 0 {
-                orders.remove(self.name);
+                // Requests about other queues need not wait while a long order is freed.
+                let unused = orders.remove(self.name);
+                drop(orders);
+                drop(unused);
             }
         }
     }
@@ -202,6 +205,22 @@ mod tests {
         assert_eq!(order, Order::of(&store, b"q"));
         let ends = order.all().map(|place| place.key()[2]);
         assert_eq!(ends.collect::<Vec<_>>(), b"87654210n9");
+    }
+
+    #[test]
+    fn an_order_does_not_visit_more_changes_than_it_has_places() {
+        let mut store = queue();
+        for number in 0..100 {
+            put(&mut store, &format!("other/{number}"));
+        }
+        let mut order = Order::of(&store, b"q");
+        let all_others = DeleteRangeRequest {
+            key: places(b"other").key,
+            range_end: places(b"other").range_end,
+            ..DeleteRangeRequest::default()
+        };
+        apply(&mut store, Change::Delete(all_others));
+        assert_eq!(order.follow(&store, b"q"), None);
     }
 
     #[test]

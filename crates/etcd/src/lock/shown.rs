@@ -104,19 +104,18 @@ pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     loop {
         etcd.consistent().read().await.map_err(status)?;
         let now_ms = etcd.consistent().now_ms();
-        let (queue, revision) = order.read(etcd.consistent(), |order, store| {
-            (queue(order, store, &looked.name, now_ms), store.revision())
-        })?;
-        let first = queue.places.first();
         let left = time.saturating_sub(began.elapsed());
-        if left.is_zero() || first.map_or(0, |first| first.mod_revision) != looked.known {
+        let (queue, awaited, revision) = order.read(etcd.consistent(), |order, store| {
+            let first = order.all().next();
+            let is_due = left.is_zero() || first.map_or(0, Record::mod_revision) != looked.known;
+            let queue = is_due.then(|| queue(order, store, &looked.name, now_ms));
+            // Watch only the first place. No new client can get a place before it.
+            let awaited = first.map_or_else(|| places(&looked.name), |first| one(first.key()));
+            (queue, awaited, store.revision())
+        })?;
+        if let Some(queue) = queue {
             return Ok(queue.encode_to_vec().into());
         }
-        // Watch only the first place. No new client can get a place before it.
-        let awaited = match first {
-            Some(first) => one(&first.key),
-            None => places(&looked.name),
-        };
         let changed = until_changed(etcd, vec![awaited], None, revision);
         if let Ok(changed) = timeout(left, changed).await {
             changed?;

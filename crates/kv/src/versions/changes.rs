@@ -112,4 +112,12 @@ impl<'a> Iterator for Changes<'a> {
             Source::Versions(records) => records.next(),
         }
     }
+
+    /// The upper bound is also the number of changes that the iterator visits.
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        match &self.0 {
+            Source::History(history, _) => (0, history.size_hint().1),
+            Source::Versions(records) => records.size_hint(),
+        }
+    }
 }
