@@ -28,6 +28,9 @@ API_PORT = 8_008
 ASK_S, ASK_EVERY_S = 30, 0.2
 # The shortest times that Patroni allows.
 TTL_S, LOOP_S, RETRY_S = 20, 1, 3
+# A primary that is cut off cannot shut down before it has given up its standbys. If this takes
+# long, Patroni stops and starts it in two threads at once, and then loses track of it.
+SENDER_S = 4
 WHOLE_S = 120
 
 
@@ -112,7 +115,8 @@ class Database:
                 "listen": database, "connect_address": database, "bin_dir": str(PROGRAMS),
                 "data_dir": str(self.home / "data"), "pgpass": str(self.home / "pgpass"), "authentication": passwords,
                 # `beat.py` causes an error each time it asks a standby. So log only fatal errors.
-                "parameters": {"unix_socket_directories": str(self.home), "log_min_messages": "fatal"},
+                "parameters": {"unix_socket_directories": str(self.home), "log_min_messages": "fatal",
+                               "wal_sender_timeout": f"{SENDER_S}s"},
                 "pg_hba": ["host all all 0.0.0.0/0 trust", "host replication all 0.0.0.0/0 trust"],
                 # A killed primary may have writes that no other database has.
                 "remove_data_directory_on_rewind_failure": True, "remove_data_directory_on_diverged_timelines": True,
