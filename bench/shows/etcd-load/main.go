@@ -8,6 +8,7 @@
 //	hold    has N watches and N/10 leases until SIGTERM, while 100 keys change each second
 //	exact   checks that a hundred watches on all addresses get N changes
 //	turns   N clients wait for one lock, and get it one after another
+//	queue   N clients of both kinds wait for one lock until SIGTERM, and then get it in turn
 //	keep    has N leases and N/10 locks until SIGTERM, puts 520 values a second, and reports losses
 //
 // With -dui, `puts` uses dui's client instead of etcd's. Each result is a line of JSON.
@@ -67,6 +68,8 @@ func run(stopped context.Context, command string, addresses []string, n int, our
 		return exact(addresses, n)
 	case "keep":
 		return keep(stopped, addresses, n)
+	case "queue":
+		return queue(stopped, addresses, n)
 	case "turns":
 		return turns(addresses, n)
 	}

@@ -70,6 +70,6 @@ func waitForAll(ctx context.Context, client *dui.Client, n int) error {
 				return nil
 			}
 		}
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond)
 	}
 }
