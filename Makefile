@@ -37,7 +37,7 @@ SHOWS := make-run promises rim outsider ten-terminals storm-100 weight arrivals 
 	find-10 doctor vanish partition sick-host reject flapping forged sealed docker image \
 	rumor-1024 detect-1000 boot-2000 idle-bytes chaos partition-24h trace tuning \
 	entries-speed entries-speed-tokens bench entries-memory reconcile-million schemathesis openapi-client write-100 kill-loop disk-errors clients go-watch handlers cli \
-	etcd-e2e etcd-tools etcd-speed failover watch-exact million linearizable groups exclusion rolling migrate patroni \
+	etcd-e2e etcd-tools etcd-speed failover watch-exact million linearizable groups exclusion waiters programs rolling migrate patroni \
 	route-roles other-host api-flood rotate prometheus \
 	bootstrap bootstrap-200 leader-up leader-kill restarts manager-kills views-ten managers-35 \
 	many-lives upgrade times \

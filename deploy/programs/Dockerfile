@@ -2,8 +2,9 @@
 # into the image of your own programs in the same way. The binary is static, and
 # needs no other files.
 ARG DUI_IMAGE=dui
+ARG BASE_IMAGE=busybox:stable
 FROM ${DUI_IMAGE} AS dui
 
-FROM busybox:stable
+FROM ${BASE_IMAGE}
 COPY --from=dui /dui /usr/local/bin/dui
 USER 65532:65532

@@ -109,7 +109,7 @@ spec:
         - name: leader
           image: dui-programs
           imagePullPolicy: IfNotPresent
-          command: ["dui", "elect", "web", "--", "nc", "-lk", "-p", "8080", "-e", "nc", "127.0.0.1", "8081"]
+          command: ["dui", "elect", "web", "--", "nc", "-ll", "-p", "8080", "-e", "nc", "127.0.0.1", "8081"]
           ports:
             - {name: http, containerPort: 8080}
           readinessProbe:
