@@ -20,7 +20,7 @@ const CALLS: u64 = 12;
 /// but a snapshot does not.
 const SPACE_BYTES: u64 = 64 << 10;
 /// The longest time to wait for a change of the voters.
-const CHANGE_MAX: Duration = Duration::from_secs(3);
+pub(crate) const CHANGE_MAX: Duration = Duration::from_secs(3);
 
 /// Causes one fault after another. Ends early if a rule is broken.
 pub(crate) async fn happen(world: &Arc<World>) {

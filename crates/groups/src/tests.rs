@@ -22,6 +22,13 @@ fn whatever_happens_clients_learn_nothing_wrong() {
     }
 }
 
+/// In this seed, the last change of the voters removes the leader that finishes it.
+#[test]
+fn a_group_recovers_although_a_removed_leader_never_answers() {
+    let broken = play(5_030, None).broken;
+    assert!(broken.is_empty(), "{broken:?}");
+}
+
 #[test]
 fn two_runs_with_one_seed_are_the_same() {
     let (first, again) = (play(1, None), play(1, None));

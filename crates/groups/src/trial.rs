@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{self, KEYS, Wish};
-use crate::faults;
+use crate::faults::{self, CHANGE_MAX};
 use crate::lessee;
 use crate::process::{KIND, Process};
 use crate::record::Broken;
@@ -83,6 +83,9 @@ pub(crate) fn play(seed: u64, mistake: Option<Mistake>) -> Played {
         let began = Instant::now();
         let world = Arc::new(World::new(seed, renews_leases));
         if let Err(broken) = run(&world).await {
+            for process in world.processes() {
+                world.tell(&format!("{} has {:?}", process.id.0, process.status()));
+            }
             world.record().complain(broken.rule, broken.what);
         }
         let record = world.record();
@@ -167,8 +170,12 @@ async fn recover(world: &World) -> bool {
     let Some(leader) = world.leader() else {
         return false;
     };
-    if leader.status().is_changing() && leader.group.finish_change().await.is_err() {
-        return false;
+    if leader.status().is_changing() {
+        // If the change removes this leader, it may never learn the result.
+        let finished = timeout(CHANGE_MAX, leader.group.finish_change()).await;
+        if !matches!(finished, Ok(Ok(()))) {
+            return false;
+        }
     }
     leader.read().await.is_some()
 }
