@@ -56,15 +56,11 @@ func (t *tally) put(put func() (int64, error)) {
 // keep has n leases and n/10 locks until the end. Then it reports whether they
 // still exist. In this time, etcd's and dui's clients put values in turn.
 func keep(stopped context.Context, addresses []string, n int) error {
-	stock, err := connect(addresses)
+	stock, ours, err := connectBoth(addresses)
 	if err != nil {
 		return err
 	}
 	defer stock.Close()
-	ours, err := connectOurs(addresses)
-	if err != nil {
-		return err
-	}
 	leases, err := grant(stock, n)
 	if err != nil {
 		return err

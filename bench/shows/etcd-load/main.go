@@ -86,6 +86,16 @@ func connectOurs(addresses []string) (*dui.Client, error) {
 	return dui.New(addresses...)
 }
 
+// connectBoth returns a client of etcd and a client of dui.
+func connectBoth(addresses []string) (*clientv3.Client, *dui.Client, error) {
+	ours, err := connectOurs(addresses)
+	if err != nil {
+		return nil, nil, err
+	}
+	stock, err := connect(addresses)
+	return stock, ours, err
+}
+
 // say prints a result as a line of JSON.
 func say(result interface{}) error {
 	return json.NewEncoder(os.Stdout).Encode(result)

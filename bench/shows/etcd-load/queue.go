@@ -50,15 +50,11 @@ func (h *holders) note(token int64, err error) {
 func queue(stopped context.Context, addresses []string, n int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), queueMax)
 	defer cancel()
-	stock, err := connect(addresses)
+	stock, ours, err := connectBoth(addresses)
 	if err != nil {
 		return err
 	}
 	defer stock.Close()
-	ours, err := connectOurs(addresses)
-	if err != nil {
-		return err
-	}
 	first, err := ours.Lock(ctx, turnsName, &dui.LockOptions{TTL: queueTTL})
 	if err != nil {
 		return err
