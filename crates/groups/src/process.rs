@@ -181,7 +181,11 @@ impl Process {
             let due = led.and_then(|_| self.copy().due(self.time.now_ms(), None));
             if let Some(change) = due {
                 // If this takes too long, check again whether this manager still leads.
-                let _ = timeout(LOOK_EVERY, self.write(change)).await;
+                if let Ok(Err(_)) = timeout(LOOK_EVERY, self.write(change)).await {
+                    // A refusal takes no time, and wakes the watch. Without a pause, the
+                    // virtual time would stand still.
+                    sleep(LOOK_EVERY).await;
+                }
             }
             if let Ok(false) = timeout(LOOK_EVERY, watch.changed()).await {
                 return;

@@ -22,11 +22,14 @@ fn whatever_happens_clients_learn_nothing_wrong() {
     }
 }
 
-/// In this seed, the last change of the voters removes the leader that finishes it.
+/// In seed 41, a leader that must end a lease is refused at once. In seed 5,030, the last
+/// change of the voters removes the leader that finishes it.
 #[test]
-fn a_group_recovers_although_a_removed_leader_never_answers() {
-    let broken = play(5_030, None).broken;
-    assert!(broken.is_empty(), "{broken:?}");
+fn a_trial_ends_although_a_leader_is_refused_or_never_answers() {
+    for seed in [41, 5_030] {
+        let broken = play(seed, None).broken;
+        assert!(broken.is_empty(), "seed {seed}: {broken:?}");
+    }
 }
 
 #[test]
