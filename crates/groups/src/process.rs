@@ -145,6 +145,11 @@ impl Process {
 
     /// Answers a request of another manager. Returns `None` if the process ends before the answer.
     pub(crate) async fn answer(&self, from: NodeId, request: &[u8]) -> Option<Vec<u8>> {
+        // The power may have failed while a snapshot was saved. Then the log has not noticed it.
+        if self.disk.has_crashed() {
+            self.kill();
+            return None;
+        }
         let Ok(Some((CLUSTER, request))) = Request::decode(request) else {
             panic!("a group sends nothing else");
         };

@@ -22,11 +22,11 @@ fn whatever_happens_clients_learn_nothing_wrong() {
     }
 }
 
-/// In seed 41, a leader that must end a lease is refused at once. In seed 5,030, the last
-/// change of the voters removes the leader that finishes it.
+/// In seed 41, a leader that must end a lease is refused at once. In seed 792, the power fails
+/// while a snapshot is saved. In seed 5,030, a change removes the leader that finishes it.
 #[test]
-fn a_trial_ends_although_a_leader_is_refused_or_never_answers() {
-    for seed in [41, 5_030] {
+fn trials_with_rare_faults_end_well() {
+    for seed in [41, 792, 5_030] {
         let broken = play(seed, None).broken;
         assert!(broken.is_empty(), "seed {seed}: {broken:?}");
     }
