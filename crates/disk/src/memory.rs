@@ -366,7 +366,7 @@ impl DiskFile for MemoryFile {
         let fits = left.is_none_or(|left| grows <= left);
         // When a disk becomes full, it still writes the part that fits.
         let taken = match left {
-            Some(left) if !fits => bytes.len() - grows + left,
+            Some(left) if !fits => (bytes.len() + left).saturating_sub(grows),
             _ => bytes.len(),
         };
         let file = &mut state.files[self.1];
