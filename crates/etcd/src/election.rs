@@ -4,7 +4,7 @@
 //! Each candidate has a place in a queue. The key of this place has the value
 //! that the candidate announces as the leader.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use dui_kv::{Body, Event, Header, Record, Response, Store, WatchCreateRequest};
@@ -13,8 +13,8 @@ use prost::Message;
 use tonic::Status;
 
 use crate::codec::{Responses, decode};
-use crate::error::{refused, status};
-use crate::lock::order::places;
+use crate::error::status;
+use crate::lock::order::{Order, places};
 use crate::lock::queue::Place;
 use crate::proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
@@ -158,15 +158,8 @@ impl Observer {
         loop {
             let store = self.etcd.copy()?;
             let revision = store.revision();
-            let range = places(&self.name);
-            let request = WatchCreateRequest {
-                key: range.key,
-                range_end: range.range_end,
-                start_revision: revision + 1,
-                ..WatchCreateRequest::default()
-            };
-            if self.feed.watch(request)? {
-                let news = self.candidates.replace(&store, &self.name)?;
+            if self.feed.watch(changes_after(revision, &self.name))? {
+                let news = self.candidates.replace(&store, &self.name);
                 self.news.extend(news.map(|leader| (revision, leader)));
                 return Ok(());
             }
@@ -174,12 +167,23 @@ impl Observer {
     }
 }
 
+/// A request for the changes of an election, with the versions that they replace.
+fn changes_after(revision: i64, name: &[u8]) -> WatchCreateRequest {
+    let range = places(name);
+    WatchCreateRequest {
+        key: range.key,
+        range_end: range.range_end,
+        start_revision: revision + 1,
+        prev_kv: true,
+        ..WatchCreateRequest::default()
+    }
+}
+
 /// The candidates of an election.
 #[derive(Default)]
 struct Candidates {
-    /// All candidates. They are sorted by the revision that created their key,
-    /// so the first one is the leader.
-    all: BTreeMap<(i64, Vec<u8>), Record>,
+    /// The first candidate is the leader.
+    order: Order,
     /// The last announcement that the client has received.
     heard: Option<Record>,
 }
@@ -187,13 +191,9 @@ struct Candidates {
 impl Candidates {
     /// Replaces all candidates with the candidates in a store. Returns the
     /// announcement if it is new for the client.
-    fn replace(&mut self, store: &Store, name: &[u8]) -> Result<Option<Record>, Status> {
-        let present = store.range(&places(name)).map_err(refused)?;
-        self.all.clear();
-        if let Body::Range(range) = present.body {
-            range.kvs.iter().for_each(|record| self.change(record));
-        }
-        Ok(self.news())
+    fn replace(&mut self, store: &Store, name: &[u8]) -> Option<Record> {
+        self.order = Order::of(store, name);
+        self.news()
     }
 
     /// Applies events to the list of candidates. Returns all announcements that
@@ -204,28 +204,16 @@ impl Candidates {
         // A client sees all changes of one revision at the same time. So only
         // the state after the whole revision counts.
         for events in events.chunk_by(|one, next| revision(one) == revision(next)) {
-            events.iter().for_each(|event| self.change(&event.change));
+            for event in events {
+                self.order.apply(&event.change, event.before.as_ref());
+            }
             news.extend(self.news().map(|leader| (revision(&events[0]), leader)));
         }
         news
     }
 
-    fn change(&mut self, record: &Record) {
-        let fields = record.fields();
-        if record.is_deletion() {
-            // Usually the leader leaves. Then the other candidates need no visit.
-            match self.all.first_entry() {
-                Some(leader) if leader.get().key() == fields.key => drop(leader.remove()),
-                _ => self.all.retain(|(_, key), _| key != fields.key),
-            }
-        } else {
-            let place = (fields.create_revision, fields.key.into());
-            self.all.insert(place, record.clone());
-        }
-    }
-
     fn news(&mut self) -> Option<Record> {
-        let (_, leader) = self.all.first_key_value()?;
+        let leader = self.order.all().next()?;
         if self.heard.as_ref() == Some(leader) {
             return None;
         }
@@ -238,7 +226,7 @@ impl Candidates {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use dui_kv::{Change, Command, DeleteRangeRequest, PutRequest, Watches};
+    use dui_kv::{Change, Command, CompactionRequest, DeleteRangeRequest, PutRequest, Watches};
 
     use super::*;
 
@@ -253,12 +241,7 @@ mod tests {
         fn new() -> Self {
             let store = Store::default();
             let mut watches = Watches::new(1, &store);
-            let range = places(b"e");
-            let request = WatchCreateRequest {
-                key: range.key,
-                range_end: range.range_end,
-                ..WatchCreateRequest::default()
-            };
+            let request = changes_after(store.revision(), b"e");
             Self {
                 watch: watches.add(request, &store).unwrap(),
                 store,
@@ -329,16 +312,27 @@ mod tests {
     }
 
     #[test]
+    fn a_client_hears_of_the_next_leader_if_the_last_one_is_compacted() {
+        let mut election = Election::new();
+        election.put("e/1", "ann");
+        election.put("e/2", "bo");
+        assert_eq!(election.heard(), [(2, "ann".to_owned())]);
+        election.delete("e/1", "");
+        election.apply(Change::Compact(CompactionRequest {
+            revision: 4,
+            ..CompactionRequest::default()
+        }));
+        assert_eq!(election.heard(), [(4, "bo".to_owned())]);
+    }
+
+    #[test]
     fn a_client_that_was_too_slow_hears_of_the_present_leader_once() {
         let mut election = Election::new();
         election.put("e/2", "bo");
         election.put("e/1", "ann");
         let news = election.candidates.replace(&election.store, b"e");
-        assert_eq!(
-            news.unwrap().map(|leader| value(&leader)),
-            Some("bo".into())
-        );
+        assert_eq!(news.map(|leader| value(&leader)), Some("bo".into()));
         let news = election.candidates.replace(&election.store, b"e");
-        assert_eq!(news.unwrap(), None);
+        assert_eq!(news, None);
     }
 }

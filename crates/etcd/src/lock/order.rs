@@ -35,7 +35,7 @@ pub(crate) struct Order {
 
 impl Order {
     /// Sorts the places of the queue with this name.
-    pub(super) fn of(store: &Store, name: &[u8]) -> Self {
+    pub(crate) fn of(store: &Store, name: &[u8]) -> Self {
         let range = places(name);
         let found = store.newest(Keys::new(&range.key, &range.range_end));
         Self {
@@ -66,12 +66,22 @@ impl Order {
         }
         for change in changes {
             match change.is_deletion() {
-                true => self.places.remove(&rank(store.before(change)?)),
-                false => self.places.insert(rank(change), change.clone()),
-            };
+                true => self.apply(change, Some(store.before(change)?)),
+                false => self.apply(change, None),
+            }
         }
         self.revision = store.revision();
         Some(())
+    }
+
+    /// Applies one change. A deletion does not have the rank of its place. So it visits all
+    /// places if `before`, the deleted version, is missing.
+    pub(crate) fn apply(&mut self, change: &Record, before: Option<&Record>) {
+        match (change.is_deletion(), before) {
+            (false, _) => drop(self.places.insert(rank(change), change.clone())),
+            (true, Some(deleted)) => drop(self.places.remove(&rank(deleted))),
+            (true, None) => self.places.retain(|(_, key), _| key != change.key()),
+        }
     }
 }
 
