@@ -229,13 +229,14 @@ impl Held {
         }
     }
 
-    /// Applies the change. `bytes` is its size on disk. Returns the purged entries, so that
+    /// Applies the change. `bytes` is its size on disk. Returns the removed entries, so that
     /// the caller can free them later. There can be a million of them.
     pub(super) fn apply(
         &mut self,
         change: Change,
         bytes: usize,
     ) -> Result<VecDeque<Kept>, &'static str> {
+        let mut gone = VecDeque::new();
         match change {
             Change::Vote(vote) => self.vote = Some(vote),
             Change::Committed(committed) => self.committed = committed,
@@ -247,10 +248,8 @@ impl Held {
                 self.entries.push_back(Kept { entry, bytes });
             }
             Change::TruncateAfter(index) => {
-                let gone = |kept: &Kept| index.is_none_or(|index| kept.entry.log_id.index > index);
-                while let Some(kept) = self.entries.pop_back_if(|kept| gone(kept)) {
-                    self.entry_bytes -= kept.bytes as u64;
-                }
+                let staying = index.map_or(0, |index| self.range(..=index).len());
+                gone = self.entries.split_off(staying);
             }
             Change::Begin(id) => match self.last_entry() {
                 None => self.note_purged(id),
@@ -259,14 +258,13 @@ impl Held {
             },
             Change::Purge(id) => {
                 self.note_purged(id);
-                let gone = self.range(..=id.index).len();
-                let rest = self.entries.split_off(gone);
-                let gone = mem::replace(&mut self.entries, rest);
-                self.entry_bytes -= gone.iter().map(|kept| kept.bytes as u64).sum::<u64>();
-                return Ok(gone);
+                let purged = self.range(..=id.index).len();
+                let rest = self.entries.split_off(purged);
+                gone = mem::replace(&mut self.entries, rest);
             }
         }
-        Ok(VecDeque::new())
+        self.entry_bytes -= gone.iter().map(|kept| kept.bytes as u64).sum::<u64>();
+        Ok(gone)
     }
 
     fn last_entry(&self) -> Option<LogId> {

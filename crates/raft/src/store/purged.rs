@@ -1,4 +1,4 @@
-//! Purged: frees the entries that a snapshot has replaced, a few at a time.
+//! Purged: frees the entries that are removed from the log, a few at a time.
 //!
 //! There can be a million of them, and it takes tens of milliseconds to free them. No sync
 //! and no request can wait for that.

@@ -34,6 +34,7 @@ use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::OneshotReceiverOf;
 use openraft::{EntryPayload, StorageError};
 
+use super::held::{Change, Held};
 use super::{LogStore, Opened, Snapshots, StoreError, open_on};
 use crate::codec::encode_entry;
 use crate::state_machine::StateMachine;
@@ -433,6 +434,22 @@ fn the_records_of_a_request_are_limited_by_their_bytes() {
         assert_eq!(log.count_within(3, 900_000), 2);
         assert_eq!(log.count_within(3, 9_000_000), 3);
     });
+}
+
+#[test]
+fn removed_entries_are_not_freed_while_the_log_is_locked() {
+    let truncations = [(Some(7), 2), (Some(20), 0), (Some(1), 5), (None, 5)];
+    let truncations = truncations.map(|(index, gone)| (Change::TruncateAfter(index), gone));
+    let purge = (Change::Purge(log_id(1, 7)), 3);
+    for (change, count) in truncations.into_iter().chain([purge]) {
+        let mut held = Held::default();
+        for index in 5..10 {
+            let append = Change::Append(Arc::new(entry(1, index, 1)));
+            held.apply(append, 1).unwrap();
+        }
+        let gone = held.apply(change, 0).unwrap();
+        assert_eq!((gone.len() as u64, held.entry_bytes()), (count, 5 - count));
+    }
 }
 
 #[test]
