@@ -349,3 +349,25 @@ fn a_lock_outlives_the_leader_and_its_token_guards_each_write() {
     let nowhere = ask(&["put", "x", "late", "--consistent", "--guarded"]);
     assert_eq!(nowhere.status.code(), Some(2));
 }
+
+#[test]
+fn the_token_of_another_cluster_guards_no_write() {
+    let clusters = ["one-token", "other-token"].map(Cluster::new);
+    let nodes = clusters.each_ref().map(|cluster| start(cluster, "ann"));
+    let [one, other] = nodes.each_ref().map(|node| node.field("client"));
+    let _holder = Running::start(&other, &["lock", "db"]);
+    eventually("the other cluster has a holder", || lock(&nodes[1]));
+    let listed = stdout(&nodes[1].ask(&["locks", "--json"]));
+    let listed: Value = serde_json::from_str(&listed).unwrap();
+
+    let write = format!(
+        "printf %s $DUI_TOKEN_REVISION; DUI_ADDR={other} $DUI put x y --consistent --guarded"
+    );
+    let arguments = ["lock", "db", "--", "sh", "-c", &write];
+    let refused = command(&one, &arguments).output().unwrap();
+    // Each new cluster begins with the same token.
+    let token = &listed["locks"][0]["holders"][0]["token"];
+    assert_eq!(stdout(&refused), token.to_string());
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(stderr(&refused).contains("is lost"), "{}", stderr(&refused));
+}
