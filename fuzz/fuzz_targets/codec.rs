@@ -1,4 +1,4 @@
-//! Codec: no packet may cause a panic.
+//! Codec: fuzzes the packet decoder. No packet may cause a panic.
 //!
 //! The input is one packet. Without a key, the packet is opened and decoded. If
 //! that succeeds, the decoded packet must survive another round of encoding and
@@ -24,7 +24,7 @@ fn seal(keys: Vec<Key>) -> Seal {
 }
 
 fuzz_target!(|bytes: &[u8]| {
-    // The seeds contain packets with another key, the one of the golden vectors.
+    // The packets in the seed corpus use a different key, the key of the golden test vectors.
     let key = Key::from_slice(&[0x11; 32]).expect("32 bytes");
     let mut keyed = seal(vec![key]);
     for channel in [Channel::Packet, Channel::Beacon] {
@@ -34,8 +34,8 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(opened) = seal(vec![]).open(Channel::Packet, bytes) {
         decode(&opened.plain);
     }
-    // Decode the input again, after the valid beginning of a packet. So the
-    // input gets past the first checks.
+    // Append the input to a valid packet prefix, and decode it again. So the input gets
+    // past the first checks.
     let mut begun = Packet::new(NodeId(7)).encode(&CLUSTER);
     begun.extend(bytes);
     decode(&begun);

@@ -1,5 +1,5 @@
-//! Files: every token file and key file must be readable, or cause an error
-//! that names the line.
+//! Files: fuzzes the parsers of token files and key files. Each parser must either accept
+//! the input, or return an error with a valid line number.
 //!
 //! The input is the text of a file. It is read as both kinds of file.
 

@@ -1,11 +1,11 @@
 //! HTTP: a client without a token must only get errors.
 //!
-//! The input is everything that a client sends on one connection to the client
-//! port of a real node. This node requires a token, and no client has it. So
-//! the node reads the headers of each request, and refuses the request. The
-//! exceptions are the few paths that need no token. If the node has understood the last
-//! request, the target sends the input many times on a second connection. So each request
-//! also follows another one.
+//! The input is everything that a client sends on one connection to the client port of a
+//! real node. This node requires a token, and no client has it. So the node reads the
+//! headers of each request, and refuses the request. The exceptions are the few paths that
+//! need no token. If the node answers the last request with 401, the fuzz target sends the
+//! input many times on a second connection. So each request is also tested after an earlier
+//! request on the same connection.
 //!
 //! Two things make this fast. The node runs on the thread of the fuzzer, so the system does
 //! not have to switch threads for each input. And the node leads a cluster of its own:
@@ -32,16 +32,17 @@ use tokio::task::yield_now;
 /// Parts of the paths that need no token.
 const OPEN: [&str; 3] = ["/version", "/health", "/auth/"];
 
-/// How long the node has time to become the leader.
+/// The node must become the leader within this time.
 const START_MAX: Duration = Duration::from_secs(9);
 
 /// How often the input is sent on the second connection.
 const AGAIN: usize = 16;
 
-/// After this many more answers, the target logs the number of all answers.
+/// The fuzz target logs the total count of responses each time it grows by this amount.
 const COUNTED: usize = 10_000;
 
-/// The node. It runs until the process ends, but only while the target waits for it.
+/// The node. It exists until the process exits, but runs only while the fuzz target blocks
+/// on its runtime.
 struct Server {
     runtime: Runtime,
     address: SocketAddr,
@@ -55,8 +56,8 @@ static SERVER: LazyLock<Server> = LazyLock::new(|| {
 });
 
 async fn start() -> SocketAddr {
-    // A program in Rust ignores this signal, but the fuzzer has its own `main`. There, a
-    // write to a connection that the client has closed would end the process.
+    // Rust programs normally ignore SIGPIPE, but the fuzzer has its own `main`. Without a
+    // handler, a write to a connection that the client has closed would kill the process.
     drop(signal(SignalKind::pipe()).expect("a handler for SIGPIPE"));
     // Each process needs its own cluster. On one host, only the first manager of a cluster
     // creates it, and other managers do not lead.
@@ -99,8 +100,8 @@ fuzz_target!(|sent: &[u8]| {
     }
 });
 
-/// Sends these bytes on a new connection, and checks that each answer is an error.
-/// Returns whether the node has understood the last request, and requires a token.
+/// Sends these bytes on a new connection, and checks that each answer is an error. Returns
+/// `true` if the node parsed the last request and rejected it with 401 (no valid token).
 fn refuses(sent: &[u8]) -> bool {
     let answers = SERVER.runtime.block_on(exchange(sent));
     let (sent, answers) = (

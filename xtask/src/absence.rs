@@ -1,10 +1,10 @@
 //! Absence: code must not treat a disk error as a missing file.
 //!
-//! `path.is_dir()` returns false if a directory does not exist. It also returns
-//! false if the disk does not answer. If a node confuses the two, it can break
-//! a promise that it has stored. The crate `dui-disk` has functions that return
-//! the error: `is_there`, `is_directory` and `read_whole`. After `metadata` was
-//! read without an error, this is allowed, too: `metadata.file_type().is_dir()`.
+//! `path.is_dir()` returns false if a directory does not exist. It also returns false if
+//! the disk does not answer. If a node confuses the two, it can break a promise that it has
+//! persisted on disk. The crate `dui-disk` has functions that return the error: `is_there`,
+//! `is_directory` and `read_whole`. `metadata.file_type().is_dir()` is allowed, too,
+//! because `metadata` was already read without an error.
 
 use crate::Complaint;
 use crate::lexer::split;
@@ -18,7 +18,7 @@ pub const CRATES: &[&str] = &[
     "crates/cli/src/",
 ];
 
-/// Calls that return *no* for every error.
+/// Calls that return `false` on every error.
 const BANNED: &[&str] = &[
     ".is_dir()",
     ".is_file()",
@@ -41,7 +41,7 @@ const DROPS: &[&str] = &[
     "if let Ok(",
     "matches!(",
 ];
-/// If this comes before a call in [`BANNED`], the call is allowed.
+/// A call in [`BANNED`] is allowed if it directly follows this call.
 const OF_KIND: &str = ".file_type()";
 
 /// Checks one source of a crate with durable state. Ignores its tests.

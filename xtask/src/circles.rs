@@ -1,9 +1,9 @@
-//! Circles: files of a crate must not import one another in a circle.
+//! Circles: checks that there is no import cycle (*circle*) between the files of a crate.
 //!
-//! A file in a circle can only be read, tested or moved together with all the
-//! others. If a file only passes a name on by `pub use`, the name counts for
-//! the file that defines it. So a folder can export names of its files, and
-//! these files can import one another. But if a child imports a name that its
+//! A file in a circle can only be read, tested or moved together with all the others. If a
+//! file only re-exports a name with `pub use`, an import of this name counts as an import
+//! from the file that defines it. So a parent module can re-export names from its child
+//! files, and these files can import one another. But if a child imports a name that its
 //! parent defines, and the parent imports the child, that is a circle.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,9 +13,8 @@ use crate::modules::{Crate, Imports};
 use crate::rust::Tests;
 use crate::tree::File;
 
-/// An import that may be in a circle: the file that imports, the file that it
-/// imports from, and the reason. A name that ends in `/` means every file in
-/// that folder.
+/// An import that is allowed to be part of a cycle: the file that imports, the file that it
+/// imports from, and the reason. A name that ends in `/` means every file in that folder.
 pub type Exception = (&'static str, &'static str, &'static str);
 
 /// Checks all crates of the repository.
@@ -33,9 +32,8 @@ pub fn check(files: &[File], exceptions: &[Exception]) -> Vec<Complaint> {
     complaints
 }
 
-/// The sources of each crate without its tests, by its `src` folder. Programs
-/// in the folder of a library are not included: each is a separate crate with a
-/// single file.
+/// The sources of each crate without its tests, grouped by `src` folder. A `main.rs` next
+/// to a `lib.rs` is omitted, because it is a separate crate with a single file.
 fn crates(files: &[File]) -> BTreeMap<&str, Vec<(&str, &str)>> {
     let tests = Tests::of(files);
     let mut crates: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -69,8 +67,8 @@ fn covers((a, b, _): &Exception, from: &str, to: &str) -> bool {
     is(a, from) && is(b, to)
 }
 
-/// Finds exceptions that are not needed. An exception is needed if its imports
-/// close a circle together with the imports that no exception allows.
+/// Finds exceptions that are not needed. An exception is needed if the imports would
+/// contain a cycle through its imports without it, while all other exceptions still apply.
 fn unneeded(imports: &Imports, exceptions: &[Exception]) -> Vec<Complaint> {
     let is_needed = |exception: &Exception| {
         let others = exceptions.iter().filter(|other| *other != exception);

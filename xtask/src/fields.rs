@@ -18,7 +18,8 @@ pub const FORMAT: &str = "wire/proto.rs";
 
 const FIELDS_MAX: usize = 15;
 
-/// A struct that is allowed to have more fields, with their number. This number must only decrease.
+/// The name of a struct that is allowed to exceed the limit, and its field count. This
+/// count must only decrease.
 pub type Listed = (&'static str, usize);
 
 /// Checks the structs of these files. Each file has a path and a text.

@@ -99,8 +99,8 @@ pub fn check_manifest(path: &str, manifest: &str) -> Vec<Complaint> {
         .collect()
 }
 
-/// Checks that a source or the Cargo.toml of a crate does not use the Raft
-/// library. Only the Cargo.toml of the workspace may name its version.
+/// Checks that a source or the Cargo.toml of a crate does not use the Raft library. Only
+/// the Cargo.toml of the workspace may specify the version of that library.
 pub fn check_raft(path: &str, text: &str) -> Vec<Complaint> {
     if RAFT.iter().any(|folder| path.starts_with(folder)) || path == "Cargo.toml" {
         return Vec::new();
@@ -178,7 +178,8 @@ fn imports(code: &str, depth: usize) -> Vec<(usize, String)> {
     found
 }
 
-/// The first name of a path. For a group in braces, the first name of each path in it.
+/// Returns the first segment of a path. For a group in braces, returns the first segment of
+/// each path in the group.
 fn first_names(path: &str) -> Vec<String> {
     let word = |text: &str| -> String {
         let text = text.trim_start();

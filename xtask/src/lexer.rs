@@ -1,8 +1,7 @@
 //! Lexer: separates the code of a Rust source from its comments and strings.
 //!
-//! A comment or a string may quote a forbidden word. That is not a violation.
-//! Both results have the same lines as the source, so that a complaint can name
-//! the line.
+//! A comment or a string may quote a forbidden word. That is not a violation. Both results
+//! have the same lines as the source, so that a complaint can report the line number.
 
 /// A source text in two parts.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,11 +19,11 @@ enum Place {
     /// A block comment, with its depth of nesting.
     BlockComment(usize),
     Text,
-    /// A raw string. It ends at a quote with this number of hashes.
+    /// A raw string. It ends at a quote that is followed by this many `#`.
     RawText(usize),
 }
 
-/// Splits a Rust source. Other text also gives a result, but it has no meaning.
+/// Splits a Rust source. For text that is not Rust, the result is meaningless.
 pub fn split(source: &str) -> Split {
     let chars: Vec<char> = source.chars().collect();
     let (mut code, mut comments) = (String::new(), String::new());
@@ -46,7 +45,7 @@ pub fn split(source: &str) -> Split {
     Split { code, comments }
 }
 
-/// The number of characters that belong together at `at`, and the state after them.
+/// Returns how many characters to consume at `at`, and the lexer's state after them.
 fn step(chars: &[char], at: usize, place: Place) -> (usize, Place) {
     let here = chars[at];
     let ahead = chars.get(at + 1).copied();
@@ -85,8 +84,8 @@ fn step(chars: &[char], at: usize, place: Place) -> (usize, Place) {
     }
 }
 
-/// Whether the character at `at` continues a word. In `for"`, the last letter
-/// does not start a raw string. In `br"…"`, it does.
+/// Whether the character at `at` continues a word. In `for"`, the `r` does not start a raw
+/// string. In `br"…"`, the `r` starts one.
 fn continues_word(chars: &[char], at: usize) -> bool {
     at > 0 && (chars[at - 1].is_alphanumeric() || chars[at - 1] == '_') && chars[at - 1] != 'b'
 }
@@ -112,9 +111,8 @@ fn quote_length(chars: &[char], at: usize) -> usize {
     }
 }
 
-/// The numbers of all lines that contain `word` as a separate word. The first
-/// line is 1. If `word` begins or ends with a sign, a letter may stand directly
-/// before or after it.
+/// The numbers of all lines that contain `word` as a separate word. The first line is 1. If
+/// `word` begins or ends with punctuation, no word boundary is required on that side.
 pub fn lines_with<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a {
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
     let starts_open = word.starts_with(is_word);

@@ -5,7 +5,7 @@
 //!
 //! - [`absence`]: code must not treat a disk error as a missing file.
 //! - [`layers`]: crates and modules of core may only import from lower layers.
-//! - [`circles`]: files of a crate must not import one another in a circle.
+//! - [`circles`]: files of a crate must not form an import cycle.
 //! - [`fields`]: a struct must not have too many fields.
 //! - [`purity`]: pure crates must not use clocks, sockets, random numbers or hash maps.
 //! - [`sources`]: every source has a header and a limited length, and nothing

@@ -79,7 +79,7 @@ fn without_inline_code(line: &str) -> String {
     line.split('`').step_by(2).collect()
 }
 
-/// All headings, in the form that links use for them.
+/// The anchors of all headings, as links write them after `#`.
 fn headings(text: &str) -> impl Iterator<Item = String> + '_ {
     prose(text)
         .filter(|(_, line)| line.starts_with('#'))

@@ -1,8 +1,7 @@
-//! Modules: finds the file that defines a name which another file uses.
+//! Modules: resolves each name that a file uses to the file that defines it.
 //!
-//! A file can get a name by `use`, by `pub use` in other files, and by globs.
-//! The name counts for the file that defines it, and not for files that only
-//! pass it on.
+//! A file can get a name by `use`, by `pub use` in other files, and by globs. The import is
+//! attributed to the file that defines the name, and not to files that only re-export it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +47,7 @@ enum Target {
     Module(usize),
     /// An item of this module.
     Item(usize),
-    /// Another crate, or a name of the language.
+    /// Another crate, or a name that is built into Rust.
     Outside,
 }
 
@@ -128,7 +127,7 @@ impl Crate {
 
     /// Reads the code of a file, and of the modules inside it.
     fn read(&mut self, file: usize, tokens: &[&str]) {
-        // The modules around the current place, each with the depth of its braces.
+        // The modules that enclose the current token, each with the depth of its braces.
         let mut open = vec![(file, 0)];
         let (mut depth, mut at) = (0, 0);
         while at < tokens.len() {
@@ -172,7 +171,7 @@ impl Crate {
                         module.paths.push(path);
                     }
                 }
-                // A range, or the rest of a struct. A path can follow.
+                // `..` in a range, a struct pattern or a struct update. A path can follow.
                 [".", ".", ..] => at += 2,
                 // The name of a field or method, or the end of `<T as
                 // Trait>::name`. It is not the name of a module.
@@ -220,7 +219,7 @@ impl Crate {
         }
         let mut through = None;
         for used in here.uses.iter().filter(|used| used.name == name) {
-            // Skip this import. Otherwise `use self::name::name` would search for itself.
+            // Count a step here. Otherwise `use self::name::name` would search for itself for ever.
             let target = self.resolve(module, &used.path, steps + 1);
             if matches!(target, Some(Target::Item(_))) == last || through.is_none() {
                 through = target.or(through);

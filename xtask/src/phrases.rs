@@ -1,8 +1,8 @@
 //! Phrases: finds phrases in comments and documents that are hard to understand.
 //!
-//! When a phrase was removed everywhere, it is added to this list, so that
-//! nobody uses it again. If a folder still has a listed phrase, the number of
-//! its uses must only decrease.
+//! When a phrase was removed everywhere, it is added to this list, so that nobody uses it
+//! again. If a folder still has a listed phrase, its count in that folder must only
+//! decrease.
 
 use std::collections::BTreeMap;
 
@@ -82,8 +82,8 @@ pub fn check<'a>(
     complaints
 }
 
-/// The folder that counts for a path, such as `crates/core` or `docs`. For a
-/// file at the top, it is empty.
+/// The folder under which the phrases of a file are counted, such as `crates/core` or
+/// `docs`. For a file in the repository root, the result is empty.
 fn folder(path: &str) -> &str {
     let depth = if path.starts_with("crates/") { 2 } else { 1 };
     let end = path.match_indices('/').nth(depth - 1);
@@ -149,7 +149,7 @@ fn prose(text: &str) -> String {
     text.lines().map(plain).collect::<Vec<_>>().join("\n")
 }
 
-/// Signs that can come before the text of a comment, a list item or a table cell.
+/// Characters that can come before the text of a comment, a list item or a table cell.
 const MARKS: &[char] = &[' ', '/', '!', '*', '|', '>', '-', '#'];
 
 /// Whether a sentence begins after this text.
@@ -158,8 +158,9 @@ fn begins(before: &str) -> bool {
     before.is_empty() || before.ends_with(['.', '?', ':'])
 }
 
-/// Whether a sentence begins here that is not the first of its paragraph. The
-/// first sentence can be a title, such as "What the leader knows of a manager."
+/// Whether `before` ends with a complete sentence of the same paragraph. The first sentence
+/// of a paragraph is exempt, because it can be a title, such as "What the leader knows of a
+/// manager."
 fn follows_sentence(before: &str) -> bool {
     let (above, line) = before.rsplit_once('\n').unwrap_or(("", before));
     let same = match line.trim_matches(MARKS) {

@@ -1,8 +1,8 @@
-//! Purity: what pure crates must not use.
+//! Purity: checks that pure crates use no clocks, I/O, system randomness or hash maps.
 //!
-//! They get the time, random numbers and packets as arguments. So a run can be
-//! repeated from its seed. A clock or a hash map would make that impossible.
-//! The order of a hash map differs from run to run.
+//! Pure crates get the time, random numbers and packets as arguments. So a run can be
+//! repeated from its seed. A clock or a hash map would make that impossible. The order of a
+//! hash map differs from run to run.
 
 use crate::Complaint;
 use crate::lexer::{lines_with, split};

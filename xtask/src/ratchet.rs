@@ -1,19 +1,19 @@
 //! Ratchet: lists of violations that are older than the rule.
 //!
-//! A list must only get shorter, and a number must only decrease. The checks
-//! tell when that is possible. There is one exception: an import that must
-//! close a circle can be added, with its reason.
+//! A list must only get shorter, and a number must only decrease. The checks report when an
+//! entry can be removed or lowered. There is one exception: you can add an import that
+//! causes an unavoidable cycle, together with the reason.
 
 use crate::circles::Exception;
 use crate::{fields, phrases};
 
-/// Imports that may be in a circle.
+/// Imports that are allowed to be part of a cycle.
 pub const CIRCLES: &[Exception] = &[];
 
-/// Structs that may have too many fields.
+/// Structs that are allowed to exceed the field limit.
 pub const FIELDS: &[fields::Listed] = &[];
 
-/// Files that may have too many lines of code.
+/// Files that are allowed to exceed the limit for lines of code.
 pub const LINES: &[(&str, usize)] = &[];
 
 /// Forbidden phrases that a folder still has.

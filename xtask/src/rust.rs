@@ -9,8 +9,8 @@ use crate::tree::File;
 /// The attribute of items that only tests compile.
 const TEST: &[&str] = &["#", "[", "cfg", "(", "test", ")", "]"];
 
-/// The tokens of code without comments and strings, each with its place in the
-/// text. `::` is one token. Every other sign is a token of its own.
+/// The tokens of code without comments and strings, each with its byte offset. `::` is one
+/// token. Every other punctuation character is a token of its own.
 pub fn tokens(code: &str) -> Vec<(usize, &str)> {
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
     let mut found = Vec::new();
@@ -83,8 +83,8 @@ impl Tests {
         Self(modules)
     }
 
-    /// Whether this file is a test. Its name can show that, or the declaration
-    /// of its module, or the declaration of a module above it.
+    /// Whether this file contains only tests. This is true if its path shows that, or if
+    /// its module or an ancestor module is declared with `#[cfg(test)]`.
     pub fn contain(&self, path: &str) -> bool {
         let by_name = path.ends_with("/tests.rs") || path.contains("/tests/");
         by_name || self.0.iter().any(|module| is_or_below(path, module))
@@ -105,7 +105,7 @@ fn is_or_below(path: &str, module: &str) -> bool {
     rest.is_some_and(|rest| rest == ".rs" || rest.starts_with('/'))
 }
 
-/// The places of all items with `#[cfg(test)]`, in code without comments and strings.
+/// The byte ranges of all items with `#[cfg(test)]`. `code` must have no comments and no strings.
 fn tests(code: &str) -> Vec<Range<usize>> {
     let tokens = tokens(code);
     let mut found: Vec<Range<usize>> = Vec::new();

@@ -1,4 +1,5 @@
-//! Sources: every file must have a header and a limited length, and must be finished.
+//! Sources: every file must have a header and a limited length, and must contain no
+//! unfinished work.
 
 use crate::Complaint;
 use crate::lexer::{lines_with, split};

@@ -11,7 +11,7 @@ use xtask::{
 const CORE: &str = "crates/core/src/";
 /// Crates that must be pure, together with their tests.
 const PURE: &[&str] = &[CORE, "crates/kv/src/", "crates/sim/src/"];
-/// Crates that must be pure, but not their tests. One of these tests prints how long it took.
+/// Crates that must be pure, except for their tests. One of these tests prints how long it took.
 const PURE_BUT_TESTS: &[&str] = &["crates/managers/src/"];
 /// This program of `dui-sim` may read a clock, because it prints how long a run took.
 const SIM_PROGRAM: &str = "crates/sim/src/main.rs";

@@ -1,5 +1,5 @@
-//! Shared entries: the Rust client writes them on one node, and watches them on
-//! another.
+//! Shared entries: an example in which the Rust client writes and watches shared
+//! entries in a cluster of two nodes.
 //!
 //! Two nodes run in this process. They serve their API on loopback, as `dui run`
 //! does.

@@ -1,5 +1,5 @@
-//! Answer: writes JSON answers. Their memory is freed when the client has read
-//! them.
+//! Answer: writes JSON responses. The memory of a response is freed when the client has
+//! read it.
 
 use axum::body::{Body, Bytes};
 use axum::http::HeaderValue;
@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::refusal::Refusal;
 
-/// The same as `Json` of axum, but a large answer is in a [`Buffer`].
+/// Like axum's `Json`, but a large response is stored in a [`Buffer`].
 #[derive(Debug)]
 pub(crate) struct Json<T>(pub(crate) T);
 

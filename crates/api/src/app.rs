@@ -1,4 +1,4 @@
-//! App: a node as the handlers of requests use it, with its settings and limits.
+//! App: the state that all request handlers share: a node, its settings and its limits.
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
@@ -16,12 +16,12 @@ use crate::rates::Rates;
 use crate::requests::Requests;
 use crate::tls::Tls;
 
-/// The default for the highest number of open event streams. [`App::with_watchers`]
-/// sets another number. Each stream needs a connection and a few kilobytes. A
-/// dashboard needs one stream.
+/// The default limit for open event streams. [`App::with_watchers`] sets another limit.
+/// Each stream needs a connection and a few kilobytes. A dashboard needs one stream.
 pub const WATCHERS_MAX: usize = 256;
 
-/// The budget for large bodies of requests without a token, such as logins.
+/// The memory budget for large request bodies from clients without a token, such as
+/// logins.
 const TOKENLESS_BYTES_MAX: usize = 1 << 20;
 
 /// The settings of the API that do not belong to the node.
@@ -53,11 +53,11 @@ pub struct Settings {
     pub drain: Duration,
 }
 
-/// A node as both routers use it. Clones are cheap, and share the limits.
+/// The state that both routers share. Clones are cheap, and share the limits.
 #[derive(Clone, Debug)]
 pub struct App(Arc<Shared>);
 
-/// The data that all clones of an [`App`] share. Each request clones one.
+/// The data that all clones of an [`App`] share. Each request clones the `App`.
 #[derive(Debug)]
 struct Shared {
     handle: Handle,
@@ -143,8 +143,7 @@ impl App {
     /// The API of etcd on this node.
     pub(crate) fn etcd(&self) -> &Etcd {
         self.0.etcd.get_or_init(|| {
-            // The app owns the API of etcd, so this API has only weak pointers to
-            // the app.
+            // The app owns the `Etcd` value, so that value must hold only weak pointers to the app.
             let [port, logins] = [(); 2].map(|()| Arc::downgrade(&self.0));
             let settings = dui_etcd::Settings {
                 client_port: Box::new(move || {
@@ -165,14 +164,15 @@ impl App {
         })
     }
 
-    /// Checks the name and the text of a token. Clients of etcd use them as user
-    /// name and password.
+    /// Checks the name and the secret of a token. etcd clients send them as user name and
+    /// password.
     fn login(&self, name: &str, token: &str, address: Option<IpAddr>) -> Login {
         let client = self.policy().authenticate(true, None, Some(token));
         match client {
             Ok(Principal::Anyone) => Login::NotNeeded,
             Ok(Principal::Token(token)) if token.name() == name => Login::Accepted,
-            // A client without a name and a token only asks whether it needs them.
+            // An empty name and token are not counted as a failure. Such a client only checks
+            // whether a login is required.
             _ if name.is_empty() && token.is_empty() => Login::Refused,
             _ => {
                 self.failures().note_login(address);
@@ -197,18 +197,18 @@ impl App {
         build.unwrap_or(env!("CARGO_PKG_VERSION"))
     }
 
-    /// From now on, every request at the client port needs one of these tokens. In
-    /// return, every host can send requests. With `None`, no token is valid yet, so
-    /// all requests are refused. If a client's token is not among the new ones, its
-    /// event streams end.
+    /// From now on, every request at the client port needs one of these tokens, and
+    /// requests from every host are accepted. With `None`, no token is valid yet, so all
+    /// requests are refused. If a client's token is not among the new tokens, its event
+    /// streams are closed.
     pub fn require_tokens(&self, tokens: Option<Tokens>) {
         let policy = tokens.map_or(Policy::Nobody, |tokens| Policy::Tokens(Arc::new(tokens)));
         self.0.policy.send_replace(policy);
     }
 
-    /// From now on, the client port speaks TLS with these files. Open connections do
-    /// not change. But a connection ends if the authority that has signed the certificate
-    /// of its client is removed.
+    /// From now on, the client port uses TLS with these settings. Open connections are not
+    /// affected, with one exception: a connection is closed if the CA that signed its
+    /// client certificate is removed.
     pub fn use_tls(&self, tls: Tls) {
         self.0.tls.send_replace(Some(tls));
     }
@@ -242,8 +242,8 @@ impl App {
         &self.0.handle
     }
 
-    /// The budget for requests without a principal. They cannot use the node's own
-    /// budget, so they take nothing from clients with a token.
+    /// The memory budget for unauthenticated requests. They cannot use the node's own
+    /// budget, so they take no memory away from clients with a token.
     pub(crate) fn tokenless(&self) -> &Budget {
         &self.0.tokenless
     }
@@ -277,7 +277,7 @@ impl App {
         watchers.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets only one restore run at a time, because it has only one permit.
+    /// A semaphore with one permit, so that only one restore runs at a time.
     pub(crate) fn restoring(&self) -> &Semaphore {
         &self.0.restoring
     }
@@ -291,8 +291,8 @@ impl App {
         settings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Marks the node as not ready, and waits for the time [`Settings::drain`]. If
-    /// there was an earlier call, waits only for the rest of its time.
+    /// Marks the node as not ready, and waits for [`Settings::drain`]. If an earlier call
+    /// has already started the drain time, waits only for the remaining time.
     pub async fn drain(&self) {
         let drained_at = self.0.drained_at.get_or_init(|| {
             let drain = self.settings().drain;
@@ -314,8 +314,7 @@ impl App {
             app.drain().await;
             app.handle().leave().await
         });
-        // The task is only cancelled if the runtime ends. Then the node ends as
-        // well.
+        // The task is only cancelled if the runtime shuts down. Then the node stops too.
         leaving.await.unwrap_or(Err(HandleError::Stopped))
     }
 }

@@ -1,5 +1,4 @@
-//! Ask: calls to the node have a time limit, which shows if the node does not
-//! react.
+//! Ask: adds a timeout to calls to the node, so that an unresponsive node is detected.
 
 use std::time::Duration;
 
@@ -19,8 +18,7 @@ pub(crate) async fn ask<T>(
     ask_within(TIMEOUT, question).await
 }
 
-/// Waits for the answer of the node. After this time, returns the refusal
-/// `stalled`.
+/// Waits for the answer of the node. After `timeout`, returns the refusal `stalled`.
 pub(crate) async fn ask_within<T>(
     timeout: Duration,
     question: impl Future<Output = Result<T, HandleError>>,

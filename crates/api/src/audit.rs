@@ -1,8 +1,8 @@
 //! Audit: logs each command of an operator.
 //!
-//! The line in the log names the client that has sent the command, and the result.
-//! If the client disconnects before the answer, the result is unknown, and the line
-//! says so. In this case the node may still carry out the command.
+//! The log line shows which client sent the command, and the result. If the client
+//! disconnects before the response, the line says that the result is unknown. In this
+//! case the node may still execute the command.
 
 use std::net::IpAddr;
 
@@ -16,8 +16,7 @@ use crate::refusal::Refusal;
 /// How many characters of a request are logged.
 const REQUEST_CHARS_MAX: usize = 256;
 
-/// A command that is being carried out. Its line is logged when this value is
-/// dropped.
+/// A command in progress. Its log line is written when this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Command {
     name: &'static str,
@@ -25,14 +24,13 @@ pub(crate) struct Command {
     address: Option<IpAddr>,
     /// The method, the path and the query of the request.
     request: String,
-    /// `done`, or the code of the refusal. `unanswered` if the client has
-    /// disconnected. For etcd's API, it can also be `grpc_` or `http_` with a
-    /// status.
+    /// `done`, or the code of the refusal. `unanswered` if the client has disconnected. For
+    /// etcd's API, it can also be `grpc_` or `http_`, followed by a status code.
     result: String,
 }
 
 impl Command {
-    /// Starts to log the command in this request.
+    /// Creates the audit record for the command in this request.
     pub(crate) fn new(name: &'static str, client: Principal, request: &Request) -> Self {
         let text = format!("{} {}", request.method(), request.uri());
         Self {

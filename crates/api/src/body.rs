@@ -15,10 +15,11 @@ use tokio::time::timeout_at;
 use crate::in_flight::{BODY_BYTES_MAX, InFlight};
 use crate::refusal::Refusal;
 
-/// Each mebibyte of a body must arrive within this time, and so must the rest.
+/// Each mebibyte of a body must arrive within this time. The same limit applies to a
+/// last part that is smaller.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
-/// The unchanged bytes of the body. The route limits their number.
+/// The raw bytes of the body. The route limits their size.
 pub(crate) struct Body(pub(crate) Buffer);
 
 impl<S: Send + Sync> FromRequest<S> for Body {
@@ -38,10 +39,10 @@ impl<S: Send + Sync> FromRequest<S> for Body {
     }
 }
 
-/// The parts of a body as they arrive, with their limits of time and size.
+/// Yields the chunks of a body as they arrive, and enforces the time and size limits.
 pub(crate) struct Parts {
     body: axum::body::Body,
-    /// How many more bytes the route takes.
+    /// How many more bytes the route accepts.
     room: usize,
     pace: Pace,
 }

@@ -14,8 +14,8 @@ use crate::queries::{live, silent};
 use crate::refusal::Refusal;
 use crate::status;
 
-/// The name of the query that nodes send to one another. Programs cannot use this
-/// name.
+/// The name of the query with which a node requests the status of other nodes. Programs
+/// cannot use this name.
 const QUERY: &str = "dui/status";
 /// How long to wait for the nodes. A node that takes longer is overloaded or cut
 /// off.

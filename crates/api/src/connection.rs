@@ -9,7 +9,8 @@ use tokio::sync::watch;
 
 use crate::socket::Stage;
 
-/// The data of a connection. Each of its requests has them as an extension.
+/// The data of a connection. Each request on the connection has this value as an
+/// extension.
 #[derive(Clone)]
 pub(crate) struct Connection {
     /// The address of the client.
@@ -18,8 +19,8 @@ pub(crate) struct Connection {
     pub(crate) stage: Arc<Stage>,
     pub(crate) place: Arc<Admitted>,
     pub(crate) encrypted: bool,
-    /// The name in the client's certificate. `None` if the client has shown no
-    /// certificate. Then it must send a token with each request.
+    /// The name in the client's certificate. `None` if the client has presented no
+    /// certificate. Then the client must send a token with each request.
     pub(crate) certificate: Option<Arc<str>>,
     /// Whether other requests are open on the same connection.
     pub(crate) is_beside_others: bool,
@@ -37,8 +38,7 @@ impl Closing {
 
     /// Resolves when the shutdown has begun.
     pub(crate) async fn wait(&mut self) {
-        // An error means that the server has already ended, which has the same
-        // effect.
+        // An error means that the server has already stopped. This counts as a shutdown too.
         let _ = self.0.wait_for(|closing| *closing).await;
     }
 }

@@ -26,8 +26,8 @@ pub(crate) fn member(member: &core::Member, tags: Tags) -> api::Member {
     }
 }
 
-/// Creates a member from its id alone, because it is no longer in the member list.
-/// Managers may still need such an id.
+/// Creates a placeholder for a member that is not in the member list, so only its id is
+/// known. The managers may still use such an id.
 pub(crate) fn unlisted(id: core::NodeId) -> api::Member {
     api::Member {
         id: id.to_string(),
@@ -193,8 +193,8 @@ pub(crate) fn views(views: &Views, after: Option<u64>) -> api::ViewList {
     }
 }
 
-/// Selects the managers among the members, in the same order. `me` is the id of
-/// this node, whose information is used.
+/// Selects the managers among the members, in the same order. `me` is the id of this
+/// node. The result shows what this node knows.
 pub(crate) fn managers(
     members: &[core::Member],
     leadership: &LeaderStatus,
@@ -202,8 +202,8 @@ pub(crate) fn managers(
     me: core::NodeId,
 ) -> api::ManagerList {
     let news = leadership.news.as_ref();
-    // Ignore the group if it belongs to another cluster than the news. It may be
-    // new, or this node has left it.
+    // Ignore the Raft group if its cluster id differs from the one in the leader news. The
+    // group may be new, or this node may have left it.
     let group = group.filter(|group| news.is_some_and(|news| news.cluster_id == group.cluster.0));
     let status = group.map(|group| &group.status);
     let managers = members.iter().filter(|it| it.role == core::Role::Manager);
@@ -216,7 +216,8 @@ pub(crate) fn managers(
             status.filter(|status| status.voters.contains(&id) || status.learners.contains(&id));
         let kind = kind.map(|status| !status.ephemeral.contains(&id));
         let leading = status.filter(|status| status.leads);
-        // After a loss of the quorum, operators compare the logs of managers that do not lead.
+        // Report this node's own log position even if it does not lead. After a loss of the
+        // quorum, operators compare the logs of the managers.
         let own = status.filter(|_| id == me).map(|status| status.last);
         api::Manager {
             id: id.to_string(),
@@ -229,7 +230,7 @@ pub(crate) fn managers(
                 (_, _, true) => api::Part::Learner,
                 _ => api::Part::Standby,
             },
-            // The news says whether no voter has a data directory.
+            // The leader news has a flag that is set if no voter has a data directory.
             durable: kind.or_else(|| news.filter(|it| votes && it.ephemeral).map(|_| false)),
             matched: own.or_else(|| leading.and_then(|status| status.matched.get(&id).copied())),
         }

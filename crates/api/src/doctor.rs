@@ -16,7 +16,7 @@ use crate::extract::Query;
 use crate::openapi::Always;
 use crate::refusal::Refusal;
 
-/// The longest wait for an examination. It may have to wait for another examination first.
+/// The timeout for a diagnostic run. The run may first have to wait for another run.
 const TIMEOUT: Duration = Duration::from_secs(50);
 /// The highest number of addresses in one request.
 const PLACES_MAX: usize = 64;

@@ -1,12 +1,13 @@
-//! Etags: the version of an entry, in the header of an answer and in conditions.
+//! Etags: the version of an entry, as used in the `ETag` header and in conditional
+//! requests.
 
 use std::fmt::{Display, Write};
 
 use axum::http::header::IF_NONE_MATCH;
 use axum::http::{HeaderMap, HeaderValue};
 
-/// The length of the etag of a shared entry. If a text fills its allocation, a header
-/// takes it without a further one.
+/// The length of a shared entry's etag. If a string fills its capacity exactly, it
+/// becomes a header value without another allocation.
 const SHARED_BYTES: usize = 51;
 
 /// Creates the etag of a version. The version consists of hexadecimal digits,
@@ -15,7 +16,7 @@ pub(crate) fn etag(version: impl Display) -> HeaderValue {
     let mut quoted = String::with_capacity(SHARED_BYTES);
     // Writing to a string cannot fail.
     let _ = write!(quoted, "\"{version}\"");
-    // This cannot fail, because a header can contain every such text.
+    // This cannot fail, because all these characters are valid in a header.
     HeaderValue::try_from(quoted).unwrap_or_else(|_| HeaderValue::from_static("\"\""))
 }
 

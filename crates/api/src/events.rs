@@ -43,7 +43,7 @@ pub(crate) async fn publish(
     Ok((StatusCode::CREATED, Json(convert::user_event(event))))
 }
 
-/// Returns a refusal, because the path has no name of an event.
+/// Refuses a request whose path has no event name.
 pub(crate) async fn unnamed() -> Refusal {
     Refusal::from(HandleError::Publish(PublishError::Name))
 }

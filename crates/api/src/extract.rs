@@ -50,8 +50,9 @@ fn check_text(query: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Decodes percent-encoded text. In a query, a plus means a space. `None` if a `%`
-/// does not have two digits after it. The library would accept that.
+/// Decodes a percent-encoded string. If `plus` is true, `+` means a space, as in a
+/// query. Returns `None` if a `%` is not followed by two hexadecimal digits. The
+/// library would accept such a `%`.
 pub(crate) fn decode(text: &str, plus: bool) -> Option<Cow<'_, [u8]>> {
     let is_code = |rest: &str| {
         let digits = rest.as_bytes().get(..2);

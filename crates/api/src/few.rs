@@ -1,7 +1,7 @@
-//! Few: limits how many items of a list in a body are read.
+//! Few: limits the number of items when a list in a request body is deserialized.
 //!
-//! A short text can contain a million empty items. They take much more memory than
-//! the text.
+//! A short JSON body can contain a million empty items. After parsing, they take much
+//! more memory than the body.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -1,9 +1,9 @@
-//! Flat: makes sure that each schema lists all of its fields itself.
+//! Flat: flattens the OpenAPI schemas, so that each schema lists all of its fields
+//! itself.
 //!
-//! Some types of the API contain the fields of another type. Their schemas refer to
-//! the other schema (`allOf`). Programs that generate clients handle that in
-//! different ways, or not at all. So this module copies all fields into such a
-//! schema.
+//! Some types of the API contain the fields of another type. Their schemas refer to the
+//! other schema (`allOf`). Client generators handle `allOf` in different ways, or not
+//! at all. So this module copies all fields into such a schema.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,8 +30,8 @@ pub(crate) fn flatten(schemas: &mut Schemas) {
     schemas.retain(|name, _| !forms.contains(name));
 }
 
-/// Adds the fields of another schema. If that schema has several forms, their names
-/// are added to `forms`.
+/// Adds the fields of `part` to `whole`. If `part` refers to a schema with several
+/// variants (`oneOf`), the name of that schema is added to `forms`.
 fn add(whole: &mut Object, part: &RefOr<Schema>, parts: &Schemas, forms: &mut BTreeSet<String>) {
     match part {
         RefOr::Ref(to) => {
@@ -53,7 +53,7 @@ fn add(whole: &mut Object, part: &RefOr<Schema>, parts: &Schemas, forms: &mut BT
                 add(whole, part, parts, forms);
             }
         }
-        // Each form has different fields, so none of these fields is required.
+        // Each variant has different fields, so none of these fields is required.
         RefOr::T(Schema::OneOf(one)) => {
             let required = whole.required.len();
             for form in &one.items {
@@ -65,8 +65,8 @@ fn add(whole: &mut Object, part: &RefOr<Schema>, parts: &Schemas, forms: &mut BT
     }
 }
 
-/// One form of a schema. A field without a description gets the description of the
-/// form.
+/// Copies one variant of a schema. A field without a description gets the description
+/// of the variant.
 fn explained(form: &RefOr<Schema>) -> RefOr<Schema> {
     let mut form = form.clone();
     if let RefOr::T(Schema::Object(object)) = &mut form

@@ -1,18 +1,18 @@
 //! Guard: decides which requests are served.
 //!
-//! With tokens, a request needs a valid one. Without tokens, the guard checks two
-//! things:
+//! If the node uses tokens, a request needs a valid token. Otherwise the guard checks
+//! two things:
 //!
-//! - *The host of the client.* Other hosts can control the node only if the node
-//!   was started with an option that allows this.
-//! - *The web page.* A page in a browser on this host can also send requests to
-//!   loopback. The name of such a page may lead to our address (DNS rebinding).
-//!   Then the browser believes that the page and the node belong together. So
-//!   requests are refused if they use a name for the node, or if they come from
-//!   another page (`Origin`).
+//! - *The host of the client.* Other hosts can control the node only if the node was
+//!   started with an option that allows this.
+//! - *Requests from web pages.* A page in a browser on this host can also send requests
+//!   to loopback. The domain of such a page may resolve to our address (DNS rebinding).
+//!   Then the browser treats the page and the node as the same origin. So a request is
+//!   refused if it addresses the node by a host name, or if it comes from another
+//!   origin (`Origin`).
 //!
 //! With TLS, the browser itself notices that our certificate is not valid for the
-//! name of that page. Web pages cannot send gRPC, so such requests may use any
+//! domain of that page. Web pages cannot send gRPC, so gRPC requests may use any host
 //! name.
 
 use std::convert::Infallible;
@@ -39,7 +39,7 @@ use crate::etcd::{self, Call};
 use crate::in_flight::InFlight;
 use crate::refusal::Refusal;
 
-/// All routes of a port, with the guard before them.
+/// All routes of a port, behind the guard.
 ///
 /// The guard is not a layer of the router. With a layer, axum would copy the route
 /// several times for each request.
@@ -56,7 +56,7 @@ pub(crate) struct Routes {
 /// requests.
 pub(crate) type Shortcut = fn(&Request) -> Option<fn(Request, App) -> Answering>;
 
-/// The work of a handler.
+/// The future that a handler returns.
 pub(crate) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 impl Service<Request> for Routes {
@@ -131,8 +131,8 @@ impl Routes {
 }
 
 impl Checked {
-    /// Whether the guard has found a principal and has accepted the request. `None`
-    /// if the port has no guard.
+    /// Whether the guard has identified the client and accepted the request. `None` if the
+    /// port has no guard.
     pub(crate) fn is_known(&self) -> Option<bool> {
         let admitted = &self.verdict.as_ref()?.admitted;
         Some(admitted.as_ref().is_ok_and(|passed| passed.has_principal))
@@ -177,8 +177,9 @@ impl Checked {
             Some(call) => call.translate(response),
             None => response,
         };
-        // The router removes the body from its own answers to HEAD, but a refusal of the
-        // guard still has one. With HTTP/2, the server would send it, which is an error.
+        // The router removes the body from its own responses to HEAD, but a refusal from the
+        // guard still has a body. With HTTP/2, the server would send that body, which is a
+        // protocol error.
         Ok(match wants_body {
             true => response,
             false => response.map(|_| Body::empty()),
@@ -194,8 +195,8 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
         Ok(client) => client,
         Err(refusal) => {
             app.failures().note(&refusal, peer(request));
-            // The limit for requests also applies to wrong tokens. So a client on
-            // another host cannot try many of them.
+            // The rate limit also applies to requests with a wrong token. So a client on another
+            // host cannot try many tokens.
             let stranger = peer(request).filter(|ip| !ip.is_loopback());
             check_limits(app, stranger.map(Consumer::at).as_ref(), request)?;
             return Err(refusal);
@@ -221,9 +222,9 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
     })
 }
 
-/// The client whose limits apply to this request. If the client has proved its
-/// name, this is the name. Otherwise it is the client's host. `None` if the client
-/// is on this host and needs no token. Then no limits for single clients apply.
+/// The key under which per-client limits count this request. For an authenticated
+/// client, the key is its name. Otherwise it is the client's IP address. `None` if the
+/// client is on this host and needs no token. Then no per-client limits apply.
 fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
     match client {
         Some(Principal::Token(token)) => Some(Consumer::Named(token.shared_name().clone())),
@@ -265,7 +266,7 @@ pub(crate) fn client(extensions: &Extensions) -> Result<&Principal, Refusal> {
     client.ok_or_else(|| Refusal::new(Code::Internal, detail))
 }
 
-/// Handlers can have the client as an argument.
+/// Lets a handler take the client as an argument.
 impl<S: Send + Sync> FromRequestParts<S> for Principal {
     type Rejection = Refusal;
 
@@ -274,9 +275,9 @@ impl<S: Send + Sync> FromRequestParts<S> for Principal {
     }
 }
 
-/// Checks a request for the metrics. Web pages on this host must not read them.
-/// With `--metrics-token`, the client also needs a token. Other hosts can always
-/// reach the port, and monitoring may use any name for a node.
+/// Checks a request for the metrics. Web pages on this host must not read them. With
+/// `--metrics-token`, the client also needs a token. Other hosts can always reach the
+/// port, and a monitoring system may use any host name for a node.
 pub(crate) fn check_metrics(app: &App, request: &Request) -> Result<(), Refusal> {
     check_rebinding(request)?;
     if app.settings().metrics_token {
@@ -305,8 +306,8 @@ fn check_rebinding(request: &Request) -> Result<(), Refusal> {
     }
 }
 
-/// The address of the client. Our own server provides it with the connection, and the
-/// server of axum as `ConnectInfo`. `None` if the server has not provided it.
+/// The address of the client. Our own server provides it in `Connection`, and axum's
+/// server provides it in `ConnectInfo`. `None` if the server has not provided it.
 pub(crate) fn peer(request: &Request) -> Option<IpAddr> {
     let extensions = request.extensions();
     let peer = match extensions.get::<Connection>() {
@@ -321,9 +322,9 @@ fn is_local(request: &Request) -> bool {
     peer(request).is_some_and(|ip| ip.is_loopback())
 }
 
-/// Finds the client of a request, and checks whether the request is served. `None`
-/// if the client has not proved its name, and need not do so. `call` is set if the
-/// request is for etcd's API.
+/// Identifies the client of a request, and checks whether the request is allowed.
+/// Returns `Ok(None)` if the client is not authenticated and the method needs no
+/// authentication. `call` is set if the request is for etcd's API.
 fn check(
     policy: &Policy,
     call: Option<&Call>,
@@ -347,8 +348,8 @@ fn check(
     }
     let host = match &client {
         Some(Principal::Anyone) if !encrypted => check_host(request)?,
-        // A web page from elsewhere has neither a token nor a certificate. So if
-        // the request has one of them, it may name any host, such as a service.
+        // A foreign web page has neither a token nor a certificate. So a request with one of
+        // them may use any host name, such as the name of a service.
         _ => host(request).unwrap_or_default(),
     };
     let scheme = if encrypted { "https://" } else { "http://" };
@@ -364,7 +365,7 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
     is_bearer.then(|| token.trim())
 }
 
-/// The host that the request names. With HTTP/2, it is a part of the target.
+/// The host in the `Host` header. With HTTP/2, it can also come from the URI.
 fn host(request: &Request) -> Option<&str> {
     match request.headers().get(HOST) {
         Some(host) => host.to_str().ok(),
@@ -422,7 +423,7 @@ fn is_address(host: &str) -> bool {
 }
 
 /// Checks that the request does not come from a web page of another server. The
-/// header `Origin` names the server of the page.
+/// `Origin` header contains the server of the page.
 fn check_origin(headers: &HeaderMap, scheme: &str, host: &str) -> Result<(), Refusal> {
     for origin in headers.get_all(ORIGIN) {
         let page = origin

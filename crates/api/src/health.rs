@@ -1,12 +1,12 @@
-//! Health: answers the three questions of orchestrators. The answer is yes, or a
-//! reason.
+//! Health: answers the three probes of orchestrators. Each probe returns success, or
+//! the reason for the failure.
 //!
 //! - *Live*: does the main loop run? If not, the node must be restarted.
 //! - *Started*: are the sockets bound?
-//! - *Ready*: can the node get work?
+//! - *Ready*: can the node accept work?
 //!
-//! These questions must not be mixed up. Otherwise, an orchestrator would restart
-//! nodes that only wait for their first peer.
+//! These probes must not be mixed up. Otherwise, an orchestrator would restart nodes
+//! that are only waiting for their first peer.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use crate::guard::check_metrics;
 use crate::metrics;
 use crate::refusal::Refusal;
 
-/// If the main loop takes longer than this to answer, it does not react any more.
+/// If the main loop takes longer than this to answer, it counts as stalled.
 const LIVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Answer = Result<Json<Health>, Refusal>;

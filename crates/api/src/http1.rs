@@ -1,9 +1,9 @@
 //! HTTP/1.1: serves connections with one request at a time.
 //!
-//! Every connection without TLS begins here. A client that uses HTTP/2 first sends
-//! bytes that are not a valid request of HTTP/1.1. So when the library fails to
-//! read them, the connection is passed on to `http2`. This also works if the bytes
-//! arrive slowly, and takes no time for clients of HTTP/1.1.
+//! Every connection without TLS begins here. An HTTP/2 client first sends a preface
+//! that is not a valid HTTP/1.1 request. So when hyper fails to parse the preface, the
+//! connection is passed on to `http2`. This also works if the bytes arrive slowly, and
+//! adds no delay for HTTP/1.1 clients.
 
 use std::pin::Pin;
 

@@ -1,15 +1,15 @@
 //! HTTP threads: starts more threads when there are many connections.
 //!
-//! An idle node has one thread, which is also the best number for a few clients.
-//! With many clients, most of the work is to read and write HTTP, and the node's
-//! main loop is not needed for it. So above a certain number of connections, the
-//! node starts more threads. New connections are divided among them, and the first
-//! thread is free for the main loop. Each additional thread takes more than half a
-//! megabyte. So it ends after it was idle for a while.
+//! An idle node has one thread. One thread is also best for a few clients. With many
+//! clients, most of the work is reading and writing HTTP, which does not need the
+//! node's main loop. So above a certain number of connections, the node starts more
+//! threads. New connections are divided among them, and the first thread is free for
+//! the main loop. Each additional thread takes more than half a megabyte. So it exits
+//! after it has been idle for a while.
 //!
-//! The first connections have begun on the node's own thread. If they are busy, they
-//! move to the other threads, too. Otherwise, they would interrupt the main loop for
-//! each request, and all clients together would get a tenth fewer answers.
+//! The first connections start on the node's own thread. If they are busy, they also
+//! move to the other threads. Otherwise, they would interrupt the main loop for each
+//! request, and the total throughput would be a tenth lower.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -27,20 +27,22 @@ use crate::socket::Stage;
 
 /// Up to this many connections, the node starts no more threads.
 const OWN_CONNECTIONS_MAX: usize = 8;
-/// A connection leaves the node's own thread after this many requests beside many
-/// other connections. A quiet connection stays, so that it keeps no thread alive.
+/// While many connections are open, a connection leaves the node's own thread after
+/// this many requests. A quiet connection stays, so that it keeps no additional thread
+/// alive.
 const BUSY_REQUESTS: u64 = 32;
 /// How many threads are started in addition. More would not help, because all of
 /// them wait for the node's main loop.
 const THREADS_MAX: usize = 3;
 /// A thread without connections ends after this time.
 const IDLE_MAX: Duration = Duration::from_secs(5);
-/// The length of a timer that each thread always has. Tokio makes a system call
-/// when a new timer is earlier than all others of the runtime. The timers of
-/// requests are longer than this one, so they need no system call.
+/// The duration of a timer that is always running on each thread. Tokio makes a system
+/// call when a new timer expires before all other timers of the runtime. Request timers
+/// are longer than this timer, so they need no system call.
 const TIMER: Duration = Duration::from_secs(1);
-/// How many tasks a thread runs before it looks for new input. Consistent reads and writes
-/// of one round go to the managers together. Tokio's default of 61 gives small batches.
+/// How many tasks a thread runs before it polls for I/O. The consistent reads and
+/// writes of one such round go to the managers as one batch. Tokio's default of 61
+/// gives small batches.
 const TASKS_PER_ROUND: u32 = 1_024;
 
 /// The threads that serve connections.
@@ -53,7 +55,7 @@ pub(crate) struct HttpThreads {
     is_crowded: Arc<AtomicBool>,
 }
 
-/// The remaining work of a connection.
+/// The future that serves the rest of a connection.
 pub(crate) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Each open connection has a copy of this value. The thread runs as long as there
@@ -76,8 +78,8 @@ impl HttpThreads {
         self.is_crowded.store(is_crowded, Ordering::Relaxed);
     }
 
-    /// Serves a connection on the node's own thread. Returns its remaining work if it
-    /// must move to another thread.
+    /// Serves a connection on the node's own thread. If the connection must move to another
+    /// thread, returns its unfinished future.
     pub(crate) fn until_busy(
         &self,
         work: Work,
@@ -117,7 +119,7 @@ impl HttpThreads {
         Some((&thread.runtime, thread.in_use.clone()))
     }
 
-    /// Ends threads that were idle for a while.
+    /// Stops threads that have been idle for a while.
     pub(crate) async fn end_idle(&mut self) {
         while !self.threads.is_empty() {
             tokio::time::sleep(IDLE_MAX).await;
@@ -146,7 +148,7 @@ impl HttpThread {
         let (stop, mut stopped) = oneshot::channel::<()>();
         let serve = move || {
             let mut wait = || runtime.block_on(async { timeout(TIMER, &mut stopped).await });
-            // If connections are left, they end together with the runtime.
+            // Any remaining connections are dropped together with the runtime.
             while wait().is_err() {}
         };
         let named = thread::Builder::new().name("dui-http".into());

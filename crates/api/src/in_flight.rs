@@ -1,10 +1,11 @@
 //! In flight: counts the memory that one request takes from the node's budget.
 //!
-//! The body counts when it arrives, and the answer before it is created. Both count
-//! until the client has received the answer. Small requests do not count, so that a
-//! node can still report its state if its budget is used up. An HTTP/2 connection
-//! can have any number of open requests. So each request after the first one also
-//! takes a fixed amount, and only a much smaller body or answer is free.
+//! The request body is counted when it arrives. The response is counted before it is
+//! created. Both stay counted until the client has received the response. Small
+//! requests are not counted, so that a node can still report its state if its budget is
+//! used up. An HTTP/2 connection can have any number of open requests. So each request
+//! after the first one also takes a fixed amount, and has a much smaller free allowance
+//! for its body and its response.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use hyper::body::{Frame, SizeHint};
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 
-/// The number of bytes in a body, and in an answer, that do not count.
+/// The free allowance: this many bytes of the request body are not counted. The
+/// response has the same allowance.
 pub(crate) const FREE_BYTES: usize = 16 << 10;
 
 /// What an open request takes from the budget, in addition to its body and its
@@ -36,19 +38,20 @@ const INCLUDED_BYTES: usize = 512;
 /// The largest body of a request whose route has no limit of its own.
 pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
 
-/// What one request takes from the budget. It is returned when the last clone is
-/// dropped.
+/// The memory that one request takes from the budget. It is released when the last
+/// clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct InFlight(Arc<Share>);
 
 #[derive(Debug)]
 struct Share {
     account: Account,
-    /// The number of bytes in the body, and in the answer, that do not count.
+    /// The free allowance in bytes. It applies to the request body and to the response
+    /// separately.
     free: usize,
     /// The size of the answer, as far as it is known.
     answer: AtomicUsize,
-    /// The largest body that the route takes.
+    /// The largest body that the route accepts.
     body_max: AtomicUsize,
 }
 
@@ -87,12 +90,12 @@ impl InFlight {
         self.0.account.consumer().cloned()
     }
 
-    /// Sets the largest body that the route takes.
+    /// Sets the largest body that the route accepts.
     pub(crate) fn limit_body(&self, bytes_max: usize) {
         self.0.body_max.store(bytes_max, Ordering::Relaxed);
     }
 
-    /// The largest body that the route takes.
+    /// The largest body that the route accepts.
     pub(crate) fn body_max(&self) -> usize {
         self.0.body_max.load(Ordering::Relaxed)
     }
@@ -111,9 +114,9 @@ impl InFlight {
         Ok(())
     }
 
-    /// Takes the bytes of a stream's next message. They count until the client has
-    /// received the message. `lasts`: the stream may last for days. Its small messages
-    /// never count, so that a full budget does not end a watch.
+    /// Reserves memory for the next message of a stream, until the client has received the
+    /// message. `lasts` is true if the stream may last for days. Small messages of such a
+    /// stream are never counted, so that a full budget does not close a watch.
     pub(crate) fn message(&self, bytes: Bytes, lasts: bool) -> Result<Bytes, BudgetFull> {
         if bytes.len() <= if lasts { FREE_BYTES } else { self.0.free } {
             return Ok(bytes);

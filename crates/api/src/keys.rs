@@ -1,4 +1,4 @@
-//! Keys: shows which cluster keys the members have, and which step of a change is
+//! Keys: shows which cluster keys the members have, and which step of a key rotation is
 //! safe.
 
 use axum::extract::State;

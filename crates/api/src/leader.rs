@@ -19,7 +19,8 @@ use crate::managers::{manager, operate};
 use crate::openapi::{Always, Operated};
 use crate::refusal::Refusal;
 
-/// The longest wait until another manager leads and this node has the news of that.
+/// The longest wait until another manager leads and this node has learned of the
+/// change.
 const MOVE_MAX: Duration = Duration::from_secs(5);
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);

@@ -1,4 +1,4 @@
-//! Listing: the common part of the lists of shared and of consistent entries.
+//! Listing: code that is used to list both shared and consistent entries.
 //!
 //! Entries are listed in pages. The cursor of a page contains everything that is
 //! needed for the next page. So the client can get the next page from any node.
@@ -40,7 +40,7 @@ pub(crate) fn refuse_any(parameters: [&Option<String>; 3]) -> Result<(), Refusal
 
 /// Encodes the cursor as text.
 pub(crate) fn encode(cursor: &impl Serialize) -> String {
-    // This cannot fail, because a cursor has only texts and numbers.
+    // This cannot fail, because a cursor has only strings and numbers.
     URL_SAFE_NO_PAD.encode(serde_json::to_vec(cursor).unwrap_or_default())
 }
 

@@ -1,4 +1,4 @@
-//! Managers: lists them, and lets an operator decide which of them may vote.
+//! Managers: lists the managers, and lets an operator decide which of them may vote.
 
 use std::time::Duration;
 
@@ -20,8 +20,8 @@ use crate::resolve::{NAMED, Preference, find};
 /// The longest wait for the leader. It needs at most 10 s, and the rest is for the
 /// network.
 const OPERATE_TIMEOUT: Duration = Duration::from_secs(11);
-/// The longest wait until the voters have changed and this node has the news of
-/// that.
+/// The longest wait until the voters have changed and this node has learned of the
+/// change.
 const CHANGE_MAX: Duration = Duration::from_secs(3);
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -105,8 +105,8 @@ fn stands_by(_: &[Manager], manager: &Manager) -> bool {
     manager.part == Part::Standby
 }
 
-/// Whether the manager votes, or has to wait until a vote is free. The number of
-/// voters must stay odd. So the next change may need two more managers.
+/// Whether the manager votes, or cannot become a voter yet. The number of voters must
+/// stay odd. So adding a voter may require two more managers.
 fn votes_or_waits(managers: &[Manager], manager: &Manager) -> bool {
     let votes = |manager: &&Manager| matches!(manager.part, Part::Leader | Part::Voter);
     let alive = |manager: &&Manager| manager.state == MemberState::Alive;
@@ -128,7 +128,7 @@ async fn list(app: &App) -> Result<ManagerList, Refusal> {
     ))
 }
 
-/// Finds the manager that this text means.
+/// Finds the manager with this id, name or id prefix.
 pub(crate) async fn manager(app: &App, text: &str) -> Result<core::Member, Refusal> {
     let member = find(app, text, Preference::Manager).await?.member;
     if member.role == core::Role::Manager {

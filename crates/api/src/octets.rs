@@ -1,4 +1,4 @@
-//! Octets: an answer whose body is only the value of an entry.
+//! Octets: a response whose body is the raw value of an entry, without JSON.
 
 use axum::http::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, HeaderValue};
@@ -20,7 +20,7 @@ pub(crate) fn answer(value: Vec<u8>, content_type: Option<&[u8]>) -> Response {
     let mut response = value.into_response();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, content_type);
-    // If a browser shows the value, it must not act as a page of this node.
+    // If a browser displays the value, the value must not run as a web page of this node.
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
     response

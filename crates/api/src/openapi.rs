@@ -55,13 +55,13 @@ pub(crate) fn frame() -> utoipa::openapi::OpenApi {
     frame
 }
 
-/// The default address of the health port. It has its own paths.
+/// The default address of the health port. The health paths are served there.
 pub(crate) fn health_port() -> Server {
     Server::new("http://127.0.0.1:8888")
 }
 
-/// A body with any bytes, and not with JSON. Clients that are generated from the
-/// document read and write it as bytes.
+/// A body of raw bytes instead of JSON. Clients that are generated from the document
+/// read and write it as bytes.
 pub(crate) struct Octets;
 
 impl PartialSchema for Octets {

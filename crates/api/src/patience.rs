@@ -1,6 +1,7 @@
-//! Patience: decides how long a connection waits until its client sends or reads.
+//! Patience: a timeout for a client that sends or reads too slowly.
 //!
-//! The wait may take any time, as long as the client is fast enough ([`Pace`]).
+//! A transfer may take any time, as long as the client keeps a minimum speed
+//! ([`Pace`]).
 
 use std::io;
 use std::pin::Pin;
@@ -23,7 +24,8 @@ struct Wait {
 }
 
 impl Patience {
-    /// Each mebibyte must be transferred within `interval`, and so must the rest.
+    /// Each mebibyte must be transferred within `interval`. The same limit applies to a
+    /// last part that is smaller.
     pub(crate) fn new(interval: Duration) -> Self {
         let wait = None;
         Self { interval, wait }

@@ -35,8 +35,8 @@ impl Needs {
         }
     }
 
-    /// Returns a refusal if the client does not have the role. For a command of an
-    /// operator, returns the value that logs it.
+    /// Returns a refusal if the client does not have the role. For an operator command,
+    /// returns the `Command` that writes the audit log line.
     pub(crate) fn check(self, app: &App, request: &Request) -> Result<Option<Command>, Refusal> {
         let client = self.client(request);
         let client = client.inspect_err(|refusal| app.failures().note(refusal, peer(request)))?;

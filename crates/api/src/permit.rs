@@ -1,4 +1,4 @@
-//! Permit: ends a long request when the token or certificate of its client is
+//! Permit: cancels a long request when the token or certificate of its client is
 //! removed.
 
 use dui_client::Code;

@@ -1,9 +1,9 @@
 //! Port: a port of the API, with its routes and its limits.
 //!
-//! All listeners of a port share its limits. The limits depend on how many files
-//! the process can open (`ulimit -n`). If a client is refused, it gets the reason
-//! on one of a few additional connections, which are then closed. So refused
-//! clients take no connections from others.
+//! All listeners of a port share its limits. The limits depend on how many files the
+//! process can open (`ulimit -n`). A few additional connections are reserved for
+//! refused clients. Such a client gets the reason, and then its connection is closed.
+//! So refused clients take no connections away from other clients.
 
 use std::future::{pending, ready};
 use std::io;
@@ -27,8 +27,8 @@ use crate::refusal::Refusal;
 use crate::routes;
 use crate::tls::{Tls, invalid_certificate};
 
-/// How long the head of a request may take, and how long a connection may be idle.
-/// After that it is closed.
+/// The timeout for the headers of a request, and for an idle connection. After this
+/// time the connection is closed.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same limit for a client that only gets a refusal.
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
 const REFUSED_MAX: usize = 16;
 /// How many requests an HTTP/2 connection to the health port can have open.
 const HEALTH_STREAMS_MAX: u32 = 8;
-/// The budget for HTTP/2 requests that have no principal or were refused.
+/// The memory budget for HTTP/2 requests that are unauthenticated or were refused.
 const STRANGERS_BYTES_MAX: usize = 4 << 20;
 
 /// A port of the API. Clones are cheap, and share the limits.
@@ -48,8 +48,8 @@ struct Shared {
     /// The node that the guard protects. The guard also decides which hosts are served.
     /// Without a guard, all hosts are served.
     app: Option<App>,
-    /// The router is built for the first connection. That takes a sixth of the time of
-    /// a node's start, and many nodes never have a client.
+    /// The router is built when the first connection arrives. Building it takes a sixth of
+    /// a node's startup time, and many nodes never have a client.
     router: LazyLock<Router, Box<dyn FnOnce() -> Router + Send>>,
     kind: Kind,
     /// How many requests an HTTP/2 connection can have open. `None`: no limit.
@@ -203,12 +203,12 @@ impl Port {
         self.0.streams_max
     }
 
-    /// Whether this is the health port. None of its clients has a principal.
+    /// Whether this is the health port. Its clients count as unauthenticated.
     pub(crate) fn is_health(&self) -> bool {
         self.0.kind == Kind::Health
     }
 
-    /// The budget for HTTP/2 requests that have no principal or were refused.
+    /// The memory budget for HTTP/2 requests that are unauthenticated or were refused.
     pub(crate) fn strangers(&self) -> &Budget {
         &self.0.strangers
     }
@@ -246,8 +246,8 @@ impl Port {
         );
     }
 
-    /// Resolves when the authority that has signed these certificates of a client is
-    /// removed. If they expire, the connection goes on.
+    /// Resolves when the CA that signed this client certificate chain is removed. If a
+    /// certificate only expires, the connection stays open.
     pub(crate) async fn refuses(self, shown: Vec<CertificateDer<'static>>) {
         let Some(app) = self.app() else {
             return pending().await;
@@ -273,8 +273,8 @@ impl Port {
         }
     }
 
-    /// If a connection failed because the process has no file descriptor left,
-    /// closes another connection that waits.
+    /// Handles an error of `accept`. If the process has no file descriptor left, closes a
+    /// connection that is waiting for its client.
     pub(crate) fn not_accepted(&self, error: &io::Error) {
         if !is_out_of_files(error) {
             return tracing::debug!(%error, "connection not accepted");
@@ -289,9 +289,9 @@ impl Port {
 }
 
 impl From<Router> for Port {
-    /// Creates a port with the limits of a client port. The router itself can
-    /// refuse hosts. Such a port treats every request as one of a known client. If
-    /// strangers can reach the port, use [`Port::clients`] or [`Port::health`].
+    /// Creates a port with the limits of a client port. The router itself can refuse hosts.
+    /// Such a port applies no limits for unauthenticated clients. If untrusted clients can
+    /// reach the port, use [`Port::clients`] or [`Port::health`].
     fn from(router: Router) -> Self {
         Self::new(None, || router, Kind::Clients, None)
     }

@@ -1,9 +1,9 @@
 //! Rates: limits how many requests one client can send in a second.
 //!
-//! The node stores a time for each client. With a limit of N requests per second,
-//! each request moves this time 1/N seconds forward. If it would then be more than
-//! a second ahead of the clock, the request is refused. So a client can also send
-//! all requests of a second at once.
+//! The node stores a timestamp for each client. With a limit of N requests per second,
+//! each request advances this timestamp by 1/N seconds. If the timestamp would then be
+//! more than a second ahead of the clock, the request is refused. So a client can also
+//! send N requests in one burst.
 //!
 //! Source: the generic cell rate algorithm, ITU-T I.371.
 
@@ -21,7 +21,7 @@ const CLIENTS_MAX: usize = 10_000;
 /// Limits the requests of all clients.
 #[derive(Debug)]
 pub(crate) struct Rates {
-    /// How far one request moves the time of its client forward.
+    /// How far one request advances the timestamp of its client.
     part: Duration,
     paid_until: Mutex<HashMap<Consumer, Instant>>,
 }
@@ -49,7 +49,7 @@ impl Rates {
         if paid_until.len() >= CLIENTS_MAX {
             paid_until.retain(|_, until| *until > now);
         }
-        // There are too many clients. So do not count the requests of this client.
+        // If the table is still full, the request of this client is allowed and not counted.
         if paid_until.len() < CLIENTS_MAX {
             paid_until.insert(client.clone(), now + self.part);
         }

@@ -1,4 +1,5 @@
-//! Recover: decisions that only an operator can make.
+//! Recover: the routes for recovery, backup and restore. Only an operator can decide to
+//! use them.
 
 use std::time::Duration;
 
@@ -29,8 +30,8 @@ use crate::openapi::{Always, Octets};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 
-/// The largest backup. No quota for consistent entries that fits into memory comes near
-/// this limit.
+/// The maximum size of a backup. Consistent entries must fit into memory, so any
+/// realistic quota is far below this limit.
 pub(crate) const BACKUP_BYTES_MAX: usize = 64 << 30;
 /// This much of a backup is in memory while the node sends it.
 const SENDING_BYTES: usize = 2 << 20;
@@ -44,7 +45,7 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The longest wait for the node. The node itself stops earlier.
 const TIMEOUT: Duration = Duration::from_secs(18);
-/// A slow disk stores this much of a backup in a second.
+/// The assumed write speed of a slow disk, in bytes per second.
 const STORED_BYTES: u64 = 8 << 20;
 
 #[derive(Deserialize, IntoParams)]
@@ -69,7 +70,8 @@ pub(crate) struct RecoverQuery {
     #[param(value_type = Option<bool>)]
     reset: Option<String>,
     /// `true`: this manager gives up its proposal to bootstrap a cluster.
-    // The alias is the earlier name. The document does not mention it.
+    // The alias is the former name of the parameter. The OpenAPI document does not mention
+    // it.
     #[serde(alias = "abandon_founding")]
     #[param(value_type = Option<bool>)]
     abandon_bootstrap: Option<String>,
@@ -237,10 +239,11 @@ pub(crate) async fn restore(
     while let Some(part) = body.next().await? {
         let is_beginning = bytes < BEGINNING_BYTES;
         bytes += part.len() as u64;
-        // If the manager refuses the backup, it has no memory for a second state. But it
-        // reads the whole body, because many clients do not read an earlier answer.
+        // If the manager refuses the restore, it decodes only the beginning, because it has no
+        // memory for a second state. It still reads the whole body, because many clients do not
+        // read a response before they have sent everything.
         if allowed.is_ok() || is_beginning {
-            // This fails only if the runtime is ending.
+            // This fails only if the runtime is shutting down.
             let _ = parts.send(part).await;
         }
     }

@@ -11,9 +11,9 @@ use dui_node::{HandleError, NotDone, WriteFailure};
 /// The media type of problem details.
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 
-/// A refused request, with the reason. It is also an extension of the response. The
-/// reason is in a box to save memory, because refusals are rare, but every
-/// handler's result needs room for one.
+/// A refused request, with the reason. This value is also attached to the response as
+/// an extension. The reason is boxed to save memory: refusals are rare, but every
+/// handler's `Result` needs room for a refusal.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal(Box<Problem>);
 
@@ -33,8 +33,8 @@ impl Refusal {
         *self.0
     }
 
-    /// The refusal as the bytes of a whole HTTP answer. The connection ends after
-    /// it. This is for cases in which the HTTP library cannot write an answer.
+    /// The refusal as the bytes of a complete HTTP response. The connection is closed
+    /// afterwards. This is for cases in which the HTTP library cannot write a response.
     pub(crate) fn to_http(&self) -> Vec<u8> {
         let Problem { status, title, .. } = &*self.0;
         let body = self.body();
@@ -61,8 +61,8 @@ impl Refusal {
     }
 }
 
-/// The beginning of a text that the client has sent. It is long enough to recognize
-/// the text.
+/// Truncates a string from the client for use in an error message. The result is long
+/// enough to recognize the string.
 pub(crate) fn short(text: &str) -> String {
     text.chars().take(128).collect()
 }

@@ -1,8 +1,8 @@
 //! Requests: counts the requests that the client port has answered, and how long
 //! that took.
 //!
-//! The time ends when the answer begins. A watch may last for days, but it counts
-//! like any other read.
+//! The measured time ends when the response begins. So a watch that lasts for days
+//! counts like any other read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

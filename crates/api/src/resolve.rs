@@ -1,15 +1,15 @@
-//! Resolution: finds the member that a request means.
+//! Resolution: finds the member that a request refers to.
 //!
-//! A request names a member by its id, by its name, or by the beginning of its id.
-//! These are tried in this order. So a name cannot hide the id of another member,
-//! and the beginning of an id cannot hide a name.
+//! A request identifies a member by its id, by its name, or by a prefix of its id.
+//! These are tried in this order. So a name cannot hide the id of another member, and
+//! an id prefix cannot hide a name.
 //!
-//! Several members may have the same name. For example, suppose that a node without
-//! a data directory is killed and started again. Then it is a new member, and the
-//! old one is still in the list for a day. So each request prefers members in
-//! certain states, and a name only needs to be unique among them. The beginning of
-//! an id must be unique among all members: it is easy to type a wrong digit, and a
-//! removed member can never come back.
+//! Several members may have the same name. For example, suppose that a node without a
+//! data directory is killed and started again. Then it is a new member, and the old
+//! member is still in the list for a day. So each request prefers members in certain
+//! states, and a name only needs to be unique among these members. An id prefix must be
+//! unique among all members: it is easy to type a wrong digit, and a removed member can
+//! never come back.
 
 use std::fmt::Write;
 
@@ -21,16 +21,15 @@ use crate::ask::ask;
 use crate::convert;
 use crate::refusal::Refusal;
 
-/// The description of such a parameter, for the OpenAPI document.
+/// The description of a parameter that identifies a member, for the OpenAPI document.
 pub(crate) const NAMED: &str = "Id, name, or the beginning of an id: at least 4 of its 32 hexadecimal digits, with which no other id begins";
 
 /// The number of hexadecimal digits of an id.
 const ID_DIGITS: usize = 32;
-/// A text with fewer digits does not count as the beginning of an id. It is
-/// probably a name.
+/// A string with fewer digits does not count as an id prefix. It is probably a name.
 const PREFIX_DIGITS_MIN: usize = 4;
-/// How many digits of an id are shown, or more if necessary. With this number, it
-/// is very unlikely that a new member's id begins with the same digits.
+/// The minimum number of digits with which an id is shown. With this many digits, it is
+/// very unlikely that a new member's id has the same prefix.
 const SHOWN_DIGITS_MIN: usize = 8;
 /// How many members are listed in a refusal.
 const LISTED_MAX: usize = 8;
@@ -59,7 +58,7 @@ impl Preference {
     }
 }
 
-/// The member that a request means.
+/// The member that a request refers to.
 #[derive(Debug)]
 pub(crate) struct Found {
     /// The member.
@@ -68,13 +67,13 @@ pub(crate) struct Found {
     pub(crate) namesakes: Vec<Member>,
 }
 
-/// Finds the member that this text means.
+/// Finds the member with this id, name or id prefix.
 pub(crate) async fn find(app: &App, text: &str, preference: Preference) -> Result<Found, Refusal> {
     pick(ask(app.handle().members()).await?, text, preference)
 }
 
-/// Finds the id that this text means. If the text is a whole id, the member need
-/// not be in the list.
+/// Finds the id of the member that `text` refers to. If `text` is a complete id, the
+/// member need not be in the list.
 pub(crate) async fn find_id(
     app: &App,
     text: &str,
@@ -134,7 +133,7 @@ fn only(member: &Member) -> Found {
     }
 }
 
-/// The beginning of an id, as a text of hexadecimal digits.
+/// A prefix of an id, parsed from hexadecimal digits.
 #[derive(Clone, Copy, Debug)]
 struct Prefix {
     value: u128,
@@ -156,7 +155,7 @@ impl Prefix {
     }
 }
 
-/// The shortest beginning of the id that no other member matches. It has at least
+/// The shortest prefix of the id that matches no other member. It has at least
 /// [`SHOWN_DIGITS_MIN`] digits.
 fn short_id(members: &[Member], id: NodeId) -> String {
     let mut text = id.to_string();
@@ -253,7 +252,7 @@ mod tests {
         member(start, name, MemberState::Failed)
     }
 
-    /// The id of the member that the text means.
+    /// The id of the member that `text` refers to.
     fn met(members: &[Member], text: &str, preference: Preference) -> NodeId {
         pick(members.to_vec(), text, preference).unwrap().member.id
     }

@@ -1,8 +1,8 @@
 //! Routes: a table with the method, path, role and handler of each route.
 //!
-//! Both routers and the OpenAPI document are made from this table. The document is
-//! made only when a client requests it. When it was made at each start, it took
-//! more than half of the start's instructions. The paths of etcd's API are in the
+//! Both routers and the OpenAPI document are generated from this table. The document is
+//! generated only when a client requests it. Generating it at startup took more than
+//! half of the CPU instructions of the startup. The paths of etcd's API are in the
 //! table of [`dui_etcd`].
 
 use axum::Router;
@@ -40,7 +40,7 @@ struct Described {
     needs: Needs,
 }
 
-/// The method that the table calls by this name.
+/// Converts a method name in the route table to a `Method`.
 #[rustfmt::skip]
 macro_rules! method {
     (get) => { Method::GET };
@@ -177,9 +177,9 @@ routes! {
     }
 }
 
-/// Adds a route. `{*key}` matches any text, also with slashes, but not an empty
-/// text. So the path without a key gets the same handler, which refuses an empty
-/// key.
+/// Adds a route. `{*key}` matches any string, even one with slashes, but not the empty
+/// string. So the path without a key is added with the same handler, which refuses an
+/// empty key.
 fn add(router: Router<App>, path: &str, methods: MethodRouter<App>) -> Router<App> {
     match path.split_once("{*") {
         None => router.route(path, methods),

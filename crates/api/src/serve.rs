@@ -1,4 +1,4 @@
-//! Serving: accepts connections, with limits, and with a shutdown that always ends.
+//! Serving: accepts connections, enforces limits, and shuts down within a fixed time.
 //!
 //! Some clients send only half of a request, never read, or open more and more
 //! connections. They must not block other clients, and must not delay the end of
@@ -27,12 +27,11 @@ use crate::{http1, http2};
 /// How long open requests and streams can continue after the shutdown has begun.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The system closes a connection if the other host has not confirmed any data for
-/// this long.
+/// The kernel closes a connection if sent data stays unacknowledged for this long.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(120);
 
-/// The tasks of the connections. A task returns work if its connection moves to
-/// another thread.
+/// The tasks of the connections. If a connection moves to another thread, its task
+/// returns the unfinished future.
 type Connections = JoinSet<Option<Work>>;
 
 /// Serves `port` at `listener` until `shutdown` resolves. A router can be passed as
@@ -126,8 +125,8 @@ fn spawn(
     };
 }
 
-/// Handles that a task has ended. If its connection is still open, another task
-/// continues to serve it.
+/// Called when a connection task has finished. If its connection is still open, a new
+/// task continues to serve it.
 fn resume(
     connections: &mut Connections,
     threads: &mut HttpThreads,
@@ -163,8 +162,7 @@ async fn moved(
     }
 }
 
-/// Carries out the handshake of a connection with TLS. `None` if the connection has
-/// ended.
+/// Performs the TLS handshake of a connection. `None` if the connection is closed.
 async fn begin(
     stream: TcpStream,
     peer: SocketAddr,
@@ -227,8 +225,8 @@ async fn connection(
         },
     };
     let ended = tokio::select! {
-        // The first request may have arrived with the certificate. It must not be served
-        // if the authority was removed during the handshake.
+        // Check the certificate first. The first request may have arrived together with the
+        // certificate. It must not be served if the CA was removed during the handshake.
         biased;
         Some(()) = OptionFuture::from(refused) => {
             return tracing::trace!(%peer, "certificate no longer accepted");
@@ -321,8 +319,8 @@ mod tests {
         busy.server.await.unwrap();
     }
 
-    /// Checks that a busy connection moves, and that a quiet one stays. `connect` opens a
-    /// connection, and `ask` returns the body of an answer on it.
+    /// Checks that a busy connection moves to another thread, and that a quiet one stays.
+    /// `connect` opens a connection. `ask` sends a request on it, and returns the response.
     async fn check_moves<C>(
         connect: impl AsyncFn(TcpStream) -> C,
         ask: impl AsyncFn(&mut C) -> Vec<u8>,

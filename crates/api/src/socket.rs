@@ -1,4 +1,4 @@
-//! Socket: the connection of a client, in the form that the HTTP library uses.
+//! Socket: wraps a client connection for hyper, the HTTP library.
 //!
 //! It adds three things to the library:
 //!
@@ -24,14 +24,13 @@ use crate::patience::Patience;
 use crate::refusal::Refusal;
 use crate::tls::{RECORD, Stream};
 
-/// The client must read each mebibyte of an answer within this time. If less than a
+/// The client must read each mebibyte of a response within this time. If less than a
 /// mebibyte is left, the client must read the rest within this time. Otherwise the
-/// client has disappeared, or does not react. Event streams send something every 15
-/// s.
+/// client counts as gone or unresponsive. Event streams send something every 15 s.
 pub(crate) const UNREAD_INTERVAL: Duration = Duration::from_secs(30);
 
-/// After its last answer, a client that still sends has this long to read the
-/// answer.
+/// If a client is still sending after the last response, it has this long to read that
+/// response.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// The largest head of a request. A browser may send kilobytes of cookies that
@@ -50,8 +49,8 @@ pub(crate) struct Stage {
     endless: AtomicBool,
     client_done: Notify,
     requests: AtomicU64,
-    /// Whether another thread serves the connection now, and the socket has not
-    /// followed yet.
+    /// Whether the connection has moved to another thread, but the socket is not registered
+    /// with that thread's runtime yet.
     has_moved: AtomicBool,
 }
 
@@ -65,7 +64,7 @@ const ANSWER: u8 = 2;
 const WRITTEN: u8 = 3;
 
 impl Stage {
-    /// Handles that the head of a request was read.
+    /// Called when the head of a request has been read.
     pub(crate) fn request(&self) {
         self.set(WORK);
         self.requests.fetch_add(1, Ordering::Relaxed);
@@ -76,37 +75,39 @@ impl Stage {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// Handles that another thread serves the connection from now on.
+    /// Called when the connection moves to another thread.
     pub(crate) fn moved(&self) {
         self.has_moved.store(true, Ordering::Relaxed);
     }
 
-    /// If the connection has moved, lets the current thread wait for its socket.
+    /// If the connection has moved, registers its socket with the runtime of the current
+    /// thread.
     pub(crate) fn follow(&self, stream: &mut Stream, context: &Context<'_>) {
         if !self.has_moved.load(Ordering::Relaxed) {
             return;
         }
         self.has_moved.store(false, Ordering::Relaxed);
-        // After an error, the old thread goes on waiting for the socket. That is only slower.
+        // After an error, the old thread keeps polling the socket. That works too, but is
+        // slower.
         let _ = stream.register_here();
-        // A write may wait at the old thread, which will not report the socket again.
+        // A write may be waiting for a wake-up from the old thread, which no longer polls the
+        // socket.
         context.waker().wake_by_ref();
     }
 
-    /// Handles that the answer to the request is ready.
+    /// Called when the response to the request is ready.
     pub(crate) fn answer(&self) {
         self.set(ANSWER);
     }
 
-    /// Handles that the answer is a stream without an end: see
-    /// [`Self::client_done`].
+    /// Called when the response is an endless stream: see [`Self::client_done`].
     pub(crate) fn endless(&self) {
         self.endless.store(true, Ordering::Relaxed);
     }
 
-    /// Resolves when the client of a stream without an end has closed its side.
-    /// Either the client has disconnected, or it only sends nothing more. The next
-    /// write shows which of the two is true.
+    /// Resolves when the client of an endless stream has closed its side. Either the client
+    /// has disconnected, or it has only stopped sending (half-close). The next write shows
+    /// which of the two is true.
     pub(crate) async fn client_done(&self) {
         self.client_done.notified().await;
     }
@@ -120,18 +121,18 @@ impl Stage {
     }
 }
 
-/// The connection of a client, in the form that the HTTP library uses.
+/// A client connection, wrapped for the HTTP library.
 pub(crate) struct Socket {
     stream: Stream,
     place: Arc<Admitted>,
     stage: Arc<Stage>,
-    /// How long the node waits until the client reads.
+    /// The timeout for a client that does not read.
     patience: Patience,
     /// Whether the library has written its own answer to an unreadable request.
     rejected: bool,
-    /// Whether the client has begun with a message of TLS.
+    /// Whether the client's first bytes are a TLS record.
     is_tls: bool,
-    /// Whether the client of a stream without an end has closed its side.
+    /// Whether the client of an endless stream has closed its side.
     client_done: bool,
 }
 
@@ -179,7 +180,8 @@ impl Socket {
         let _ = timeout(LINGER, ending).await;
     }
 
-    /// Whether these bytes are the library's own answer to an unreadable head.
+    /// Whether the bytes that are being written are the library's own response to an
+    /// unreadable request head.
     fn rejects(&mut self) -> bool {
         self.rejected |= self.stage.is(HEAD);
         // Only "100 Continue" can come before the answer.
@@ -189,8 +191,8 @@ impl Socket {
         self.rejected
     }
 
-    /// Checks whether the client of a stream without an end has closed its side.
-    /// Returns an error if the client has certainly disconnected.
+    /// Checks whether the client of an endless stream has closed its side. Returns an error
+    /// if the client has certainly disconnected.
     fn look_for_client(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         if self.client_done {
             return self.stream.take_error()?.map_or(Ok(()), Err);
@@ -221,8 +223,7 @@ impl Socket {
         written
     }
 
-    /// Handles that the client does not read. Returns an error if this takes too
-    /// long.
+    /// Called when the client does not read. Returns an error if this lasts too long.
     fn wait_for_reader(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         self.place.waits();
         self.patience.check(context)

@@ -1,10 +1,9 @@
 //! Access: which users can read and write a file with secrets.
 //!
-//! If this process cannot read such a file, the user may need an explanation, above
-//! all in containers. The user of the image has only a number, and no name. A key
-//! file that is mounted into the container belongs to the user of the host who has
-//! created it. In this case, "Permission denied" does not help, but the numbers of
-//! both users do.
+//! If this process cannot read such a file, the user may need an explanation,
+//! especially in containers. The user of the image has only a numeric uid, and no name.
+//! A mounted key file belongs to the host user that created it. In this case,
+//! "Permission denied" does not help, so the error message shows both uids.
 
 use std::fs::{self, Metadata, OpenOptions};
 use std::io::{self, Write};
@@ -13,14 +12,14 @@ use std::path::Path;
 
 use nix::unistd::geteuid;
 
-/// The permissions of a file. `None` if they do not protect its contents. For
-/// example, the permissions of a terminal do not protect what a user types there.
+/// The permissions of a file. Returns `None` if they do not protect the contents. For
+/// example, the permissions of a terminal do not protect the text that a user types.
 pub(crate) fn permissions(found: &Metadata) -> Option<u32> {
     let protected = found.file_type().is_file() || found.file_type().is_fifo();
     protected.then(|| found.mode() & 0o777)
 }
 
-/// Whether other users than the owner can write a file with these permissions.
+/// Whether these permissions allow anyone other than the owner to write the file.
 pub(crate) fn others_write(permissions: u32) -> bool {
     permissions & 0o022 != 0
 }
@@ -28,10 +27,9 @@ pub(crate) fn others_write(permissions: u32) -> bool {
 /// Returns a warning if the file belongs neither to root nor to this user. Its
 /// owner can change the file at any time.
 ///
-/// The file is not refused, because this can be correct. A file of the host that is
-/// mounted into a container has the number of a user of the host. In a rootless
-/// container, root of the host has the number of `nobody`. With `sudo`, a node
-/// reads the files of the user who has started it.
+/// The file is not refused, because another owner can be legitimate. A file that is mounted
+/// into a container has the uid of a host user. In a rootless container, the host's root has
+/// the uid of `nobody`. With `sudo`, a node reads the files of the user that started it.
 pub(crate) fn foreign_owner(path: &Path, found: &Metadata) -> Option<String> {
     let (us, owner, place) = (geteuid().as_raw(), found.uid(), path.display());
     let is_foreign = permissions(found).is_some() && owner != us && owner != 0;
@@ -53,7 +51,7 @@ pub(crate) fn warn_of_owner(path: &Path, found: &Metadata) {
 /// Writes a secret to a new file. Only its owner can read it.
 ///
 /// # Errors
-/// If the file exists or cannot be written. Then there is no new file.
+/// If the file exists or cannot be written. In both cases, no new file is left behind.
 pub(crate) fn create(path: &Path, secret: &str) -> Result<(), String> {
     let place = path.display();
     let mut file = OpenOptions::new()
@@ -73,10 +71,10 @@ pub(crate) fn create(path: &Path, secret: &str) -> Result<(), String> {
 }
 
 /// Removes a new file if it was not written completely. Otherwise, the next attempt
-/// would find the file, and leave it as it is.
+/// would find the incomplete file and refuse to overwrite it.
 fn whole_or_none(path: &Path, written: io::Result<()>) -> io::Result<()> {
     if written.is_err() {
-        // The first error says more than an error of this call.
+        // The write error is more useful than an error from the removal.
         let _ = fs::remove_file(path);
     }
     written

@@ -61,12 +61,11 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// Reads the command line. If it is wrong, the process ends here.
+/// Parses the command line. If it is invalid, the process exits here.
 ///
-/// A node needs only a few of all commands and flags. To define all of them would
-/// take time at each start. So the command line is first read with only `run` and
-/// the flags that the user has typed. If that fails, it is read again with all
-/// commands and flags. This also happens for `--help`.
+/// A node needs only a few of the commands and flags, and defining all of them would slow down
+/// each start. So the first pass defines only `run` and the flags that the user typed. If that
+/// pass fails, a second pass defines all commands and flags. `--help` also uses the second pass.
 pub(crate) fn parse() -> Cli {
     node(std::env::args_os().skip(1).collect()).unwrap_or_else(|| {
         let matches = command().try_get_matches();
@@ -81,8 +80,8 @@ pub(crate) fn command() -> clap::Command {
     help::explained(Cli::command())
 }
 
-/// Reads the command line of a node. `None` if it is for another command, or has an
-/// error.
+/// Parses the command line of `dui run`. Returns `None` for any other command, or if
+/// the command line has an error.
 fn node(typed: Vec<OsString>) -> Option<Cli> {
     typed.first().filter(|name| *name == "run")?;
     let command = StartArgs::augment_args(clap::Command::new("run"));

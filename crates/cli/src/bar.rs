@@ -25,8 +25,8 @@ impl Bar {
         Self { terminal, shown }
     }
 
-    /// Shows how much is `done`, from 0 to 1, between two texts. The line is
-    /// written at most five times a second.
+    /// Draws the bar between the labels `before` and `after`. `done` is a fraction from
+    /// 0 to 1. The line is written at most five times a second.
     pub(crate) fn show(&mut self, before: &str, done: f64, after: impl Display) {
         let fresh = self.shown.is_some_and(|at| at.elapsed() < SHOW_EVERY);
         if !self.terminal || fresh {
@@ -46,8 +46,8 @@ impl Bar {
     }
 }
 
-/// The text of the line. It leaves the last column empty. A line that continues in
-/// the next row could not be erased.
+/// The text of the line. The last column stays empty, because a line that wraps to the
+/// next row could not be erased.
 fn line(before: &str, done: f64, after: &str, columns: usize) -> String {
     let (before, room) = (format!("{before:<7}"), columns.saturating_sub(1));
     let length = COLUMNS.min(room.saturating_sub(width(&before) + 1 + width(after)));

@@ -1,9 +1,9 @@
 //! Completion: finds the words that a shell offers when the user presses Tab.
 //!
-//! The script of `dui completions` starts this binary to get the words. So the
-//! binary can read names of members and keys of entries from a running node. Other
-//! users may have written these words. Some characters have a meaning for a shell,
-//! so words with such characters are not offered.
+//! The script of `dui completions` starts this binary to get the words. So the binary
+//! can read member names and entry keys from a running node. Other users may have
+//! written these names and keys. So a word is not offered if it contains a character
+//! that has a special meaning for a shell.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -34,7 +34,7 @@ const ADDRESSES: &[&str] = &[
     "--client-key",
 ];
 
-/// If a shell needs words, prints them, and ends the process.
+/// If a shell started this process to get completions, prints them and exits.
 pub(crate) fn answer() {
     if std::env::var_os(VARIABLE).is_some() {
         let command = || with_words(command());
@@ -42,7 +42,7 @@ pub(crate) fn answer() {
     }
 }
 
-/// The script that lets a shell start this binary.
+/// The script that makes a shell call this binary for completions.
 pub(crate) fn script(shell: Shell) -> io::Result<Vec<u8>> {
     let shells = Shells::builtins();
     let known = shells.completer(&shell.to_string());
@@ -59,7 +59,7 @@ pub(crate) fn script(shell: Shell) -> io::Result<Vec<u8>> {
     Ok(script)
 }
 
-/// Adds words that only a node or a file can provide.
+/// Adds the completions that come from a node or from a file.
 fn with_words(command: Command) -> Command {
     let name = command.get_name().to_owned();
     let with_words_of = |arg: Arg| match (name.as_str(), arg.get_id().as_str()) {
@@ -85,7 +85,7 @@ fn members() -> Vec<CompletionCandidate> {
         .collect()
 }
 
-/// The keys that begin with this text. Each key is cut after its next slash.
+/// The keys that begin with `typed`. Each key is cut after the first slash that follows `typed`.
 fn keys(typed: &OsStr) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy();
     let is_consistent = std::env::args_os().any(|word| word == "--consistent");
@@ -96,8 +96,8 @@ fn keys(typed: &OsStr) -> Vec<CompletionCandidate> {
     keys.into_iter().map(CompletionCandidate::new).collect()
 }
 
-/// Reads the first keys that begin with this text, either of shared or of
-/// consistent entries.
+/// Reads the first page of keys that begin with `typed`. Reads consistent entries if
+/// `is_consistent` is true, otherwise shared entries.
 async fn keys_of(client: &Client, typed: &str, is_consistent: bool) -> Result<Vec<String>, Error> {
     if is_consistent {
         let stale = ReadOptions::default().stale();
@@ -132,14 +132,14 @@ fn up_to_slash<'a>(key: &'a str, typed: &str) -> &'a str {
     }
 }
 
-/// Whether a shell accepts this word without quotes, and not as a flag.
+/// Whether this word is safe in a shell without quotes, and does not look like a flag.
 fn is_harmless(word: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || "._-/@%+,".contains(c);
     !word.is_empty() && !word.starts_with('-') && word.chars().all(plain)
 }
 
-/// Sends a request to the node that the user means. `None` if the answer does not
-/// arrive in time.
+/// Sends a request to the node that the command line selects. Returns `None` if the
+/// request fails or times out.
 fn asked<T>(request: impl AsyncFnOnce(Client) -> Result<T, Error>) -> Option<T> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build().ok()?;
@@ -149,8 +149,8 @@ fn asked<T>(request: impl AsyncFnOnce(Client) -> Result<T, Error>) -> Option<T> 
     })
 }
 
-/// Reads from the typed flags which node the user means. If there are none, the
-/// variables decide.
+/// Parses the flags that select a node from the words typed so far. If there are no
+/// such flags, the environment variables apply.
 fn meant() -> Option<Ask> {
     let words: Vec<OsString> = std::env::args_os().collect();
     let pairs = words.windows(2);

@@ -1,10 +1,10 @@
 //! Doctor: `dui doctor` finds out why nodes do not find one another, and what to
 //! do.
 //!
-//! If a node runs on this host, the command lets that node examine its connections.
-//! Only the node itself sees which packets reach its sockets. If no node runs,
-//! perhaps because it cannot start, the command examines the host itself. Then it
-//! uses the settings that `dui run` would have.
+//! If a node runs on this host, the command asks that node to examine its connections,
+//! because only the node sees which packets reach its sockets. If no node runs, for
+//! example because it cannot start, the command examines the host on its own. In this
+//! case, the command uses the settings that `dui run` would use.
 
 use std::io::Write;
 
@@ -40,8 +40,8 @@ async fn asked(
     loaded: &Result<Loaded, Vec<String>>,
 ) -> Result<Option<Diagnosis>, Failure> {
     let settings = loaded.as_ref().ok().map(|loaded| &loaded.settings);
-    // This setting may name the token file of a node. Such a file has only hashes,
-    // and no token.
+    // This setting may point to a node's token file. Such a file has only hashes and no
+    // token, so it is ignored here.
     let file = settings.and_then(|settings| settings.token_file.value.as_deref());
     let token = file.and_then(|path| token::read(path).ok().flatten());
     let token = token.or_else(|| token::of_environment().ok().flatten());
@@ -70,7 +70,7 @@ async fn asked(
     Ok(Some(client.doctor(&join.collect::<Vec<_>>()).await?))
 }
 
-/// The diagnosis of this process itself.
+/// The diagnosis that this process makes on its own, without a running node.
 async fn examined(loaded: Result<Loaded, Vec<String>>) -> Diagnosis {
     let loaded = match loaded {
         Ok(loaded) => loaded,
@@ -94,7 +94,7 @@ async fn examined(loaded: Result<Loaded, Vec<String>>) -> Diagnosis {
     }
 }
 
-/// The diagnosis if the settings are not valid. Then no node could start.
+/// The diagnosis for invalid settings. No node could start with such settings.
 fn unusable(problems: Vec<String>) -> Diagnosis {
     let finding = |detail: String| Finding {
         code: "configuration".into(),
@@ -115,7 +115,7 @@ fn unusable(problems: Vec<String>) -> Diagnosis {
     }
 }
 
-/// The checks as a table. Below it, each problem with its remedy.
+/// Renders the checks as a table, followed by each problem with its remedy.
 fn picture(found: &Diagnosis, layout: Layout) -> Text {
     let mut table = Table::new(&["CHECK", "RESULT", "ABOUT", "WITH"]);
     for check in &found.checks {

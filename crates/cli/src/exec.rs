@@ -1,9 +1,9 @@
 //! Exec: runs a command of the user, and stops it if it takes too long.
 //!
-//! The command and all processes that it starts are a process group. If the command
-//! takes too long, or if this process must end, the whole group is stopped. If the
-//! command ends by itself, its processes in the background continue. If this
-//! process is killed, only the command itself is killed as well.
+//! The command and all processes that it starts form a process group. If the command
+//! takes too long, or if this process must exit, the whole group is terminated. If the
+//! command exits by itself, its background processes continue. If this process is
+//! killed, only the command itself is killed with it.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -23,10 +23,9 @@ use tokio::time::{sleep, timeout};
 
 /// The time between SIGTERM and SIGKILL.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
-/// The variable with the key of the lock for which a command runs.
+/// The environment variable that holds the key of the lock under which a command runs.
 pub(crate) const LOCK: &str = "DUI_LOCK";
-/// How many bytes are kept of what a command writes to stderr. A field of the log has
-/// room for them.
+/// How many bytes of a command's stderr are kept. This many bytes fit into one log field.
 const STDERR_BYTES_MAX: usize = 400;
 
 /// A command, with its input and its variables.
@@ -41,12 +40,12 @@ pub(crate) struct Job {
     pub(crate) time_max: Duration,
 }
 
-/// What a command has written.
+/// The captured output of a command.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
-    /// The first bytes.
+    /// The first bytes of stdout.
     pub(crate) stdout: Vec<u8>,
-    /// The last bytes, at most [`STDERR_BYTES_MAX`].
+    /// The last bytes of stderr, at most [`STDERR_BYTES_MAX`].
     pub(crate) stderr: Vec<u8>,
 }
 
@@ -57,7 +56,7 @@ pub(crate) enum End {
     Signal(i32),
     /// The command was stopped, because it took longer than this.
     Late(Duration),
-    /// The command was stopped, because the caller wanted that.
+    /// The command was stopped, because the caller cancelled it.
     Cancelled,
 }
 
@@ -131,8 +130,8 @@ impl Job {
             group.end(&mut child).await;
         }
         if let Some(stderr) = stderr {
-            // A process in the background may keep the pipe open. So do not wait for its
-            // end. One call reads all that a pipe holds.
+            // A background process may keep the pipe open. So do not wait for EOF. One
+            // `read` returns everything that the pipe holds.
             let mut rest = vec![0; 64 << 10];
             let length = read(stderr, &mut rest).unwrap_or(0);
             keep_last(&mut written.stderr, &rest[..length]);
@@ -142,7 +141,7 @@ impl Job {
 
     fn start(&mut self, output: fn() -> Stdio) -> io::Result<(Child, Group)> {
         for (name, value) in &self.variables {
-            // A key can contain a zero byte, but a variable cannot.
+            // An entry key can contain a NUL byte, but an environment variable cannot.
             self.command.env(name, value.replace('\0', "\\0"));
         }
         let child = self
@@ -157,12 +156,12 @@ impl Job {
     }
 }
 
-/// Writes the input. This function never returns, because the command may end
-/// before it has read all of the input.
+/// Writes the input to the command's stdin. This function never returns, because the
+/// command may exit before it has read all of the input.
 async fn feed(stdin: Option<ChildStdin>, input: &[u8]) -> Infallible {
     if let Some(mut stdin) = stdin {
         let _ = stdin.write_all(input).await;
-        // `stdin` is dropped here, so the input ends.
+        // `stdin` is dropped here, so the command sees EOF.
     }
     pending().await
 }
@@ -183,7 +182,7 @@ fn keep_last(last: &mut Vec<u8>, part: &[u8]) {
     last.drain(..last.len().saturating_sub(STDERR_BYTES_MAX));
 }
 
-/// The processes of a running command. They are stopped when this value is dropped.
+/// The processes of a running command. They are killed when this value is dropped.
 pub(crate) struct Group {
     leader: Option<Pid>,
     /// The key of the lock for which the command runs. It is in the environment of all
@@ -199,19 +198,19 @@ impl Group {
         Self::led_by(leader.map(Pid::from_raw))
     }
 
-    /// The group with this leader. `None`: there is no process.
+    /// The process group with this leader. If `leader` is `None`, the group has no processes.
     pub(crate) fn led_by(leader: Option<Pid>) -> Self {
         Self { leader, lock: None }
     }
 
-    /// The same processes, and those that have left the group, as `timeout` does it.
-    /// `key` is the key of the lock for which the command runs.
+    /// Also includes the processes that have left the process group, as `timeout` does.
+    /// They are found by `key`, the key of the lock under which the command runs.
     pub(crate) fn with_lock(mut self, key: &str) -> Self {
         self.lock = Some(key.into());
         self
     }
 
-    /// Handles that the command has ended by itself.
+    /// Forgets the processes, so that `drop` does not kill them. Called after the command exits.
     fn release(&mut self) {
         self.leader = None;
     }
@@ -224,7 +223,7 @@ impl Group {
         self.release();
     }
 
-    /// Lets the process of this command join the group.
+    /// Makes `command` start in this process group.
     pub(crate) fn add(&self, command: &mut Command) {
         if let Some(group) = self.leader {
             command.process_group(group.as_raw());
@@ -245,18 +244,18 @@ impl Group {
 fn send(signal: Signal, group: Pid) {
     // An error means that all processes of the group have ended.
     let _ = killpg(group, signal);
-    // A stopped process handles SIGTERM only after it continues. For example, the
-    // system stops processes in the background that read from the terminal.
+    // A suspended process handles SIGTERM only after SIGCONT. For example, the kernel
+    // suspends a background process that reads from the terminal.
     let _ = killpg(group, Signal::SIGCONT);
 }
 
-/// The groups of all processes that run for the lock with this key. Processes with a
-/// session of their own do not count.
+/// The process groups of all processes that run under the lock with this key. Processes
+/// in another session are ignored.
 fn groups_of(key: &str) -> BTreeSet<Pid> {
     let variable = format!("{LOCK}={key}").into_bytes();
     let session = getsid(None);
     let runs_for_lock = |process: &Pid| {
-        // Only the processes of the same user can be read.
+        // Only the environment of the same user's processes can be read.
         let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
         let mut variables = environment.split(|byte| *byte == 0);
         variables.any(|one| one == variable)

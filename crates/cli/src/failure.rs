@@ -1,18 +1,18 @@
-//! Failure: the exit code of a failed command, and a text that says what to do.
+//! Failure: the exit code of a failed command, and a message that says what to do.
 
 use std::io;
 
 use crate::text::escape;
 use crate::words;
 
-/// The answer was no, or other nodes did not confirm that this node left.
+/// The exit code if the answer was "no", or if no other node confirmed that this node left.
 pub(crate) const FAILED: u8 = 1;
 /// The command line is not valid. The parser of the command line uses the same
 /// code.
 const USAGE: u8 = 2;
 /// No node has answered, so the result is unknown.
 const NO_ANSWER: u8 = 3;
-/// `EX_CONFIG`. Nothing was started, and to start again will not help.
+/// `EX_CONFIG`. Nothing was started, and a restart will not help.
 pub(crate) const CONFIG: u8 = 78;
 
 /// Why a command has failed.
@@ -36,7 +36,7 @@ impl Failure {
         Self { code: USAGE, text }
     }
 
-    /// A failure because another program than dui does not answer.
+    /// A failure because a program other than dui, such as etcd, does not answer.
     pub(crate) fn no_answer(text: impl Into<String>) -> Self {
         let (code, text) = (NO_ANSWER, text.into());
         Self { code, text }

@@ -1,9 +1,9 @@
-//! File version: shows whether a file has changed since it was read.
+//! File version: detects whether a file has changed since it was read.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 
-/// One version of a file. For a symbolic link, this is the file that it leads to.
+/// One version of a file. For a symbolic link, this describes the target of the link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileVersion {
     device: u64,

@@ -1,7 +1,7 @@
-//! Free files: checks that a command can open its files and sockets.
+//! Free files: checks that a command has enough free file descriptors for its files and sockets.
 //!
-//! Without enough file descriptors, any step of a command could fail, and blame a disk
-//! or a network. The runtime even panics.
+//! Without enough file descriptors, any step of a command could fail with an error that
+//! wrongly blames a disk or the network. The async runtime even panics.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -21,7 +21,8 @@ const COMMAND_MIN: usize = 12;
 pub(crate) fn check(command: &Command) -> Result<(), Failure> {
     let (what, needed) = match command {
         Command::Run(_) => {
-            // The node tries again when it has a log, and logs the error.
+            // Ignore the error. The node tries again after its log is set up, and logs
+            // the error then.
             let _ = raise_own_file_limit();
             ("a node", NODE_MIN)
         }

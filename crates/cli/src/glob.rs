@@ -6,8 +6,8 @@ pub(crate) fn fits(pattern: &str, text: &str) -> bool {
     let pattern: Vec<char> = pattern.chars().collect();
     let text: Vec<char> = text.chars().collect();
     let (mut at, mut read) = (0, 0);
-    // The part of the pattern after the last star, and how much of the text was
-    // read before this part began.
+    // The backtracking point: the position in the pattern after the last `*`, and the
+    // position in the text at which the rest of the pattern is being tried.
     let mut star = None;
     while let Some(next) = text.get(read) {
         match pattern.get(at) {
@@ -55,8 +55,8 @@ mod tests {
         ] {
             assert_eq!(fits(pattern, text), expected, "{pattern} {text}");
         }
-        // The time only depends on the product of the two lengths. More stars do
-        // not multiply it.
+        // The running time depends only on the product of the two lengths. It does not
+        // grow exponentially with the number of stars.
         assert!(!fits(&"a*".repeat(64), &"a".repeat(63)));
         assert!(!fits(&("*a".repeat(64) + "b"), &"a".repeat(10_000)));
     }

@@ -1,10 +1,9 @@
 //! Guard: kills the command of `dui lock` if `dui lock` itself cannot do it.
 //!
-//! `dui lock` may be stopped (^Z) or killed while its command runs. So it starts a
-//! second process, the guard, in the process group of the command. `dui lock`
-//! regularly tells the guard until when it certainly has the lock. When this time
-//! is over, or when `dui lock` has ended, the guard kills all processes of the
-//! command.
+//! `dui lock` may be suspended (^Z) or killed while its command runs. So it starts a
+//! second process, the guard, in the process group of the command. `dui lock` regularly
+//! sends the guard a deadline, until which it certainly holds the lock. When the deadline
+//! passes, or when `dui lock` has exited, the guard kills all processes of the command.
 
 use std::future::pending;
 use std::io::{self, stdin};
@@ -25,18 +24,17 @@ use tokio::time::sleep;
 use crate::exec::Group;
 use crate::failure::Failure;
 
-/// How often `dui lock` sends the guard a new time.
+/// How often `dui lock` sends the guard a new deadline.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// Starts the guard of a process group. The guard kills the group before the lock
-/// can be lost. `before` says how long before that.
+/// Starts the guard of a process group. The guard kills the group before the lock can
+/// be lost. `before` is the safety margin.
 ///
-/// This function returns only if the guard cannot be started. The result is the
-/// reason.
+/// This function returns only if the guard cannot be started, and then returns the error.
 pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Error {
     let ends_ms = || {
-        // Read the clock first. This process may be paused before the next line,
-        // and then the result must be too early, not too late.
+        // Read the clock first. If this process is paused before the next line, the
+        // deadline comes out too early, which is safe. It must never be too late.
         let now_ms = now_ms();
         now_ms + lock.certain_for().saturating_sub(before).as_millis() as u64
     };
@@ -61,8 +59,8 @@ pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Er
     pending().await
 }
 
-/// Kills the command that runs for the lock with this key, at this time, unless stdin
-/// provides a later time before that.
+/// Runs the guard process. At the deadline `ends_ms`, it kills the command that runs under
+/// the lock `key`. Each new deadline that arrives on stdin replaces the previous deadline.
 pub(crate) fn stand(key: &str, mut ends_ms: u64) -> Failure {
     // The command may send a signal to its whole group. The guard must ignore such
     // signals.
@@ -81,15 +79,15 @@ pub(crate) fn stand(key: &str, mut ends_ms: u64) -> Failure {
         }
     }
     let group = Group::led_by(Some(getpgrp())).with_lock(key);
-    // Leave the group. Otherwise, this process would end before it has killed the
-    // processes outside of the group.
+    // Leave the process group. Otherwise, this process would kill itself before it has
+    // killed the processes outside of the group.
     let this = Pid::from_raw(0);
     let _ = setpgid(this, this);
     group.signal(Signal::SIGKILL);
     Failure::failed("the command was killed, because its lock may be lost")
 }
 
-/// The time since the machine was booted, including the time that it slept.
+/// The time in ms since the machine booted, including the time that it was suspended.
 fn now_ms() -> u64 {
     let now = clock_gettime(ClockId::CLOCK_BOOTTIME);
     let now = now.expect("CLOCK_BOOTTIME exists since Linux 2.6.39");

@@ -1,8 +1,8 @@
 //! Handler: runs the command of `dui run --handler` to answer queries.
 //!
-//! The command reads the payload of the query from stdin. Its output is the answer.
-//! Its stderr may repeat the payload, which comes from another node. So that text
-//! reaches the log only as a field of an event.
+//! The command reads the payload of the query from stdin. Its stdout is the answer. Its
+//! stderr may repeat the payload, which comes from another node. So stderr is never
+//! copied directly to the log. It appears only as a field of a log event.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -18,13 +18,13 @@ use crate::signals::Signals;
 /// How many commands can run at the same time. Further queries wait.
 const TOGETHER_MAX: usize = 8;
 
-/// Limits the log lines for each name of a query and each reason.
+/// Rate-limits the log lines for each pair of query name and failure reason.
 type Failures = LogLimit<(String, String)>;
 
 /// Why this process cannot run commands. `None` if it can.
 pub(crate) fn refusal() -> Option<&'static str> {
-    // The process with the id 1 must wait for every process whose parent has ended.
-    // So it would also get the exit codes of the commands.
+    // PID 1 must reap all orphaned processes. In doing so, it would also consume the
+    // exit codes of the handler commands.
     (std::process::id() == 1).then_some(
         "a node that answers queries by a command cannot be the first process of a container: \
          start the container with an init, as docker run --init does (in Kubernetes \
@@ -78,12 +78,12 @@ async fn answer(command: String, query: Query, failures: Arc<Failures>) {
         }
         Ok(End::Code(0)) => {
             tracing::debug!(target: "dui", event = "handler_answered", query = query.name, stderr);
-            // This may be too late. Then the node that has sent the query reports
-            // it.
+            // The answer may be too late. In that case, the node that sent the query
+            // reports the timeout.
             query.answer(stdout);
             return;
         }
-        // Each query has another time left, so the reason does not name it.
+        // The timeout differs for each query, so the reason does not include it.
         Ok(End::Late(_)) => "it got SIGTERM, because the time of the query was over".into(),
         Ok(end) => format!("it ended with {end}"),
         Err(error) => format!("it cannot be started: {error}"),

@@ -1,15 +1,13 @@
 //! Keys: reads and creates files with cluster keys.
 //!
-//! Each line has a key as base64 text. A line that begins with `#` is a comment.
-//! The first key encrypts, and all keys decrypt. A key has 32 random bytes, so
-//! nobody can guess it. It needs no protection against guessing, as a password
-//! does.
+//! Each line has one key in base64. A line that begins with `#` is a comment. The first
+//! key encrypts, and all keys decrypt. A key has 32 random bytes, so nobody can guess
+//! it. Unlike a password, a key needs no protection against guessing.
 //!
-//! A user who can write the file can move this node into another cluster. So the
-//! file is refused if other users can write it. A user who can read the file can
-//! join this cluster. This only causes a warning, because the secrets of containers
-//! often have such permissions. A file that belongs to another user also causes a
-//! warning.
+//! A user who can write the file can move this node into another cluster. So the file
+//! is refused if other users can write it. A user who can read the file can join this
+//! cluster. But a readable file only causes a warning, because container secrets often
+//! have such permissions. A file that belongs to another user also causes a warning.
 
 use std::fs::{File, Metadata};
 use std::io::{ErrorKind, Read};
@@ -30,9 +28,9 @@ const KEY_BYTES: usize = 32;
 /// may be wrong and lead to a large file.
 const FILE_BYTES_MAX: usize = 64 * 1024;
 
-/// The keys in a file, and a warning if other users can read or change it. The
-/// error says what is wrong, with the path, the line and the remedy. It never
-/// contains a part of a key.
+/// The keys in a file, and a warning if other users can read or change the file. An
+/// error message says what is wrong, and includes the path, the line and the remedy. It
+/// never contains any part of a key.
 pub(crate) type KeyFile = Result<(Keyring, Option<String>), String>;
 
 /// Protects the memory of this process before it reads keys. After that, other
@@ -63,8 +61,8 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     };
     let file = File::open(path).map_err(failed)?;
     let warning = judge(path, &file.metadata().map_err(failed)?)?;
-    // The text never becomes longer than its capacity. Otherwise it would be
-    // copied, and the old copy would leave keys in memory.
+    // The string never outgrows this capacity. A reallocation would leave a copy of the
+    // keys in memory.
     let mut text = Zeroizing::new(String::with_capacity(2 * FILE_BYTES_MAX));
     file.take(FILE_BYTES_MAX as u64)
         .read_to_string(&mut text)
@@ -79,13 +77,13 @@ pub(crate) fn read(path: &Path) -> KeyFile {
 pub(crate) fn read_again(path: &Path) -> Option<KeyFile> {
     match std::fs::metadata(path) {
         Ok(found) if !found.file_type().is_file() => None,
-        // If this was an error, `read` explains it.
+        // If `metadata` failed, `read` reports the error.
         Ok(_) | Err(_) => Some(read(path)),
     }
 }
 
-/// Checks what other users can do. Returns an error if they can write the file.
-/// Returns a warning if they can read it, or if it belongs to another user.
+/// Checks the permissions of the key file. Returns an error if other users can write
+/// the file. Returns a warning if they can read it, or if it belongs to another user.
 fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     let place = path.display();
     let Some(mode) = permissions(found) else {

@@ -13,8 +13,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-/// If another program uses the port at the new address: the time until the next
-/// attempt. It becomes longer later.
+/// The first retry delay if another program uses the port at the new address. The delay
+/// doubles with each attempt.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
@@ -23,8 +23,8 @@ pub(crate) struct Listeners {
     what: &'static str,
     pub(crate) address: SocketAddr,
     pub(crate) first: TcpListener,
-    /// A second listener on the loopback address of this host. `None` if the first
-    /// one is already there.
+    /// A second listener, on the loopback address. `None` if the first listener is
+    /// bound to loopback or to all addresses.
     pub(crate) home: Option<TcpListener>,
 }
 

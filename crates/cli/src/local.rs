@@ -1,8 +1,8 @@
 //! Local: finds the nodes of this host, for commands without an address.
 //!
-//! The first node of a host has the usual client port, and further nodes have the
-//! ports after it. So if no node listens at the usual port, the command tries the
-//! next ones that are in use. The kernel lists these ports. If a port is also bound
+//! The first node on a host has the default client port, and further nodes have the
+//! ports after it. So if no node listens on the default port, the command tries the
+//! next ports that are in use. The kernel lists these ports. If a port is also bound
 //! for UDP, it is the peer port of a node, and not a client port.
 
 use std::collections::BTreeSet;
@@ -13,14 +13,13 @@ use std::time::Duration;
 use crate::stderr;
 use crate::text::Text;
 
-/// How many ports after the usual one are tried. Ports with higher numbers probably
-/// belong to other programs.
+/// How many ports after the default port are tried. Higher ports probably belong to other programs.
 const PORTS_MAX: u16 = 32;
 /// How long to wait for a connection on this host. Normally it takes much less
 /// time.
 const ANSWER_MAX: Duration = Duration::from_millis(200);
 
-/// The address of the node that has the usual client port.
+/// The address of the node that has the default client port.
 pub(crate) fn usual() -> String {
     address(client_port())
 }
@@ -30,8 +29,8 @@ pub(crate) fn health() -> String {
     address(port("DUI_HEALTH_PORT", 8888))
 }
 
-/// The address of a node on this host. If the usual port is not in use, it is that
-/// of another node, and stderr says so.
+/// The address of a node on this host. If nothing listens on the default port, returns
+/// the address of another local node, and writes a notice to stderr.
 pub(crate) fn any() -> String {
     let usual = client_port();
     let place = (Ipv4Addr::LOCALHOST, usual).into();
@@ -45,8 +44,8 @@ pub(crate) fn any() -> String {
     address(usual)
 }
 
-/// The addresses of all nodes on this host. Some of them may belong to other
-/// programs, because the kernel's lists do not always show the difference.
+/// The addresses of all nodes on this host. Some addresses may belong to other programs,
+/// because the kernel's socket tables do not always distinguish them from nodes.
 pub(crate) fn all() -> Vec<String> {
     let usual = client_port();
     let ports = [usual].into_iter().chain(others(usual));
@@ -61,8 +60,8 @@ fn client_port() -> u16 {
     port("DUI_CLIENT_PORT", 7777)
 }
 
-/// The port from this variable, or the default. In a container, the variable may
-/// have set the port of the node, and this process has the same variable.
+/// The port from this environment variable, or `default`. In a container, this process
+/// has the same environment as the node, so it finds the port that the node uses.
 fn port(variable: &str, default: u16) -> u16 {
     let port = std::env::var(variable).ok();
     port.and_then(|port| port.parse().ok()).unwrap_or(default)
@@ -71,23 +70,22 @@ fn port(variable: &str, default: u16) -> u16 {
 /// The client ports of other nodes. The lowest one comes first.
 fn others(usual: u16) -> Vec<u16> {
     let near = usual.saturating_add(1)..=usual.saturating_add(PORTS_MAX);
-    // If these files cannot be read, only the usual port is tried.
+    // If these files cannot be read, only the default port is tried.
     let bound = |file: &str| ports(&read_to_string(file).unwrap_or_default());
     let (tcp, udp) = (bound("/proc/net/tcp"), bound("/proc/net/udp"));
     let clients = tcp.difference(&udp).copied();
     clients.filter(|port| near.contains(port)).collect()
 }
 
-/// Reads a table of the kernel. Returns the ports that are open on loopback.
+/// Parses a socket table such as `/proc/net/tcp`. Returns the ports that are open on loopback.
 fn ports(table: &str) -> BTreeSet<u16> {
-    /// `TCP_LISTEN`, and `TCP_CLOSE`. The second one is the state of UDP sockets
-    /// that are not connected.
+    /// `TCP_LISTEN` and `TCP_CLOSE`. Unconnected UDP sockets have the state `TCP_CLOSE`.
     const STATES: [&str; 2] = ["0A", "07"];
     let port = |line: &str| {
         let mut fields = line.split_whitespace().skip(1);
         let (ip, port) = fields.next()?.split_once(':')?;
         let state = fields.nth(1)?;
-        // The bytes of the address have the same order as numbers on this machine.
+        // The kernel prints the address as an integer in native byte order.
         let ip = Ipv4Addr::from(u32::from_str_radix(ip, 16).ok()?.to_ne_bytes());
         let fits = STATES.contains(&state) && (ip.is_loopback() || ip.is_unspecified());
         let port = u16::from_str_radix(port, 16).ok()?;

@@ -1,6 +1,6 @@
 //! Log: writes one line for each event to stderr, for people or for programs.
 //!
-//! To write a line takes little time, and never waits: see [`crate::stderr`].
+//! Writing a line is fast, and never blocks: see [`crate::stderr`].
 
 use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
@@ -17,11 +17,11 @@ use crate::text::{escape, push_json};
 use crate::time;
 
 const VALUE_CHARS_MAX: usize = 400;
-/// The first size of the buffer for a line. Most lines are shorter.
+/// The initial capacity of the buffer for a line. Most lines are shorter.
 const LINE_BYTES: usize = 512;
 
-/// The target of lines that are written at every level. The program that has
-/// started the node relies on `ready`.
+/// The `tracing` target for lines that are written at every log level. For example, the
+/// program that started the node relies on the line `ready`.
 pub(crate) const ALWAYS: &str = "dui::always";
 
 /// The name of the node in this process. It is added to JSON lines.
@@ -48,14 +48,13 @@ impl Log {
         Self { format, level }
     }
 
-    /// Uses this log for the whole process, if there is none yet.
+    /// Installs this log for the whole process, unless the process already has a log.
     pub(crate) fn install(&self) {
         stderr::tell_dropped_by(match self.format {
             LogFormat::Json => |count| dropped(LogFormat::Json, count),
             LogFormat::Text => |count| dropped(LogFormat::Text, count),
         });
-        // This can only fail if the process already has a log. Then all lines go
-        // there.
+        // This fails only if the process already has a log. Then all lines go to that log.
         let _ = tracing::subscriber::set_global_default(self.clone());
     }
 
@@ -69,8 +68,8 @@ impl Log {
 impl Subscriber for Log {
     fn enabled(&self, of: &Metadata<'_>) -> bool {
         let shown = self.level.load(Relaxed);
-        // Show only warnings and errors of libraries. Show nothing of the Raft
-        // library, because the node itself logs what is important.
+        // From libraries, show only warnings and errors. From the Raft library, show
+        // nothing, because the node itself logs the important Raft events.
         let theirs = of.target().starts_with("openraft");
         let ours = of.target().starts_with("dui") || (*of.level() <= Level::WARN && !theirs);
         of.target() == ALWAYS || (ours && rank(*of.level()) <= shown)
@@ -218,8 +217,8 @@ fn dropped(format: LogFormat, count: u64) -> String {
     line(format, Level::WARN, &fields)
 }
 
-/// The time as RFC 3339 in UTC, with microseconds. So the lines of several nodes
-/// can be sorted by it.
+/// Formats a timestamp as RFC 3339 in UTC, with microseconds. So the lines of several
+/// nodes can be sorted by their timestamps.
 fn stamp(time: Timestamp) -> String {
     format!("{time:.6}")
 }

@@ -60,9 +60,9 @@ use args::{Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, Token
 use failure::Failure;
 use text::Text;
 
-/// mimalloc is used for two reasons: one thread often frees memory that another one
-/// has allocated, and entries stay in memory for a long time. With the allocator of
-/// the system, a put takes a quarter more time.
+/// mimalloc is used for two reasons: one thread often frees memory that another thread
+/// has allocated, and entries stay in memory for a long time. With the system
+/// allocator, a put takes 25 % longer.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -75,17 +75,17 @@ fn main() {
     if let Err(failure) = free_files::check(&command) {
         end(Err(failure));
     }
-    // Use one thread: a node mostly waits, and each further thread takes memory.
-    // Check for packets often. Under load, each step of a task takes some time, and
-    // probes must not wait for sixty steps.
+    // Use one thread: a node mostly waits, and each further thread takes memory. Poll
+    // for I/O often. Under load, each poll of a task takes some time, and probes must
+    // not wait for sixty task polls.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .event_interval(8)
         .max_io_events_per_tick(256)
         .enable_all()
         .build();
     match runtime {
-        // The process ends inside of `end`. Otherwise, the runtime would be
-        // dropped. That would wait for operations on files, which may never end.
+        // The process exits inside `end`, so the runtime is never dropped. Dropping the
+        // runtime would wait for file operations, which may never finish.
         Ok(runtime) => end(runtime.block_on(start(command))),
         Err(error) => end(Err(Failure::failed(format!("cannot start: {error}")))),
     }
@@ -131,9 +131,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Managers(args) => ask::managers(args).await,
         Command::Why(args) => ask::why(args).await,
         Command::Watch(args) => {
-            // With --exec, only the commands of the user write to stdout. They must
-            // not run longer than the watch. So the watch continues if stdout is
-            // closed.
+            // With --exec, only the user's commands write to stdout. These commands
+            // must not outlive the watch. So the watch continues if stdout is closed.
             let writes = args.handlers.exec.is_none();
             while_read(writes, ask::watch(args)).await
         }
@@ -182,8 +181,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Runs a command that prints more and more output. If the program that reads
-/// stdout closes it, the command ends without an error.
+/// Runs a command. If `endless` is true, the command prints output continuously. Then
+/// it stops without an error when the program that reads stdout closes it.
 async fn while_read<T: Default>(
     endless: bool,
     command: impl Future<Output = Result<T, Failure>>,

@@ -1,11 +1,11 @@
-//! Parent: starts commands that end when this process dies.
+//! Parent: starts commands that are killed when this process dies.
 //!
-//! This is done in two steps. First, this binary starts itself again as a child.
-//! The child asks the system to kill it when its parent dies. Otherwise, the
-//! command could continue without supervision. The child also unblocks all signals,
-//! because it has inherited the blocked signals of this process. Without that,
-//! SIGTERM would have no effect on the command. If this process has raised its limit of
-//! open files, the child lowers the limit again. Then the child becomes the command.
+//! This is done in two steps. First, this binary starts itself again as a child. The
+//! child asks the kernel to kill it when its parent dies. Otherwise, the command could
+//! continue without supervision. The child also unblocks all signals, because it has
+//! inherited the signal mask of this process. Without that, SIGTERM would have no
+//! effect on the command. If this process has raised its limit of open files, the child
+//! lowers the limit again. Second, the child calls `exec` to become the command.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -20,7 +20,8 @@ use tokio::process::Command;
 
 use crate::failure::Failure;
 
-/// The soft limit of open files for commands, if this process has a higher one.
+/// The original soft limit of open files, which commands get. It is set when this
+/// process raises its own limit.
 static FILES: OnceLock<u64> = OnceLock::new();
 
 /// Raises the limit of open files for this process, but not for its commands.
@@ -45,8 +46,8 @@ pub(crate) fn child(command: impl IntoIterator<Item: AsRef<OsStr>>) -> Command {
     child
 }
 
-/// Replaces this process by the command. Returns only if that fails. `files`: the
-/// soft limit of open files for the command.
+/// Replaces this process with the command (`exec`). Returns only if that fails. `files`
+/// is the soft limit of open files for the command.
 pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsString]) -> Failure {
     if let Err(failure) = end_with(parent, Signal::SIGKILL) {
         return failure;

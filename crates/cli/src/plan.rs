@@ -27,8 +27,8 @@ pub(crate) fn options(
         Place::Auto => false,
     };
     let pod_ip = match pod_ip.filter(|text| !text.is_empty()) {
-        // This variable was set for the program that has started this process. If
-        // `bind` alone decides the address, ignore it.
+        // If `bind` alone decides the address, ignore `POD_IP`. The variable was set
+        // for the program that started this process.
         Some(_) if bind_decides && advertise.is_none() => None,
         Some(text) => Some(text.parse().map_err(|_| {
             format!(
@@ -82,7 +82,7 @@ pub(crate) fn name_of_container() -> Option<NodeName> {
     name.trim().parse().ok()
 }
 
-/// Converts a port, and stores whether the user has set it.
+/// Converts a port setting. The result records whether the user set the port.
 pub(crate) fn port(setting: &Sourced<PortNumber>) -> Port {
     let PortNumber(number) = setting.value;
     Port {

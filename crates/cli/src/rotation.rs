@@ -1,13 +1,13 @@
 //! Rotation: replaces the keys of a running node when its key file changes.
 //!
-//! The file is read every few seconds, and its keys are compared with the last
-//! ones. The time of the file is ignored. Editors, copies and the symbolic links of
-//! Kubernetes change files in different ways, and the time does not always show
-//! that. SIGHUP makes the node read the file at once.
+//! The file is read every few seconds, and its keys are compared with the previous
+//! keys. The modification time of the file is ignored. Editors, copy tools and the
+//! symbolic links of Kubernetes change files in different ways, and the modification
+//! time does not always show the change. SIGHUP makes the node read the file at once.
 //!
-//! Another program may be writing the file in this moment. A part of it can also be
-//! a valid file. So a change counts only if two reads return the same keys. If the
-//! new file cannot be used, the node keeps its keys.
+//! Another program may be writing the file while the node reads it. A partly written
+//! file can also be valid. So a change counts only if two reads return the same keys.
+//! If the new file cannot be used, the node keeps its keys.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -33,8 +33,8 @@ pub(crate) async fn follow(handle: Handle, path: PathBuf, mut signals: Signals) 
     loop {
         tokio::select! {
             () = sleep(LOOK_INTERVAL) => {}
-            // The user expects an answer, even if the file has the same error as
-            // before.
+            // After SIGHUP, the user expects a log line, even if the file has the same
+            // error as before.
             () = signals.reload() => last = None,
         }
         let Some(seen) = settled(&path, last.as_ref()).await else {
@@ -62,11 +62,11 @@ async fn settled(path: &Path, last: Option<&KeyFile>) -> Option<KeyFile> {
     Some(seen)
 }
 
-/// Reads the file in another thread, because the file system might not answer.
+/// Reads the file in another thread, because the file system might hang.
 async fn read(path: &Path) -> Option<KeyFile> {
     let path = path.to_owned();
     let read = spawn_blocking(move || keys::read_again(&path)).await;
-    // An error means that the process is ending.
+    // An error means that the process is exiting.
     read.ok().flatten()
 }
 

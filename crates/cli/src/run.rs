@@ -1,14 +1,13 @@
 //! Run: `dui run` starts a node, and runs it until it has left the cluster.
 //!
-//! The order of the steps matters. First come the signals, then the settings, the
-//! sockets, the node, and the API. `ready` is logged after all ports accept
-//! connections. At the end, the node is first marked as not ready. Then it waits
-//! for its drain time. After that it leaves, while streams and requests finish, and
-//! closes its ports.
+//! The order of the steps matters. The start sets up the signals first, and then the settings,
+//! the sockets, the node, and the API. `ready` is logged after all ports accept connections. At
+//! shutdown, the node is first marked as not ready. Then it waits for its drain time. After
+//! that, it leaves the cluster while streams and requests finish. Finally, it closes its ports.
 //!
-//! A file may be a pipe to which nobody writes, or on a disk that does not answer.
-//! So other threads read and write files, and there is a time limit for each of
-//! them. Therefore, signals always have an effect.
+//! File I/O can hang: a file may be a pipe without a writer, or its disk might not
+//! respond. So other threads read and write files, and each of these operations has a
+//! time limit. This way, signals always have an effect.
 
 use std::hint::black_box;
 use std::net::SocketAddr;
@@ -45,8 +44,8 @@ use crate::{handler, keys, plan, rotation, stderr, supervisor};
 const LEAVE_MARGIN: Duration = Duration::from_millis(500);
 /// How long a node keeps memory that it no longer needs.
 const UNUSED_MEMORY_KEPT: Duration = Duration::from_secs(30);
-/// A number of bytes that no process can have. It is small enough that the
-/// allocator tries to find them.
+/// An allocation size that no process can get. It is still small enough that the
+/// allocator really tries to allocate it.
 const MORE_THAN_THERE_IS: usize = 1 << 47;
 /// How long to wait for the last writes.
 const LAST_WRITE: Duration = Duration::from_secs(1);
@@ -56,8 +55,8 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     let (mut signals, mut held) = Signals::hold(Children::Orphans)?;
     let no_log = |error| Failure::failed(format!("cannot write a log: {error}"));
     stderr::hold().map_err(no_log)?;
-    // These two threads would make the time until `ready` a fifth longer. So they start
-    // after that, or as soon as the start has to wait.
+    // Starting the signal thread and the log thread here would delay `ready` by 20 %.
+    // So they start after `ready`, or as soon as the start has to wait for something.
     let mut start_threads = || {
         held.release()
             .and_then(|()| stderr::start().map_err(no_log))
@@ -77,7 +76,7 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     let opened = tokio::select! {
         biased;
         opened = open(&args) => opened?,
-        // The node has not contacted other nodes yet, so it can end at once.
+        // The node has not contacted other nodes yet, so it can exit at once.
         code = stopped => return code,
     };
     let Some((node, settings, log)) = opened else {
@@ -97,16 +96,16 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     });
     let code = node.serve(&mut signals, &settings).await;
     if let Some(handler) = handler {
-        // Normally, this task has already ended. Only if the node has stopped by
-        // itself, it may still run.
+        // Normally, this task has already finished. It can still be running only if the
+        // node stopped by itself.
         let _ = tokio::time::timeout(LAST_WRITE, handler).await;
     }
     code
 }
 
-/// Makes the allocator return unused memory to the system. It does this when an
-/// allocation fails. Otherwise, it only does it after 10,000 searches for a page,
-/// and an idle node needs hours for that.
+/// Makes the allocator return unused memory to the system, by requesting an impossible
+/// allocation. The allocator returns memory when an allocation fails. Otherwise, it returns
+/// memory only after 10,000 searches for a page, which takes hours on an idle node.
 async fn give_memory_back() {
     loop {
         tokio::time::sleep(UNUSED_MEMORY_KEPT).await;
@@ -131,8 +130,8 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
     }
     let mut settings = loaded.settings;
     if loaded.key.is_some() {
-        // The node uses the keys in the variable. So its keys must not change when
-        // the file changes.
+        // The node uses the keys from `DUI_KEY`. So its keys must not change when the
+        // key file changes.
         settings.key_file.value = None;
     }
     let log = Log::new(settings.log_format.value, settings.log_level.value);
@@ -158,8 +157,8 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
     }
 }
 
-/// How many of the connections of the client port can be watches. The others are
-/// reserved for short requests.
+/// How many connections of the client port can be used for watches. The other
+/// connections are reserved for short requests.
 fn watchers_max(connections: usize) -> usize {
     connections / 3 * 2
 }
@@ -185,9 +184,9 @@ async fn settings(args: &Arc<RunArgs>) -> Result<Loaded, Failure> {
     read(args.start.config.is_some(), move || loaded(&args)).await
 }
 
-/// Calls a function that reads settings. If one of them is a file, another thread
-/// calls it, because the file might not answer. Most nodes have no such file, and a
-/// thread would make their start 10 % longer.
+/// Calls a function that reads settings. If the function reads a file (`has_file`), it
+/// runs in another thread, because the read might hang. Most nodes have no such file,
+/// and a thread would make their start 10 % longer.
 async fn read<T: Send + 'static>(
     has_file: bool,
     read: impl FnOnce() -> Result<T, Failure> + Send + 'static,
@@ -206,8 +205,7 @@ fn refused(settings: &Settings, problem: String) -> Failure {
         (LogFormat::Text, None) => Failure::config(problem),
         (LogFormat::Text, Some(remedy)) => Failure::config(format!("{problem}\n{remedy}")),
         (LogFormat::Json, remedy) => {
-            // If a program reads the log as JSON, this line must tell it
-            // everything.
+            // A program may read the log as JSON, so this one line must contain the whole error.
             tracing::error!(target: ALWAYS, event = "start_failed", reason = problem, remedy);
             Failure::config("")
         }
@@ -242,15 +240,15 @@ struct Opened {
     probes: Listeners,
     /// The discovery providers, as text for people.
     discovery: String,
-    /// The token file, and its tokens. They are missing if the file is not valid.
+    /// The token file, and its tokens. The tokens are `None` if the file is not valid.
     tokens: Option<(TokenFile, Option<Tokens>)>,
     /// The files for TLS, and the settings from them.
     tls: Option<(TlsFiles, Tls)>,
 }
 
 impl Opened {
-    /// Opens all ports and starts the node. This can be cancelled, because other
-    /// nodes learn of this node only after it has returned.
+    /// Opens all ports and starts the node. This function is safe to cancel, because
+    /// other nodes learn of this node only after the function has returned.
     async fn open(settings: &Settings, keys: Keyring) -> Result<Self, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         if let Some(reason) = settings.handler.value.as_ref().and(handler::refusal()) {
@@ -291,8 +289,8 @@ impl Opened {
     }
 }
 
-/// Serves a port at the node's address, and also on loopback. Ends when the future
-/// that `end` creates resolves.
+/// Serves a port at the node's address, and also on loopback. `end` creates a future,
+/// and the server stops when that future resolves.
 async fn serve<E: Future<Output = ()>>(
     port: dui_api::Port,
     at: Listeners,
@@ -453,12 +451,11 @@ impl Running {
             let already = status.is_ok_and(|status| status.leaving);
             (already, self.handle.leave().await)
         };
-        // The node limits this time itself. But it might wait for a disk that does
-        // not answer, so there is another limit here.
+        // The node applies `leave_timeout` itself. But the node might be blocked by a
+        // disk that hangs, so there is a second timeout here.
         let left = async { tokio::join!(leave, finish).0 };
         let left = tokio::time::timeout(leave_timeout + LEAVE_MARGIN, left).await;
-        // Write everything that is not on disk yet. The disk might not answer, so
-        // there is a time limit.
+        // Write everything that is not on disk yet. The disk might hang, so there is a timeout.
         let _ = tokio::time::timeout(LAST_WRITE, self.node.stop()).await;
         match left {
             // An earlier request to leave has already reported its result.
@@ -493,7 +490,7 @@ async fn locate(settings: &Settings, keys: Keyring) -> Result<Location, String> 
     options.locate().await.map_err(|error| error.to_string())
 }
 
-/// Reads the settings again each time the user wants that. Only the log level can
+/// Reads the settings again on each reload request (SIGHUP). Only the log level can
 /// change while a node runs.
 async fn reload(args: Arc<RunArgs>, log: Log, mut signals: Signals) {
     loop {
@@ -517,8 +514,7 @@ fn listen(what: &'static str, bind: HostIp, port: Port) -> Result<Listeners, Str
     Ok(listeners)
 }
 
-/// Logs the new port if it is not the usual one, because users expect the node
-/// there.
+/// Logs the bound port if it differs from the configured port, where users expect the node.
 fn tell_move(what: &str, port: Port, bound: SocketAddr) {
     if port.number != 0 && bound.port() != port.number {
         tracing::info!(

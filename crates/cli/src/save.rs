@@ -1,4 +1,4 @@
-//! Save: replaces a whole file, or leaves it unchanged.
+//! Save: replaces a file atomically. The file is either replaced completely or left unchanged.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -8,16 +8,15 @@ use std::path::{Path, PathBuf};
 /// Writes a file. On return it is durable, and only its owner can read it.
 ///
 /// # Errors
-/// The error of the system. Then the file has not changed.
+/// The I/O error. In this case, the file has not changed.
 pub(crate) fn save(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut draft = Draft::new(file)?;
     draft.write(bytes)?;
     draft.finish()
 }
 
-/// A new file that is not complete yet. It has a temporary name beside the file that it will
-/// replace. If it is dropped before [`Self::finish`], it is removed, and the other file has
-/// not changed.
+/// A temporary file that will replace a target file in the same directory. If the draft is dropped
+/// before [`Self::finish`], the temporary file is removed, and the target file does not change.
 pub(crate) struct Draft {
     contents: File,
     temporary: PathBuf,
@@ -25,7 +24,7 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// Begins a file that will have this path. Only its owner can read it.
+    /// Creates the temporary file that will replace `file`. Only its owner can read it.
     ///
     /// # Errors
     /// The error of the system.
@@ -49,8 +48,8 @@ impl Draft {
             if error.kind() != io::ErrorKind::AlreadyExists {
                 return Err(error);
             }
-            // An earlier process with the same id has left this file when it was
-            // killed. If it is a link, only the link is removed.
+            // An earlier process with the same PID was killed and left this file
+            // behind. If the file is a link, only the link is removed.
             fs::remove_file(&temporary)?;
             options.open(&temporary)
         });
@@ -69,7 +68,7 @@ impl Draft {
         self.contents.write_all(bytes)
     }
 
-    /// Gives the file its name. On return it is durable.
+    /// Renames the temporary file to the target path. On return, the file is durable.
     ///
     /// # Errors
     /// The error of the system.

@@ -1,8 +1,8 @@
-//! Screen: writes text or data to stdout. It can also show a *picture*: text that
-//! is replaced on a terminal when it changes.
+//! Screen: writes text or data to stdout. It can also show a *picture*: text that a
+//! terminal redraws in place when the text changes.
 //!
-//! Colours and movements of the cursor are used only on terminals. Other output is
-//! plain text of at most 80 columns. Only a picture must fit on the screen.
+//! Colours and cursor movements are used only on terminals. Other output is plain text of
+//! at most 80 columns. A picture must fit on the screen, but other text can be longer.
 
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -84,16 +84,16 @@ impl Screen {
         Ok(self.print(&text)?)
     }
 
-    /// Writes bytes unchanged. Only use this for output of dui itself, or if a
-    /// program reads it.
+    /// Writes bytes without escaping. Use this only if dui itself generated the bytes,
+    /// or if a program reads them.
     pub(crate) fn write(&self, bytes: &[u8]) -> io::Result<()> {
         let mut stdout = io::stdout().lock();
         stdout.write_all(bytes)?;
         stdout.flush()
     }
 
-    /// Shows a picture. On a terminal, it replaces the last one. Otherwise, it is
-    /// written after an empty line. If the terminal has too few lines, the end of
+    /// Shows a picture. On a terminal, it replaces the previous picture. Otherwise, it
+    /// is written after an empty line. If the terminal has too few lines, the end of
     /// `body` is cut, and `foot` stays.
     pub(crate) fn draw(&mut self, body: &Text, foot: &Text) -> io::Result<()> {
         let text = self.redraw(body, foot);
@@ -130,9 +130,9 @@ impl Screen {
     }
 }
 
-/// Resolves when the program that reads stdout has closed it. Otherwise, a command
-/// that waits for events would only notice this when it writes the next event.
-/// There may never be one, and a command with `| head -1` would not end.
+/// Resolves when the program that reads stdout has closed it. Without this, a command
+/// that waits for events would notice the closed pipe only when it writes the next
+/// event. That event may never come, so a command with `| head -1` would not exit.
 pub(crate) async fn abandoned() {
     while !closed(io::stdout()) {
         tokio::time::sleep(Duration::from_millis(500)).await;

@@ -1,5 +1,5 @@
-//! Self-signed: creates an authority, and certificates for a node and a client, to
-//! try TLS.
+//! Self-signed: creates a certificate authority, and certificates for a node and a
+//! client, so that users can try out TLS.
 //!
 //! The key of the authority is not stored. So nobody can create another certificate
 //! that these nodes or clients accept.
@@ -35,8 +35,8 @@ const LINE_CHARS: usize = 64;
 /// Writes all files to the directory `out`. Returns the commands that use them.
 ///
 /// # Errors
-/// If a name is not a host, or if a file exists or cannot be written. Then there are no
-/// new files.
+/// If a name is not a valid host, or if a file exists or cannot be written. In these
+/// cases, no new files are left behind.
 pub(crate) fn make(names: &[String], out: &Path) -> Result<Text, Failure> {
     if let Some(name) = names.iter().find(|name| !is_host(name)) {
         let problem = format!("--name '{name}': give a host name or an IP address");
@@ -53,7 +53,7 @@ pub(crate) fn make(names: &[String], out: &Path) -> Result<Text, Failure> {
     made.map_err(|error| Failure::failed(format!("cannot create {}: {error}", out.display())))?;
     for (count, (name, text)) in files.iter().enumerate() {
         if let Err(problem) = create(&out.join(name), text) {
-            // The files belong together, so the ones before this one are useless.
+            // The files work only together, so remove the files that were already written.
             for (made, _) in &files[..count] {
                 let _ = fs::remove_file(out.join(made));
             }
@@ -119,8 +119,8 @@ fn files(hosts: Vec<String>) -> Result<Vec<File>, rcgen::Error> {
     ])
 }
 
-/// The data of a certificate. It is valid for a year. The year begins yesterday,
-/// because clocks differ.
+/// The parameters of a certificate that is valid for a year. Its validity begins one
+/// day in the past, because clocks differ.
 fn params(name: &str, hosts: Vec<String>) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name.push(DnType::CommonName, name);

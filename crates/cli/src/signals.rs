@@ -1,13 +1,11 @@
-//! Signals: converts the signals of the system to requests to leave or to reload.
+//! Signals: converts Unix signals to requests to leave or to reload.
 //!
-//! All threads block the signals, and one separate thread waits for them. So
-//! signals work even if other threads are blocked, for example by a key file that
-//! is a pipe, or by a disk that does not answer. The separate thread also ends the
-//! process at the second signal.
+//! All threads mask the signals, and one separate thread waits for them. So signals work
+//! even if other threads hang, for example on a key file that is a pipe, or on a disk that
+//! does not respond. The separate thread also exits the process at the second signal.
 //!
-//! In a container, this process may have the id 1. Then the kernel ignores signals
-//! for which there is no handler. But a blocked signal is stored until a thread
-//! reads it.
+//! In a container, this process may be PID 1. Then the kernel ignores signals that have
+//! no handler. But a masked signal stays pending until a thread reads it.
 
 use std::fmt::Display;
 use std::process;
@@ -25,16 +23,16 @@ use crate::stderr;
 /// after SIGQUIT.
 const QUIT: i32 = 131;
 
-/// If a second signal arrives so soon after the first one, it does not count. For
-/// example, `timeout` sends a signal to its child, and then to the whole process
-/// group. The user has only sent one signal.
+/// A second signal is ignored if it arrives within this time after the first signal.
+/// For example, `timeout` sends a signal to its child, and then to the whole process
+/// group, although the user sent only one signal.
 const ECHO: Duration = Duration::from_millis(50);
 
 /// How long to wait until the last lines of the log are written, if the process
 /// ends at once.
 const LAST_LINES: Duration = Duration::from_millis(100);
 
-/// Tells other tasks which requests have arrived.
+/// Notifies other tasks of requests to leave or to reload.
 #[derive(Clone)]
 pub(crate) struct Signals {
     leave: watch::Receiver<bool>,
@@ -44,17 +42,16 @@ pub(crate) struct Signals {
 /// Whether this process starts other processes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Children {
-    /// This process starts no others. If its id is 1, it gets all processes whose
-    /// parent has ended, and must wait for them.
+    /// This process starts no other processes. If it is PID 1, it inherits all orphaned
+    /// processes, and must reap them.
     Orphans,
-    /// This process waits itself for the processes that it has started.
+    /// This process starts other processes, and the code that starts them waits for them.
     Own,
 }
 
 impl Signals {
-    /// Begins to handle the signals of this process. Call this before anything can
-    /// block, and before there is a second thread, because threads inherit the
-    /// blocked signals.
+    /// Begins to handle the signals of this process. Call this before anything can block.
+    /// Also call it before there is a second thread, because threads inherit the signal mask.
     ///
     /// # Errors
     /// An error of the system.
@@ -64,13 +61,13 @@ impl Signals {
         Ok(signals)
     }
 
-    /// The same as [`Self::install`], but signals wait until [`Held::release`].
+    /// The same as [`Self::install`], but signals stay pending until [`Held::release`].
     ///
     /// # Errors
     /// An error of the system.
     pub(crate) fn hold(children: Children) -> Result<(Self, Held), Failure> {
-        // If the id of this process is not 1, only the code that has started a
-        // process waits for it.
+        // Only PID 1 reaps orphans. In any other process, the code that started a child
+        // waits for that child.
         let reaps = children == Children::Orphans && process::id() == 1;
         let hang_up_leaves = has_terminal() && !hang_up_is_ignored();
         let mut awaited = SigSet::from_iter([
@@ -98,7 +95,7 @@ impl Signals {
         Ok((signals, Held(Some((waiter, awaited)))))
     }
 
-    /// Resolves when the process must leave its cluster and end.
+    /// Resolves when the process must leave its cluster and exit.
     pub(crate) async fn leave(&mut self) {
         // An error means that the thread has ended, so there will be no request.
         if self.leave.wait_for(|leave| *leave).await.is_err() {
@@ -115,7 +112,7 @@ impl Signals {
     }
 }
 
-/// The thread for signals, before it has started. Until then, the kernel stores them.
+/// The signal thread before it has started. Until it starts, signals stay pending in the kernel.
 pub(crate) struct Held(Option<(Waiter, SigSet)>);
 
 impl Held {
@@ -160,8 +157,8 @@ impl Waiter {
         }
     }
 
-    /// Handles a signal to end. The first one lets the process leave, and the
-    /// second one ends the process at once.
+    /// Handles a termination signal. The first signal makes the process leave
+    /// gracefully. The second signal exits the process at once.
     fn leave(&mut self, signal: Signal) {
         match self.leaving_since {
             None => {
@@ -174,7 +171,7 @@ impl Waiter {
     }
 }
 
-/// Ends the process, even if other threads are blocked.
+/// Exits the process, even if other threads are blocked.
 fn end(code: i32) -> ! {
     stderr::finish(LAST_LINES);
     process::exit(code)

@@ -1,15 +1,15 @@
 //! Stderr: writes the log lines of a running node, in a separate thread.
 //!
-//! A write to stderr may never end, for example if nobody reads the pipe, or if the
-//! disk does not answer. The node must not wait for it. So each line is added to a
-//! queue with a limit, and one thread writes the lines. If the queue is full, lines
-//! are dropped. Later, a line with their number is written in their place.
+//! A write to stderr can block forever, for example if nobody reads the pipe, or if the
+//! disk hangs. The node must not wait for such a write. So each line is added to a
+//! bounded queue, and one thread writes the lines. If the queue is full, lines are
+//! dropped. Later, the thread writes a line that says how many lines were dropped.
 //!
-//! To wake the thread takes more time than to write a line. So after a few writes
-//! in quick succession, the thread waits for more lines before each write.
+//! Waking the thread takes more time than writing a line. So after a few writes in
+//! quick succession, the thread waits for more lines before each write.
 //!
-//! A node starts the thread only when it is ready. Until then, a pipe gets the lines
-//! directly if it has room for them. All other lines wait in the queue.
+//! A node starts the thread only when the node is ready. Until then, lines are written
+//! directly if stderr is a pipe that has room for them. All other lines wait in the queue.
 //!
 //! If a disk is full, it may accept only a part of a line. The thread writes the
 //! rest when there is space again. So every line is complete in the end.
@@ -26,15 +26,15 @@ use nix::fcntl::OFlag;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 
-/// The size of the queue, which is enough for some thousand lines. The thread may
-/// have as many lines that are not written yet.
+/// The size of the queue, which is enough for a few thousand lines. The thread can hold
+/// the same amount of unwritten lines in its own buffer.
 const QUEUE_BYTES_MAX: usize = 512 * 1024;
 /// The size of one write. It is PIPE_BUF: a pipe accepts this many bytes at once,
 /// so the lines of several processes are never mixed.
 const WRITE_BYTES_MAX: usize = 4096;
 /// Time until a failed write is tried again.
 const RETRY: Duration = Duration::from_secs(1);
-/// How many writes in quick succession do not wait for more lines.
+/// How many writes can happen in quick succession before the thread begins to wait for more lines.
 const PROMPT_WRITES_MAX: u32 = 4;
 /// How long each further write waits for more lines.
 const GATHER: Duration = Duration::from_millis(200);
@@ -52,7 +52,7 @@ pub(crate) fn start() -> io::Result<()> {
     STDERR.get().map_or(Ok(()), Lines::start)
 }
 
-/// From now on, log lines cannot block this process. They may wait until [`start`].
+/// From now on, log lines cannot block this process. They may stay in the queue until [`start`].
 ///
 /// # Errors
 /// If the process has no free file descriptor.
@@ -74,8 +74,8 @@ pub(crate) fn write(line: &str) {
     }
 }
 
-/// Sets the function that creates the line about dropped lines. It gets their
-/// number.
+/// Sets the function that formats the line about dropped lines. Its argument is the
+/// count of dropped lines.
 pub(crate) fn tell_dropped_by(tell: fn(u64) -> String) {
     if let Some(lines) = STDERR.get() {
         lines.0.state().tell_dropped = tell;
@@ -105,7 +105,7 @@ struct Shared {
 struct State {
     /// The file, until the thread has started.
     file: Option<File>,
-    /// The same file until then, if it is a pipe. A write to it never waits.
+    /// If the file is a pipe, a non-blocking descriptor for it. It is used until the thread starts.
     pipe: Option<File>,
     /// The lines that the thread has not taken yet.
     queue: Vec<u8>,
@@ -117,7 +117,7 @@ struct State {
     /// Whether the process is ending. Then the thread must write the rest soon.
     ending: bool,
     ended: bool,
-    /// Whether the thread could not start. Then the process ends with this error.
+    /// Whether the thread failed to start. In that case, the process exits with that error.
     has_failed: bool,
 }
 
@@ -141,7 +141,7 @@ impl Lines {
     fn new(file: File) -> Self {
         let lines = Self(Arc::default());
         let mut state = lines.0.state();
-        // Without the pipe, the first lines only come a moment later.
+        // If this fails, the first lines are only delayed until the thread starts.
         state.pipe = own_pipe(&file).ok();
         state.file = Some(file);
         drop(state);
@@ -169,7 +169,7 @@ impl Lines {
 
     fn add(&self, line: &str) {
         let mut state = self.0.state();
-        // A pipe takes such a line completely, or not at all.
+        // A pipe write of at most PIPE_BUF bytes is atomic: it succeeds completely or not at all.
         let is_next = state.queue.is_empty() && line.len() <= WRITE_BYTES_MAX;
         if let Some(pipe) = &mut state.pipe
             && is_next
@@ -178,8 +178,8 @@ impl Lines {
             return;
         }
         let fits = state.queue.len() + line.len() <= QUEUE_BYTES_MAX || state.queue.is_empty();
-        // If lines were dropped, their number must be written before the next line.
-        // So drop this line as well.
+        // If lines were dropped, their count must be written before any later line. So
+        // drop this line as well.
         if state.dropped > 0 || !fits {
             state.dropped += 1;
             return;
@@ -213,7 +213,7 @@ impl Lines {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code can panic in the middle of a change, so the data is valid.
+        // No code panics in the middle of a change, so a poisoned mutex still has valid data.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -247,7 +247,8 @@ impl Shared {
 struct Writer {
     file: File,
     shared: Arc<Shared>,
-    /// When the writes so far would have ended if each had taken [`GATHER`].
+    /// The state of the rate limiter: the time at which all writes so far would be
+    /// finished if each write took [`GATHER`].
     paid_until: Instant,
 }
 
@@ -277,17 +278,17 @@ impl Writer {
         self.shared.done.notify_all();
     }
 
-    /// Counts a write. Returns whether there were so many lately that the
-    /// thread must wait for more lines. After a large write, it does not wait, because the
-    /// queue could overflow meanwhile.
+    /// Counts a write. Returns `true` if there were so many recent writes that the
+    /// thread must wait for more lines. After a large write, the thread does not wait,
+    /// because the queue could overflow meanwhile.
     fn gathers(&mut self, now: Instant, bytes: usize) -> bool {
         let latest = now + GATHER * PROMPT_WRITES_MAX;
         self.paid_until = latest.min(self.paid_until.max(now) + GATHER);
         self.paid_until == latest && bytes < QUEUE_BYTES_MAX / 8
     }
 
-    /// Writes all lines, even if this takes long. Returns `false` if the process
-    /// ended before that.
+    /// Writes all lines, even if this takes long. Returns `false` if a write fails
+    /// while the process is exiting.
     fn write(&mut self, mut lines: &[u8]) -> bool {
         while !lines.is_empty() {
             match self.file.write(&lines[..whole_lines(lines)]) {
@@ -308,8 +309,8 @@ impl Writer {
     }
 }
 
-/// How many bytes to write at once. These are as many lines as a pipe accepts at
-/// once, but at least one.
+/// How many bytes to write in one call: as many whole lines as a pipe accepts
+/// atomically, but at least one line.
 fn whole_lines(lines: &[u8]) -> usize {
     let ends = |bytes: &[u8]| bytes.iter().rposition(|byte| *byte == b'\n');
     let fitting = &lines[..lines.len().min(WRITE_BYTES_MAX)];
@@ -319,8 +320,8 @@ fn whole_lines(lines: &[u8]) -> usize {
         .map_or(lines.len(), |end| end + 1)
 }
 
-/// Opens the file again if it is a pipe, for writes that never wait. Other processes
-/// share the first descriptor, so its mode must not change.
+/// If the file is a pipe, opens it again in non-blocking mode. The mode of the original
+/// descriptor must not change, because other processes share it.
 fn own_pipe(file: &File) -> io::Result<File> {
     if !file.metadata()?.file_type().is_fifo() {
         return Err(ErrorKind::Unsupported.into());

@@ -44,8 +44,8 @@ async fn keep_alive(node: Handle, interval: Duration) {
     }
 }
 
-/// How long this process may be silent before the supervisor restarts it. `None` if
-/// there is no such limit.
+/// The watchdog timeout: if this process sends nothing for this long, the supervisor
+/// restarts it. `None` if there is no watchdog.
 fn watchdog_limit() -> Option<Duration> {
     let number = |name: &str| env::var(name).ok()?.parse::<u64>().ok();
     let limit = number("WATCHDOG_USEC").filter(|limit| *limit > 0)?;

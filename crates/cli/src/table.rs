@@ -1,24 +1,23 @@
 //! Table: prints rows for people, so that they fit the width of the terminal.
 //!
-//! Users compare and copy names, ids and numbers, so these are never cut. Values
-//! may be cut. Sentences continue in the next line. If the terminal is still too
-//! narrow, each row is printed in several lines.
+//! Users compare and copy names, ids and numbers, so these are never truncated. Values
+//! may be truncated. Sentences are wrapped. If the terminal is still too narrow, each
+//! row is printed on several lines.
 
 use crate::text::{Paint, Text, cut, escape, width, wrap};
 
 /// How text for people is arranged.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout {
-    /// The highest number of columns in a line. If a part must not be cut, the line
-    /// can be longer.
+    /// The maximum width of a line. A line can be wider if it has cells that must not be truncated.
     pub(crate) columns: usize,
     pub(crate) colour: bool,
-    /// Whether a row may be printed in several lines if the table is too wide. In a
-    /// pipe this is not allowed, because a program may expect each row in one line.
+    /// Whether a row may be printed on several lines if the table is too wide. In a
+    /// pipe this is not allowed, because a program may expect one line for each row.
     pub(crate) folds: bool,
 }
 
-/// A text with its colour. It also stores how the text can become shorter.
+/// The text of a table cell, its colour, and how the text can be shortened.
 #[derive(Clone, Debug)]
 pub(crate) struct Cell {
     text: String,
@@ -47,7 +46,7 @@ impl Cell {
         Self { text, paint, fit }
     }
 
-    /// A cell with a value. Its end may be cut.
+    /// A cell with a value. It may be truncated.
     pub(crate) fn value(text: impl Into<String>) -> Self {
         let fit = Fit::Cut;
         Self {
@@ -56,7 +55,7 @@ impl Cell {
         }
     }
 
-    /// A cell with sentences. They may continue in the next line.
+    /// A cell with sentences. They may be wrapped.
     pub(crate) fn prose(text: impl Into<String>) -> Self {
         let fit = Fit::Wrapped;
         Self {
@@ -87,11 +86,11 @@ impl Cell {
 
 /// The number of spaces between two columns.
 const GAP: usize = 2;
-/// The lowest width of a column with values. With less, the rest of a value would
-/// be useless.
+/// The minimum width of a column with values. In a narrower column, a truncated value
+/// would be useless.
 const VALUE_COLUMNS_MIN: usize = 8;
-/// The lowest width of a column with sentences. With less, each line would have
-/// only one word.
+/// The minimum width of a column with sentences. In a narrower column, each line would
+/// have only one word.
 const PROSE_COLUMNS_MIN: usize = 24;
 
 /// A table with a heading.
@@ -166,7 +165,7 @@ impl Table {
     }
 }
 
-/// The data of one thing, with a line for each field.
+/// A list of labelled fields, printed with one line for each field.
 #[derive(Default)]
 pub(crate) struct Record(Vec<[Cell; 2]>);
 

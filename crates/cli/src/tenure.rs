@@ -1,9 +1,9 @@
-//! Tenure: runs a command while this process has a lock.
+//! Tenure: runs a command while this process holds a lock.
 //!
-//! If no node answers any more, the lock is lost when its lease ends. When a third
-//! of the lease's time is left, the command gets SIGTERM. Just before the end, it
-//! gets SIGKILL. So the command has ended before another process gets the lock. If
-//! this process cannot send these signals, the `guard` kills the command.
+//! If no node answers any more, the lock is lost when its lease expires. When a third
+//! of the lease's TTL is left, the command gets SIGTERM. Just before the lease expires,
+//! the command gets SIGKILL. So the command has exited before another process gets the
+//! lock. If this process cannot send these signals, the `guard` kills the command.
 
 use std::env;
 use std::ffi::OsString;
@@ -24,11 +24,11 @@ use crate::guard;
 use crate::parent;
 use crate::signals::Signals;
 
-/// The command gets SIGTERM when 1 / `TERM` of the lease's time is left.
+/// The command gets SIGTERM when 1 / `TERM` of the lease's TTL is left.
 const TERM: u32 = 3;
-/// The command gets SIGKILL when 1 / `KILL` of the lease's time is left.
+/// The command gets SIGKILL when 1 / `KILL` of the lease's TTL is left.
 const KILL: u32 = 20;
-/// The guard sends SIGKILL when 1 / `GUARD` of the lease's time is left.
+/// The guard sends SIGKILL when 1 / `GUARD` of the lease's TTL is left.
 const GUARD: u32 = 40;
 
 /// The command of a user, and its limits.
@@ -51,14 +51,12 @@ enum Why {
 }
 
 impl Task<'_> {
-    /// Runs the command, and returns its exit code. If a signal has ended the
-    /// command, returns the code that a shell would return: 128 plus the number of
-    /// the signal.
+    /// Runs the command, and returns its exit code. If a signal killed the command,
+    /// returns the code that a shell would return: 128 plus the signal number.
     pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<u8, Failure> {
         let mut child = self.start(lock).map_err(failed)?;
-        // The group contains all processes that the command leaves in the
-        // background. They must end together with the command, because it loses the
-        // lock then.
+        // The group contains all background processes of the command. They must be
+        // killed when the command exits, because the lock is released then.
         let group = Group::of(&child).with_lock(lock.key());
         tokio::select! {
             // The guard must start first.
@@ -86,9 +84,8 @@ impl Task<'_> {
             }
         };
         let why = tokio::select! {
-            // If the lock is almost lost, the guard may already have killed the
-            // command. Then the lost lock is the reason, and not the exit code. So
-            // check it first.
+            // If the lock is almost lost, the guard may already have killed the command. Then
+            // we must report the lost lock, and not the exit code. So check the lock first.
             biased;
             () = lock.nearly_lost(self.ttl / TERM) => Why::Lost,
             ended = child.wait() => return Ok(code(ended.map_err(failed)?)),
@@ -99,7 +96,7 @@ impl Task<'_> {
         let killed = async {
             match why {
                 Why::Late(_) => sleep(GRACE).await,
-                // The command may continue as long as the lock is certain.
+                // The command may continue as long as this process certainly holds the lock.
                 Why::Stopped | Why::Lost => pending().await,
             }
         };

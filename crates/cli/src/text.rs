@@ -36,8 +36,8 @@ impl Text {
         Self(line + "\n")
     }
 
-    /// Creates one line of JSON. If [`escape`] would change a character, it is
-    /// written as a JSON escape. So programs read the same value.
+    /// Creates one line of JSON. A character that [`escape`] would change is written as
+    /// a JSON escape. So programs still read the original value.
     pub(crate) fn json<T: Serialize>(value: &T) -> serde_json::Result<Self> {
         let json = serde_json::to_string(value)?;
         let mut line = String::with_capacity(json.len() + 1);
@@ -100,8 +100,8 @@ impl Paint {
 
 // --- text of other programs ---
 
-/// Puts the text on one line, and makes every character visible. For example, a
-/// hidden character becomes `\n` or `\u{202e}`. A second call changes nothing.
+/// Puts the text on one line, and makes every character visible. For example, a hidden
+/// character becomes `\n` or `\u{202e}`. This function is idempotent.
 pub(crate) fn escape(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut before = ' ';
@@ -135,8 +135,8 @@ pub(crate) fn escape_lines(bytes: &[u8]) -> Text {
     Text(shown)
 }
 
-/// Adds a character to a JSON string. If it may be hidden, it is written as an
-/// escape, even if JSON does not require that.
+/// Adds a character to a JSON string. A hidden character is written as an escape, even
+/// if JSON does not require that.
 pub(crate) fn push_json(line: &mut String, c: char) {
     if !is_hidden(c) {
         return line.push(c);
@@ -158,7 +158,7 @@ fn is_hidden(c: char) -> bool {
     c.is_control() || separators || ignorable.contains(c)
 }
 
-/// After this character, the symbol before it is shown as a coloured picture.
+/// The emoji variation selector. It makes the preceding symbol appear as a coloured emoji.
 const EMOJI_STYLE: char = '\u{fe0f}';
 
 fn is_symbol(c: char) -> bool {

@@ -1,4 +1,4 @@
-//! Time: reads durations that people write, and shows ages and times.
+//! Time: parses durations that people write, and formats ages and timestamps.
 
 use std::time::{Duration, SystemTime};
 
@@ -15,7 +15,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
             let duration = span.to_duration(SpanRelativeTo::days_are_24_hours());
             duration.ok()?.try_into().ok()
         }
-        // This function also reads fractions, such as half a day.
+        // The fallback parser also accepts fractions of a day, such as `1.5d`.
         Err(_) => dui_client::parse_duration(text),
     }
 }
@@ -30,20 +30,20 @@ pub(crate) fn short(age: Duration) -> String {
     }
 }
 
-/// The time of this machine. A wrong clock may show a year after 9999. Then this
-/// returns the latest time that can be written.
+/// The current time on this machine. If a wrong clock shows a year after 9999, returns
+/// the maximum timestamp.
 pub(crate) fn now() -> Timestamp {
     SystemTime::now().try_into().unwrap_or(Timestamp::MAX)
 }
 
-/// The age of an RFC 3339 time, according to this machine's clock. It is zero if
-/// the time is in the future. `None` if the text is not a time.
+/// The age of an RFC 3339 timestamp, according to this machine's clock. The age is zero
+/// if the timestamp is in the future. Returns `None` if the string is not a timestamp.
 pub(crate) fn age(stamp: &str) -> Option<Duration> {
     let age = now().duration_since(stamp.parse().ok()?);
     Some(age.try_into().unwrap_or_default())
 }
 
-/// Shows times in one time zone. The date is added if it is not today.
+/// Formats timestamps in one time zone. The date is added if it is not today.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     zone: TimeZone,
@@ -51,8 +51,8 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// Creates a clock for the time zone of this host, or for UTC. If the time zone
-    /// is unknown, it is UTC.
+    /// Creates a clock for the time zone of this host, or for UTC. If the host's time
+    /// zone is unknown, the clock uses UTC.
     pub(crate) fn now(utc: bool) -> Self {
         let zone = if utc {
             TimeZone::UTC
@@ -62,8 +62,8 @@ impl Clock {
         Self { zone, now: now() }
     }
 
-    /// Shows an RFC 3339 time, such as `02:16:26`. If it is on another day:
-    /// `2026-11-22 02:16:26`. If the text is not a time, returns it unchanged.
+    /// Formats an RFC 3339 timestamp as `02:16:26`, or as `2026-11-22 02:16:26` if it
+    /// is not from today. If the string is not a timestamp, returns it unchanged.
     pub(crate) fn show(&self, stamp: &str) -> String {
         match stamp.parse::<Timestamp>() {
             Ok(time) => self.shown(time),

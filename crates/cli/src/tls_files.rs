@@ -25,7 +25,7 @@ use crate::signals::Signals;
 
 /// Time between two checks whether the files have changed.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long before a certificate expires there is a warning in the log.
+/// How long before a certificate expires the node logs a warning.
 const REMINDER: Duration = Duration::from_secs(7 * 86_400);
 /// The largest file that is read. A list of all public authorities has about 256
 /// KiB.
@@ -38,8 +38,7 @@ pub(crate) struct TlsFiles {
     read: Versions,
     /// The versions that were found at the last check.
     seen: Versions,
-    /// When the current certificate expires. `None` if the log already has a
-    /// warning.
+    /// When the current certificate expires. `None` after the expiry warning was logged.
     expires_at: Option<SystemTime>,
 }
 
@@ -50,12 +49,11 @@ struct Paths {
     client_ca: Option<PathBuf>,
 }
 
-/// The version of each file, or the error when it was read.
+/// For each file, its version or the error from reading its metadata.
 type Versions = Vec<Result<FileVersion, ErrorKind>>;
 
 impl TlsFiles {
-    /// Reads the files of these settings for the first time. `None` if the settings
-    /// name no files.
+    /// Reads the TLS files for the first time. Returns `None` if the settings contain no TLS files.
     ///
     /// # Errors
     /// Which file cannot be used, and why.
@@ -91,7 +89,7 @@ impl TlsFiles {
                 () = signals.reload() => true,
             };
             self.remind();
-            // An error means that the process is ending.
+            // An error means that the process is exiting.
             let Ok(now) = elsewhere(&self.paths, Paths::versions).await else {
                 return;
             };
@@ -144,8 +142,7 @@ impl TlsFiles {
     }
 }
 
-/// Calls a function that uses the files, in another thread. The file system might
-/// not answer.
+/// Runs `work` in another thread, because the file system might hang.
 async fn elsewhere<T: Send + 'static>(paths: &Paths, work: fn(&Paths) -> T) -> Result<T, String> {
     let paths = paths.clone();
     let done = spawn_blocking(move || work(&paths)).await;
@@ -166,8 +163,7 @@ impl Paths {
         all.into_iter().flatten().map(version).collect()
     }
 
-    /// Reads the files. Also returns their versions, which are checked just before
-    /// that.
+    /// Reads the files. Also returns the versions that the files had just before the read.
     fn read(&self) -> (Versions, Result<Tls, String>) {
         (self.versions(), self.tls())
     }
@@ -201,8 +197,8 @@ fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
         ));
     }
     warn_of_owner(path, &found);
-    // The buffer has enough space for the whole file. So the text is never copied,
-    // and no old copy leaves a key in memory.
+    // The buffer has enough space for the whole file. So it is never reallocated, which
+    // would leave a copy of the key in memory.
     let bytes = usize::try_from(found.len().min(FILE_BYTES_MAX)).unwrap_or_default();
     let mut text = Zeroizing::new(Vec::with_capacity(bytes + 1));
     file.take(FILE_BYTES_MAX)

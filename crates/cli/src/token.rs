@@ -1,9 +1,8 @@
 //! Token: finds the token that a command sends to a node.
 //!
-//! The token comes from the file of `--token-file`, from `DUI_TOKEN`, or from the
-//! file of `DUI_TOKEN_FILE`. The first one that is set is used. In a container,
-//! `DUI_TOKEN_FILE` may name the token file of the node itself. That file has only
-//! hashes, and no token.
+//! The token comes from the file of `--token-file`, from `DUI_TOKEN`, or from the file of
+//! `DUI_TOKEN_FILE`. The first one that is set is used. In a container, `DUI_TOKEN_FILE`
+//! may point to the token file of the node itself. That file has only hashes, and no token.
 
 use std::fs::File;
 use std::io::Read;
@@ -24,7 +23,7 @@ const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The text of a token. Its memory is overwritten when it is dropped.
 pub(crate) type Secret = Zeroizing<String>;
 
-/// The token from the variables. `None` if they have none.
+/// The token from the environment variables. `None` if they provide no token.
 ///
 /// # Errors
 /// If the file of `DUI_TOKEN_FILE` cannot be read.
@@ -53,7 +52,8 @@ pub(crate) fn of_file(path: &Path) -> Result<Secret, Failure> {
     })
 }
 
-/// Reads the token in a file. `None` if the file has only lines for nodes.
+/// Reads the token in a file. Returns `None` if the file has no token, for example if
+/// it has only the `role:name:hash` lines that nodes read.
 pub(crate) fn read(path: &Path) -> Result<Option<Secret>, Failure> {
     let failed = |error| {
         let (place, why) = (path.display(), unreadable(path, &error));

@@ -1,8 +1,8 @@
 //! Token file: reads the tokens that the API of this node accepts.
 //!
-//! The node reads the file again after each change. If the file has an error, the
-//! log names the line, and the earlier tokens stay valid. If there was no valid
-//! file yet, the API serves no clients.
+//! The node reads the file again after each change. If the file has an error, the node
+//! logs the line number, and the earlier tokens stay valid. If there was no valid file
+//! yet, the API serves no clients.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
@@ -22,8 +22,8 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// A new version is only used if the file has not changed again within this time.
 /// Another program may be writing it line by line.
 const SETTLED_AFTER: Duration = Duration::from_millis(200);
-/// The largest file that is read. The highest number of tokens with comments takes
-/// much less.
+/// The largest file that is read. A file with the maximum number of tokens, and with
+/// comments, is much smaller.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The token file of a node.
@@ -33,7 +33,7 @@ pub(crate) struct TokenFile {
     seen: Option<FileVersion>,
     /// The last error that was logged.
     problem: Option<String>,
-    /// Whether the file was valid at any time.
+    /// Whether the file was valid at least once.
     was_valid: bool,
 }
 
@@ -69,9 +69,9 @@ impl TokenFile {
     /// The tokens, if the file has changed and is valid.
     async fn changed(&mut self) -> Option<Tokens> {
         let (path, seen) = (self.path.clone(), self.seen);
-        // The file system might not answer. The node must not wait for it.
+        // The file system might hang, and this must not block the node.
         let read = spawn_blocking(move || read_if_changed(&path, seen)).await;
-        // An error means that the process is ending.
+        // An error means that the process is exiting.
         let (version, tokens) = read.ok().flatten()?;
         self.seen = version;
         match tokens {
@@ -102,8 +102,8 @@ impl TokenFile {
     }
 }
 
-/// Reads the tokens of the file. Also returns its version, if it is known. `None`
-/// if the file still has the version `seen`.
+/// Reads the tokens of the file. Also returns the file's version, if it is known.
+/// Returns `None` if the file still has the version `seen`, or if it is still changing.
 fn read_if_changed(
     path: &Path,
     seen: Option<FileVersion>,
@@ -116,7 +116,7 @@ fn read_if_changed(
         return None;
     }
     let found = read(path);
-    // When the node starts, nobody is writing the file, so this need not wait.
+    // Skip the wait at the first read: when the node starts, nobody is writing the file.
     if seen.is_some() {
         std::thread::sleep(SETTLED_AFTER);
         let now = fs::metadata(path).map(|found| FileVersion::of(&found));
@@ -197,8 +197,7 @@ mod tests {
         assert_eq!(read_now(&path, &mut seen), Some(Ok(1)));
         assert_eq!(read_now(&path, &mut seen), None);
 
-        // Kubernetes changes a secret in this way: after that, the name leads to
-        // another file.
+        // Kubernetes updates a secret like this: the same path then refers to another file.
         let next = directory.path().join("next");
         std::fs::write(&next, format!("{}\n{}\n", line("ann"), line("bo"))).unwrap();
         std::fs::rename(&next, &path).unwrap();

@@ -10,14 +10,14 @@ use std::str::from_utf8;
 const PACKAGE: &str = env!("CARGO_PKG_VERSION");
 /// `xtask/stamp` searches the binary for this text. The version comes after it.
 const MARK: &[u8] = b"dui-version:";
-/// The length is a separate constant. If the code used the text itself, the binary
-/// would contain it twice.
+/// The length of `MARK`, as a separate constant. If the code used `MARK` at run time,
+/// the binary would contain the marker twice.
 const MARK_BYTES: usize = MARK.len();
 const BYTES: usize = 96;
 
 static MARKED: [u8; BYTES] = marked(PACKAGE.as_bytes());
 
-/// The text of the mark, then the version, and then zeros.
+/// Builds the buffer for the binary: the marker, then the version, and then zero padding.
 const fn marked(version: &[u8]) -> [u8; BYTES] {
     let mut text = [0; BYTES];
     let mut at = 0;

@@ -1,9 +1,9 @@
-//! Words: replaces words of the HTTP API by words of the command line.
+//! Words: rewrites error messages of the HTTP API for users of the command line.
 //!
-//! When a node gives a reason, it names paths and parameters of the HTTP API. Users
-//! of commands only know flags and other commands.
+//! The error messages of a node mention paths and parameters of the HTTP API. Users of
+//! the command line know only flags and commands.
 
-/// Words of the API, each with the words for users of commands.
+/// Pairs of a phrase from the API and its replacement for the command line.
 const WORDS: &[(&str, &str)] = &[
     (" (GET /v1/members)", ""),
     (" (force=true)", ""),
@@ -34,7 +34,7 @@ const WORDS: &[(&str, &str)] = &[
     ("GET /v1/shared", "\"dui list\""),
 ];
 
-/// Replaces the words of the API in this reason.
+/// Replaces the phrases of the API in this error message.
 pub(crate) fn of_commands(reason: &str) -> String {
     let known = WORDS.iter();
     known.fold(reason.into(), |text: String, (api, ours)| {

@@ -4,13 +4,13 @@
 //! DUI_TOKEN=$(cat web.token) cargo run -p dui-client --features tls --example failover -- 60 10.0.0.7:7777 10.0.0.8:7777
 //! ```
 //!
-//! For nodes at `https://` addresses, `DUI_CA_FILE` names the file with their
-//! authority. `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` name the files of a
+//! For nodes at `https://` addresses, `DUI_CA_FILE` is the path of their CA
+//! certificate. `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` are the paths of a client
 //! certificate and its key. Nodes can accept the certificate instead of the token.
 //!
-//! For 60 seconds, the program changes an entry, and waits until a watch shows the
-//! change. It has no code for a failed node, because the client changes to another
-//! node by itself.
+//! For 60 seconds, the program repeatedly changes an entry, and waits until a watch
+//! shows the change. It has no code to handle a failed node, because the client
+//! switches to another node by itself.
 
 use std::env;
 use std::fs;

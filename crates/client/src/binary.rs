@@ -1,4 +1,4 @@
-//! Binary: how bytes are written in JSON, which has no type for them.
+//! Binary: how bytes are encoded in JSON, which has no binary type.
 //!
 //! If the bytes are UTF-8, one field has them as text. Otherwise another field,
 //! whose name ends in `_base64`, has them in base64. Exactly one of the two fields
@@ -48,8 +48,8 @@ pub enum EntryValue {
     Base64(Binary),
 }
 
-// This macro defines only the methods. It cannot define the enums, because the derive
-// that describes the schema ignores field names that a macro passes on.
+// This macro defines only the methods. It cannot define the enums, because the
+// `ToSchema` derive ignores field names that come from macro arguments.
 macro_rules! bytes {
     ($type:ident) => {
         impl $type {

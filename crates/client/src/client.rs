@@ -1,10 +1,10 @@
 //! The client: the HTTP API of a node, as async methods.
 //!
-//! Clones share their connections, which stay open between requests. If a node has
-//! a token file or TLS, its address may have any name. Otherwise the node serves
-//! only requests that address it by IP. If it did not, a web page could control the
-//! node through a name that resolves to it. So the client sends `localhost` as
-//! 127.0.0.1.
+//! Clones share their connections, which stay open between requests. If a node has a
+//! token file or TLS, clients may address it by any host name. Otherwise the node
+//! serves only requests that address it by IP. Without this rule, a web page could
+//! control the node through a domain that resolves to the node. So the client sends
+//! `localhost` as 127.0.0.1.
 
 use std::fmt::Display;
 use std::io;
@@ -36,24 +36,24 @@ use crate::{
 /// Default time to wait for an answer.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Longest wait for a leave. The node itself limits this time by its `--drain` and
-/// its `--leave-timeout`.
+/// The timeout for a leave request. The node itself limits this time with its `--drain`
+/// and its `--leave-timeout`.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Longest wait for an examination. It takes three seconds. It takes longer if the
-/// node has to look up names or examine other clusters, too.
+/// The timeout for a diagnostic run (`doctor`). A run takes three seconds. It takes
+/// longer if the node also has to resolve names or examine other clusters.
 const DOCTOR_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Longest wait for a request that the leader carries out. The node itself limits
 /// this time, and answers with the result.
 pub(crate) const OPERATE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The node itself limits the time for a write, for a query, and for the wait for a
-/// leader. The client waits for this much longer, because of the network.
+/// The node has its own timeouts for a write, for a query, and for finding a leader.
+/// The client adds this margin to them, to allow for network delay.
 pub(crate) const MARGIN: Duration = Duration::from_secs(4);
 
-/// Maximum size of an answer. It is enough for 1,024 events of 8 KiB if JSON has to
-/// escape each byte.
+/// Maximum size of a response. It is enough for 1,024 events of 8 KiB, even if JSON has
+/// to escape every byte.
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A client of one node, or of several nodes that can replace one another. A clone
@@ -70,16 +70,16 @@ pub struct Client {
     authorization: Option<HeaderValue>,
 }
 
-/// A question to the health port.
+/// A probe for the health port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
     /// `/healthz`: whether the main loop runs.
     Live,
     /// `/startupz`: whether the sockets are bound.
     Started,
-    /// `/readyz`: whether the node is ready. It is not ready while it is leaving.
-    /// It first has to meet a peer, or end its first search for other nodes. If it
-    /// bootstraps with other managers, it also has to know a leader.
+    /// `/readyz`: whether the node is ready. A node becomes ready when it has found a peer,
+    /// or has finished its first search for other nodes. If it bootstraps with other
+    /// managers, it must also know a leader. It is not ready while it is leaving.
     Ready,
 }
 
@@ -94,14 +94,14 @@ impl Client {
         Self::of(&[address])
     }
 
-    /// A client of the nodes at these addresses. Each address has the same form as
-    /// in [`Client::new`]. The client sends its requests to one node. If this node
-    /// does not answer, leaves or fails, the client tries the next one. It tries
-    /// all nodes in a few rounds, and waits longer after each round. If a request
-    /// may have been carried out, the client repeats it only if it is idempotent.
-    /// All requests are, except [`publish`](Self::publish), [`query`](Self::query),
-    /// [`leave`](Self::leave), [`forget`](Self::forget), the `recover_…` methods
-    /// and [`restore`](Self::restore).
+    /// A client of the nodes at these addresses. Each address has the same form as in
+    /// [`Client::new`]. The client sends its requests to one node. If this node does not
+    /// answer, leaves or fails, the client tries the next one. It tries all nodes in a few
+    /// rounds, and waits longer after each round. If a request may have been executed, the
+    /// client retries it only if it is idempotent. All requests are idempotent, except
+    /// [`publish`](Self::publish), [`query`](Self::query), [`leave`](Self::leave),
+    /// [`forget`](Self::forget), `doctor`, `next_query`, `answer_query`,
+    /// `abandon_bootstrap`, the `recover_…` methods and [`restore`](Self::restore).
     ///
     /// # Errors
     /// [`Error::BadAddress`] if an address has another form, or if there is no
@@ -145,9 +145,9 @@ impl Client {
         Ok(self)
     }
 
-    /// Sets the authorities for nodes at `https://` addresses. The client accepts a
-    /// node only if one of these authorities has signed its certificate. `pem` is
-    /// the text of a file such as `ca.pem`.
+    /// Sets the certificate authorities for nodes at `https://` addresses. The client
+    /// accepts a node only if one of these authorities has signed its certificate. `pem` is
+    /// the content of a file such as `ca.pem`.
     ///
     /// # Errors
     /// [`Error::BadCertificate`] if the text has no certificate.
@@ -157,8 +157,8 @@ impl Client {
         Ok(self.reconnected())
     }
 
-    /// Sends this certificate to nodes that accept a certificate instead of a
-    /// token. Both arguments are PEM texts.
+    /// Sends this certificate to nodes that accept a certificate instead of a token. Both
+    /// arguments are in PEM format.
     ///
     /// # Errors
     /// [`Error::BadCertificate`] if one of them is not valid, or if they do not
@@ -169,8 +169,8 @@ impl Client {
         Ok(self.reconnected())
     }
 
-    /// Looks up the names of nodes with this function. By default, the system looks
-    /// them up. A static binary cannot rely on that.
+    /// Resolves the host names of nodes with this function. By default, the client uses the
+    /// system resolver, but a static binary cannot rely on it.
     #[must_use]
     pub fn with_names<F>(mut self, look_up: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
@@ -216,10 +216,10 @@ impl Client {
         Ok(self.get::<MemberList>(&path).await?.members)
     }
 
-    /// One member. The text can be its id, its name, or the first digits of its id.
-    /// At least 4 digits are needed, and no other id may begin with them. All
-    /// methods that take a member accept these texts. If several members have this
-    /// name, the answer is the one that is alive.
+    /// One member. `id_or_name` can be its id, its name, or a prefix of its id. A prefix
+    /// needs at least 4 digits, and must match only one id. All methods that take a member
+    /// accept these three forms. If several members have this name, the result is the
+    /// member that is alive.
     pub async fn member(&self, id_or_name: &str) -> Result<Member, Error> {
         self.get(&member_path(id_or_name, "")).await
     }
@@ -236,8 +236,8 @@ impl Client {
         self.get("/v1/discovery").await
     }
 
-    /// The fingerprints of the members' cluster keys, and which steps of a change
-    /// of the cluster key are safe now.
+    /// The fingerprints of the members' cluster keys, and which steps of a key rotation are
+    /// safe now.
     pub async fn keys(&self) -> Result<KeyList, Error> {
         self.get("/v1/keys").await
     }
@@ -265,26 +265,26 @@ impl Client {
             .await
     }
 
-    /// The managers, with the part of each one, and how much of the log each has.
+    /// The managers, each with its Raft role (`part`) and its position in the log.
     pub async fn managers(&self) -> Result<ManagerList, Error> {
         self.get("/v1/managers").await
     }
 
-    /// Allows a demoted manager to vote again. Returns its new part: voter if a
-    /// vote is free, and stand-by otherwise.
+    /// Allows a demoted manager to vote again. Returns the manager in its new state: a
+    /// voter if there is room for another voter, and a stand-by otherwise.
     pub async fn promote(&self, id_or_name: &str) -> Result<Manager, Error> {
         self.operate(manager_path(id_or_name, "/promote")).await
     }
 
-    /// Makes a manager a stand-by, and returns its new part. If no other manager
-    /// gets its vote within 3 s, it is still a voter.
+    /// Makes a manager a stand-by, and returns the manager in its new state. If no other
+    /// manager replaces it as a voter within 3 s, the result still shows it as a voter.
     pub async fn demote(&self, id_or_name: &str) -> Result<Manager, Error> {
         self.operate(manager_path(id_or_name, "/demote")).await
     }
 
-    /// Makes a voter the leader, and waits until it leads. If several members have
-    /// this name, the one that is alive is meant. The same is true for the two
-    /// methods above.
+    /// Makes a voter the leader, and waits until it leads. If several members have this
+    /// name, the member that is alive is chosen. `promote` and `demote` choose in the same
+    /// way.
     pub async fn move_leader(&self, to: &str) -> Result<Leader, Error> {
         self.operate(query("/v1/leader", &[("to", Some(to))])).await
     }
@@ -306,9 +306,9 @@ impl Client {
         Ok(self.get::<EventList>(&path).await?.events)
     }
 
-    /// Events from now on. `last_event_id` is the `id` of an earlier event. With
-    /// it, the watch begins with the next event after that one. This works only if
-    /// the same process still has all later events.
+    /// Watches the events from now on. To resume an earlier watch, pass the `id` of its
+    /// last event as `last_event_id`. Then the watch begins with the event after that one.
+    /// This works only if the same process still has all later events.
     pub async fn watch(
         &self,
         filter: &WatchFilter,
@@ -433,7 +433,8 @@ impl Client {
         }
     }
 
-    /// The beginning of an answer that is a stream, and the address of its node.
+    /// Sends a call whose response is a stream. Returns the response with its unread body,
+    /// and the address of the node.
     pub(crate) async fn answer(
         &self,
         call: &Call,
@@ -628,15 +629,15 @@ fn event_path(name: &str) -> String {
     format!("/v1/events/{}", percent_encode(name))
 }
 
-/// The innermost error, which names the cause. The errors around it only say that
-/// something failed.
+/// The message of the innermost error, which states the cause. The errors that wrap it
+/// only say that something failed.
 fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(deeper) = cause.source() {
         cause = deeper;
     }
     let text = cause.to_string();
-    // Remove the number of a system error, because the text already says the same.
+    // Remove the OS error code, because the message already says the same.
     let end = text.rfind(" (os error ").unwrap_or(text.len());
     text[..end].to_owned()
 }

@@ -1,14 +1,14 @@
-//! Clock: a clock that also counts while the machine sleeps.
+//! Clock: a clock that keeps running while the machine is suspended.
 //!
-//! A lease can end while the machine of its holder sleeps. The clock of tokio stops
-//! during a sleep. So with it, the holder would learn too late that the lease has
-//! ended. Only Linux has a clock that also counts during a sleep.
+//! A lease can expire while the machine of its holder is suspended. Tokio's clock stops
+//! during a suspend. With that clock, the holder would learn too late that the lease
+//! has expired. Only Linux has a clock that keeps running during a suspend.
 
 use std::time::Duration;
 
 use tokio::time::sleep;
 
-/// After the machine has slept, a timer may be late by up to this time.
+/// After a suspend, a timer may fire late by up to this time.
 const TICK: Duration = Duration::from_millis(500);
 
 /// The time since an arbitrary moment.

@@ -51,7 +51,7 @@ pub(crate) struct Reach {
 }
 
 impl Reach {
-    /// A sender of requests that has no connections yet.
+    /// Creates an HTTP client with an empty connection pool.
     pub(crate) fn http(&self) -> Http {
         legacy::Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())

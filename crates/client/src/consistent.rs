@@ -57,7 +57,7 @@ pub struct ConsistentOptions {
 }
 
 impl ConsistentOptions {
-    /// Writes only if this revision was the last to change the entry.
+    /// Writes only if the entry was last modified at this revision.
     #[must_use]
     pub fn if_revision(mut self, revision: u64) -> Self {
         self.if_revision = Some(revision);
@@ -71,7 +71,8 @@ impl ConsistentOptions {
         self
     }
 
-    /// Deletes the entry when this lease ends. Only for puts.
+    /// Attaches the entry to this lease, so that it is deleted when the lease ends. Only
+    /// for puts.
     #[must_use]
     pub fn lease(mut self, lease: impl Into<String>) -> Self {
         self.lease = Some(lease.into());
@@ -158,9 +159,9 @@ impl Client {
         unless_unknown(self.write_once(options.call(Method::DELETE, key)).await)
     }
 
-    /// A page of the consistent entries whose keys begin with `prefix`, at most
-    /// 1,000. `cursor` comes from the page before. All pages show the state at the
-    /// same revision.
+    /// A page of the consistent entries whose keys begin with `prefix`. A page has at most
+    /// 1,000 entries. `cursor` comes from the previous page. All pages show the state at
+    /// the same revision.
     pub async fn list_consistent(
         &self,
         prefix: &str,
@@ -202,7 +203,7 @@ impl Client {
     /// Sends a write, and returns the answer. Even if the client sends the write
     /// several times, the managers do it only once.
     pub(crate) async fn write_once<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
-        // The id is given back at the end, also if the caller drops this future.
+        // The id is released when this function returns, or when the caller drops this future.
         let id = self.request_ids.take();
         let call = call.with(REQUEST_ID, id.to_string()).repeatable();
         self.json(call, self.consistent_timeout()).await
@@ -227,7 +228,8 @@ mod tests {
 
     use super::*;
 
-    /// Otherwise, a node could still do the earlier write after the next one.
+    /// If the next write did not use the same series, a node could still apply the
+    /// abandoned write after it.
     #[tokio::test]
     async fn the_next_write_ends_one_whose_caller_has_stopped_waiting() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();

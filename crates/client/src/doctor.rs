@@ -1,4 +1,4 @@
-//! Doctor: the results of an examination, as JSON.
+//! Doctor: the results of the network diagnostics (`dui doctor`), as JSON.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! Entries: shared data that every node stores, and that any client may write.
 //!
 //! If a key is written twice, every node keeps the write with the higher `version`.
-//! Versions are texts. The text of a later write is higher.
+//! Versions are strings. The version of a later write sorts higher.
 
 use serde::{Deserialize, Serialize};
 

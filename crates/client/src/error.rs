@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::problem::{Code, Problem};
 
-/// The gRPC code of an error that may pass by itself.
+/// The gRPC code of a transient error.
 pub(crate) const UNAVAILABLE: i32 = 14;
 
 /// Why a request failed.
@@ -45,8 +45,8 @@ pub enum Error {
         /// The error message of the system.
         why: String,
     },
-    /// There was no answer in time. The node may have carried out the request or
-    /// not.
+    /// There was no response in time. It is unknown whether the node has executed the
+    /// request.
     #[error(
         "the node at {address} did not answer within {after:?}: it may be overloaded or stopped; try again, or ask another node"
     )]
@@ -56,7 +56,7 @@ pub enum Error {
         /// How long the client waited.
         after: Duration,
     },
-    /// The connection has broken. The node may have carried out the request or not.
+    /// The connection has broken. It is unknown whether the node has executed the request.
     #[error(
         "the connection to {address} broke off ({why}): try again, and check that this is a client port"
     )]
@@ -114,8 +114,7 @@ impl Error {
     pub fn may_pass(&self) -> bool {
         match self {
             Self::Unreachable { .. } | Self::Timeout { .. } | Self::Broken { .. } => true,
-            // The status 507 is an exception. It means that there is no memory for
-            // entries.
+            // The status 507 is not transient. It means that there is no memory for entries.
             Self::Problem(problem) => matches!(problem.status, 429 | 500..=504),
             Self::Etcd { code, .. } => *code == UNAVAILABLE,
             _ => false,

@@ -1,4 +1,4 @@
-//! Follow: a watch that changes to another node when its node stops or fails.
+//! Follow: a watch that switches to another node when its node stops or fails.
 //!
 //! The watch resumes after the last event that it has received. If it reaches the
 //! same process again, no event is missing. With another process, it begins with a
@@ -17,8 +17,8 @@ use crate::watch_event::WatchEvent;
 
 type Connecting = Pin<Box<dyn Future<Output = Result<Watch, Error>> + Send>>;
 
-/// The events of one node after another. The events of each node come in order.
-/// This stream never ends. To stop it, drop it.
+/// A stream of events that switches to another node when necessary. The events of each
+/// node come in order. This stream never ends. To stop it, drop it.
 ///
 /// An error means that the client could not watch any node. The next call tries
 /// again, after a wait that grows each time.

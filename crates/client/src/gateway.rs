@@ -73,8 +73,8 @@ fn call(method: &str, request: &impl Serialize) -> Call {
 }
 
 impl Messages {
-    /// The next message, or `None` at the end. If a caller drops the future, no
-    /// message is lost.
+    /// The next message, or `None` at the end of the stream. If a caller drops the future,
+    /// no message is lost.
     ///
     /// # Errors
     /// The stream has broken, or the server is not etcd.

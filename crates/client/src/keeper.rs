@@ -1,8 +1,8 @@
-//! Keeper: renews a lease as long as the caller needs it, and then ends it.
+//! Keeper: renews a lease as long as the caller needs it, and then revokes it.
 //!
-//! After a renewal, the lease exists at least for its time to live. This time
-//! begins when the renewal is *sent*. So even if no node answers any more, the
-//! holder knows how long the lease certainly exists.
+//! After a renewal, the lease is valid at least for its time to live. The client counts
+//! this time from the moment when it *sent* the renewal. So even if no node answers any
+//! more, the holder knows how long the lease is guaranteed to be valid.
 
 use std::time::Duration;
 
@@ -16,20 +16,19 @@ use crate::error::Error;
 use crate::lease::Lease;
 use crate::problem::Code;
 
-/// Number of renewals in the time to live.
+/// How often the lease is renewed during one time to live.
 const RENEWALS: u32 = 3;
-/// Number of nodes that the client can ask without an answer before the next
-/// renewal is due.
+/// How many attempts can time out before the next renewal is due.
 const TRIES: u32 = 2;
-/// Maximum number of tries in the time to live, if nodes refuse at once.
+/// The maximum number of attempts during one time to live, if nodes refuse them
+/// immediately.
 const TRIES_MAX: u32 = 20;
 
-/// Renews a lease until this value is dropped. Then the lease ends at once.
+/// Renews a lease until this value is dropped. Then the lease is revoked at once.
 #[derive(Debug)]
 pub(crate) struct Kept {
     pub(crate) id: String,
-    /// Until this time, the lease certainly exists. The time is one of
-    /// [`clock::now`].
+    /// The lease is guaranteed to be valid until this time, as measured by [`clock::now`].
     ends: watch::Receiver<Duration>,
     keeping: JoinHandle<Result<(), Error>>,
 }
@@ -49,12 +48,12 @@ impl Kept {
         })
     }
 
-    /// How long the lease still exists for certain. Zero: it may have ended.
+    /// How long the lease is still guaranteed to be valid. Zero: it may have expired.
     pub(crate) fn certain_for(&self) -> Duration {
         self.ends.borrow().saturating_sub(clock::now())
     }
 
-    /// Returns when [`Self::certain_for`] has fallen to this time.
+    /// Waits until [`Self::certain_for`] has dropped to `left`.
     pub(crate) async fn nearly_over(&self, left: Duration) {
         let mut ends = self.ends.clone();
         loop {
@@ -72,13 +71,13 @@ impl Kept {
         }
     }
 
-    /// Ends the lease.
+    /// Revokes the lease.
     ///
     /// # Errors
     /// [`Code::UnknownLease`]: the lease had already ended.
     pub(crate) async fn end(self) -> Result<(), Error> {
         drop(self.ends);
-        // If there is no result, the runtime is ending. Then the lease ends by
+        // If the task has no result, the runtime is shutting down. Then the lease expires by
         // itself.
         self.keeping.await.unwrap_or(Ok(()))
     }
@@ -110,8 +109,9 @@ async fn over(client: &Client, id: &str, ttl: Duration, ends: &watch::Sender<Dur
     }
 }
 
-/// Renews a lease, and returns the time until which it certainly exists. Tries
-/// again until the lease has ended.
+/// Renews a lease, and returns the time until which it is guaranteed to be valid.
+/// Retries until the renewal succeeds, or until a node reports that the lease no longer
+/// exists.
 async fn renewed(client: &Client, id: &str, ttl: Duration) -> Result<Duration, Error> {
     loop {
         let asked = clock::now();

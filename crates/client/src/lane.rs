@@ -1,10 +1,10 @@
-//! Lane: a connection for requests that are prepared in advance.
+//! Lane: a dedicated connection for load tests. It sends requests that are prepared in
+//! advance.
 //!
-//! [`Client`] builds each request again, and reads each answer into a type. For a
-//! program that puts load on a node, this would take more CPU time than the node
-//! itself needs. A lane sends the same bytes each time, and changes only a number
-//! in the key. It reads the status of an answer. It reads the rest only after an
-//! error.
+//! [`Client`] builds each request from scratch, and deserializes each response. In a
+//! load generator, this would take more CPU time than the node itself needs. A lane
+//! sends the same bytes each time, and changes only a number in the key. It checks the
+//! status of a response, and parses the body only after an error.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -86,7 +86,8 @@ impl Prepared {
     }
 
     fn consistent(method: Method, prefix: &str, body: Bytes) -> Self {
-        // With the options of a write, the lane waits long enough for a new leader.
+        // Pass write options even for a read. They extend the timeout, so that the lane waits
+        // long enough for a new leader.
         let options = WriteOptions::default();
         Self::new(
             method,
@@ -187,9 +188,9 @@ impl fmt::Debug for Lane {
 
 struct Connection {
     address: String,
-    /// When the last request ended. `None`: the connection cannot be used now. A
-    /// request is in progress, there was no answer, or the node closes the
-    /// connection.
+    /// When the last request finished. `None` if the connection cannot be used now. That is
+    /// the case if a request is in progress, if the last request got no response, or if the
+    /// node is closing the connection.
     idle_since: Option<Instant>,
     wire: Wire,
 }
@@ -345,8 +346,8 @@ mod tests {
     use crate::shared::Ack;
     use crate::{Code, Problem};
 
-    /// A server that gives these answers. Each list is for one connection. At the
-    /// end, it returns the requests.
+    /// Starts a server that sends these responses. Each inner list is for one connection.
+    /// When the server task finishes, it returns the requests that it has received.
     async fn node(connections: Vec<Vec<String>>) -> (Client, JoinHandle<Vec<String>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();

@@ -1,8 +1,8 @@
 //! The leader: which manager leads, as one node knows it.
 //!
-//! Every node knows the leader, including workers. While there is no leader, the
-//! last known term, cluster and fencing token stay. So programs can still compare
-//! tokens.
+//! Every node knows the leader, including workers. While there is no leader, a node
+//! still reports the last known term, cluster and fencing token. So programs can still
+//! compare tokens.
 
 use std::fmt;
 

@@ -52,13 +52,13 @@ impl Client {
         self.json(call, timeout).await
     }
 
-    /// Ends a lease, and deletes its entries.
+    /// Revokes a lease, and deletes its entries.
     pub async fn revoke_lease(&self, lease: &str) -> Result<Revision, Error> {
         self.write_once(Call::new(Method::DELETE, path_of(lease)))
             .await
     }
 
-    /// The ids of all leases. The lease that ends first comes first.
+    /// The ids of all leases, sorted by expiry time, earliest first.
     pub async fn leases(&self) -> Result<Vec<String>, Error> {
         let call = Call::get("/v1/leases");
         let list: LeaseList = self.json(call, self.consistent_timeout()).await?;

@@ -33,10 +33,10 @@ use crate::lock_queue::{ElectionList, HeldLock, LockList, LockPlace, LockQueue};
 use crate::path::{percent_encode, query};
 use crate::problem::Code;
 
-/// A client waits for this time at one node, and then asks again. So it notices if
-/// its connection is dead.
+/// The longest wait of one request. After that, the client sends a new request. So it
+/// notices if its connection is dead.
 const ROUND: Duration = Duration::from_secs(20);
-/// Wait after an error, before the client asks again.
+/// The delay before the client retries after an error.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The options of a lock or an election.
@@ -93,7 +93,7 @@ impl LockOptions {
     }
 }
 
-/// A lock that this client has. To drop it is to release it.
+/// A lock that this client holds. Dropping this value releases the lock.
 #[derive(Debug)]
 pub struct Lock {
     client: Client,
@@ -107,8 +107,8 @@ impl Lock {
         &self.held.name
     }
 
-    /// The fencing token. Each later holder has a higher one. Send it with each
-    /// write, so that the other side can refuse lower ones.
+    /// The fencing token. Each later holder has a higher token. Send it with each write, so
+    /// that the receiver can refuse writes with a lower token.
     pub fn token(&self) -> u64 {
         self.held.token
     }
@@ -123,19 +123,19 @@ impl Lock {
         &self.held.lease
     }
 
-    /// How long the client still has the lock for certain, even if no node answers.
-    /// Zero: another client may have it.
+    /// How long the client is still guaranteed to hold the lock, even if no node answers.
+    /// Zero: another client may hold it.
     pub fn certain_for(&self) -> Duration {
         self.kept.certain_for()
     }
 
-    /// Returns when another client may have the lock.
+    /// Waits until the lock may be lost, so that another client could hold it.
     pub async fn lost(&self) {
         self.nearly_lost(Duration::ZERO).await;
     }
 
-    /// Returns when [`Self::certain_for`] has fallen to this time. This happens if
-    /// the client could not renew the lock for a while.
+    /// Waits until [`Self::certain_for`] has dropped to `left`. This happens if the client
+    /// could not renew the lock for a while.
     pub async fn nearly_lost(&self, left: Duration) {
         self.kept.nearly_over(left).await;
     }
@@ -149,7 +149,8 @@ impl Lock {
     }
 }
 
-/// The leadership of this client in an election. To drop it is to resign.
+/// The leadership of this client in an election. If this value is dropped, the client
+/// resigns.
 #[derive(Debug)]
 pub struct Leadership(Lock);
 
@@ -221,11 +222,11 @@ impl Client {
     /// Waits until this client has the lock. Clients get a lock in the order in
     /// which they asked for it.
     ///
-    /// If `etcdctl` or a client of etcd has a lock with the same name, this client waits,
-    /// too.
+    /// If `etcdctl` or an etcd client holds a lock with the same name, this client waits
+    /// for that lock too.
     ///
     /// # Errors
-    /// [`Code::LockHeld`]: the wait has ended, and another client has the lock. See
+    /// [`Code::LockHeld`]: the wait has timed out, and another client holds the lock. See
     /// also [`Error`].
     pub async fn lock(&self, name: &str, options: &LockOptions) -> Result<Lock, Error> {
         let lock = self.lock_until(name, options, pending::<Infallible>());
@@ -351,8 +352,8 @@ impl Client {
             Ok(Err(stop)) => Ok(Err(stop)),
             Err(error) => Err(error),
         };
-        // End the lease, so that the next client does not have to wait for it. If
-        // no node answers, the lease ends by itself.
+        // Revoke the lease, so that the next client does not have to wait for it. If no node
+        // answers, the lease expires by itself.
         let _ = timeout(self.timeout, kept.end()).await;
         ended
     }

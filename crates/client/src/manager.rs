@@ -1,5 +1,5 @@
-//! Managers: the part of each manager in their group, and how much of the log it
-//! has.
+//! Managers: the role of each manager in the Raft group, and how much of the log each
+//! manager has.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! Members: the nodes of the cluster, as one node sees them.
 //!
-//! Each answer is the view of the asked node. For a moment, two nodes may have
-//! different views. If the states of a member differ, the one with the higher
+//! Each response shows what the responding node knows. For a moment, two nodes may
+//! disagree. If they report different states for a member, the state with the higher
 //! `incarnation` is newer.
 
 use std::collections::BTreeMap;

@@ -13,13 +13,13 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
-/// Escapes a text, for use as one segment of a path or one value of a query.
+/// Escapes a string, for use as one path segment or one query value.
 pub(crate) fn percent_encode(text: &str) -> PercentEncode<'_> {
     utf8_percent_encode(text, ESCAPED)
 }
 
-/// The path of an entry. A path cannot have the segments `.` and `..`, nor empty
-/// segments. If the key has one of these, it is in the query.
+/// The path of an entry. A path cannot have the segments `.` and `..`, or empty
+/// segments. If the key has such a segment, the key is put into the query instead.
 pub(crate) fn key_path(entries: &str, key: &str) -> String {
     let lost = key.is_empty() || key.split('/').any(|part| matches!(part, "." | ".." | ""));
     if lost {
@@ -29,7 +29,7 @@ pub(crate) fn key_path(entries: &str, key: &str) -> String {
     }
 }
 
-/// Adds the parameters that have a value to `path`.
+/// Appends the parameters to `path`. Parameters without a value are skipped.
 pub(crate) fn query(path: &str, parameters: &[(&str, Option<&str>)]) -> String {
     let mut text = path.to_owned();
     let mut separator = if path.contains('?') { '&' } else { '?' };

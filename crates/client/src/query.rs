@@ -1,4 +1,4 @@
-//! Queries: a question to many members at the same time, and their answers.
+//! Queries: a request that goes to many members at the same time, and their answers.
 
 use std::time::Duration;
 

@@ -22,10 +22,10 @@ use crate::error::Error;
 use crate::path::query;
 use crate::upload::Upload;
 
-/// Longest wait for the next piece of a backup. The first piece has a checksum, for which
-/// the leader first encodes the whole backup.
+/// Longest wait for the next piece of a backup. The first piece contains a checksum. To
+/// compute it, the leader must first encode the whole backup.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
-/// A slow disk stores this much of a backup in a second.
+/// The assumed write speed of a slow disk, in bytes per second.
 const STORED_BYTES: u64 = 8 << 20;
 
 /// Which shared entries stay, if two sides had no contact for longer than
@@ -170,8 +170,8 @@ impl Client {
             .await
     }
 
-    /// Makes the node give up its part as a manager. Then restart the node. After
-    /// that it is a new node.
+    /// Makes the node give up its state as a manager. You must restart the node afterwards.
+    /// It then starts as a new node.
     pub async fn recover_reset(&self) -> Result<GivenUp, Error> {
         let path = query("/v1/recover", &[("reset", Some("true"))]);
         self.json(Call::new(Method::POST, path), OPERATE_TIMEOUT)

@@ -28,13 +28,13 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// For each series without an open request: its last id.
+/// The last id of each series that has no open request.
 #[derive(Debug, Default)]
 pub(crate) struct RequestIds(Mutex<Vec<RequestId>>);
 
-/// The id of an open request. Drop it when the request has ended, even if there was no
-/// answer. Then the next request uses the same series, and its id ends the earlier
-/// request.
+/// The id of an open request. Drop it when the request has finished, even if there was
+/// no response. Then the next request uses the same series, and its higher number
+/// invalidates the earlier request.
 #[derive(Debug)]
 pub(crate) struct OpenRequest<'a> {
     id: RequestId,

@@ -1,17 +1,17 @@
 //! Retry: what a client of several nodes does if a node does not answer or fails.
 //!
-//! Every node has all data, so any node can answer. A client uses the same node as
-//! long as it answers, and then the next one. After it has tried all nodes, it
-//! waits. Each wait is longer than the one before, and half of it is random. So if
-//! a node with a thousand clients is lost, the clients do not all reach the next
-//! node at the same moment.
+//! Every node has all data, so any node can answer. A client uses the same node as long
+//! as that node answers. Then it switches to the next node. After it has tried all
+//! nodes, it waits. Each wait is longer than the one before, and half of it is random
+//! jitter. So if a node with a thousand clients is lost, the clients do not all reach
+//! the next node at the same moment.
 //!
-//! A client repeats a request in three cases: no node has received it, the node has
-//! refused it, or it is idempotent. Writes of shared entries are idempotent,
-//! because the second write stores the same value. Writes of consistent entries
-//! have an id, so the second write changes nothing. But if this process was paused for
-//! minutes, the client does not repeat a change that may be done. The managers might
-//! have forgotten its id, and the second write could replace a newer value.
+//! A client retries a request in three cases: no node has received it, the node has
+//! refused it, or it is idempotent. Writes of shared entries are idempotent, because
+//! the second write stores the same value. Writes of consistent entries have a request
+//! id, so the second write changes nothing. But if this process was paused for minutes,
+//! the client does not retry a write that may already have been applied. The managers
+//! might have forgotten its id, and the retry could overwrite a newer value.
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
@@ -29,8 +29,8 @@ const ROUNDS: usize = 4;
 const WAIT: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// How long after its first try a change can be repeated. The managers remember ids
-/// for ten minutes.
+/// A write can be retried for this long after its first attempt. The managers remember
+/// request ids for ten minutes.
 const REPEAT_MAX: Duration = Duration::from_secs(300);
 
 /// The nodes of a client, and the one that the client uses now.
@@ -65,8 +65,8 @@ impl Nodes {
         &self.bases[self.current.load(Ordering::Relaxed) % self.bases.len()]
     }
 
-    /// Uses another node from now on. If another request has already changed the
-    /// node, nothing happens.
+    /// Switches from the node at `address` to the next node. If another request has already
+    /// switched, nothing happens.
     pub(crate) fn turn_from(&self, address: &str) {
         let current = self.current.load(Ordering::Relaxed);
         if self.bases[current % self.bases.len()] == address {
@@ -77,7 +77,7 @@ impl Nodes {
         }
     }
 
-    /// The tries of one request.
+    /// Creates the retry state for one request.
     pub(crate) fn tries(&self) -> Tries<'_> {
         Tries {
             nodes: self,
@@ -92,21 +92,21 @@ impl Nodes {
     }
 }
 
-/// The tries of one request.
+/// The retry state of one request.
 #[derive(Debug)]
 pub(crate) struct Tries<'a> {
     nodes: &'a Nodes,
     failed: usize,
-    /// The error of a try that a node may have carried out.
+    /// The error of an attempt that a node may have executed.
     unknown: Option<Error>,
-    /// The time of the first try, as [`clock::now`] returns it.
+    /// The time of the first attempt, as [`clock::now`] returns it.
     began: Duration,
 }
 
 impl Tries<'_> {
-    /// Whether to try again after this error. If so, this returns when the wait is
-    /// over, and the client already uses another node. With only one node, the
-    /// client never tries again, and the caller gets the error.
+    /// Whether to retry after this error. Before it returns `true`, this method switches to
+    /// another node, and waits if a backoff is due. With only one node, the client never
+    /// retries, and the caller gets the error.
     pub(crate) async fn go_on(&mut self, address: &str, error: &Error, repeatable: bool) -> bool {
         let nodes = self.nodes.count();
         if nodes < 2 || !worth_another(error, repeatable) {
@@ -127,15 +127,15 @@ impl Tries<'_> {
         true
     }
 
-    /// Whether it is too late to repeat a change. `now` is the time after the last try,
-    /// which has failed with this error.
+    /// Whether it is too late to retry a write. `error` is the error of the last attempt,
+    /// and `now` is the time after that attempt.
     pub(crate) fn are_too_late(&self, error: &Error, now: Duration) -> bool {
         let is_unknown = self.unknown.is_some() || may_be_done(error);
         is_unknown && now.saturating_sub(self.began) > REPEAT_MAX
     }
 
-    /// The error to return after the last try. If an earlier try may have been
-    /// carried out, its error is returned, because the last one may be misleading.
+    /// The error to return after the last attempt. If an earlier attempt may have been
+    /// executed, its error is returned, because the last error may be misleading.
     pub(crate) fn result(self, last: Error) -> Error {
         match worth_another(&last, true) {
             true => self.unknown.unwrap_or(last),

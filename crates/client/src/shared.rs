@@ -105,8 +105,8 @@ impl Client {
         unless_unknown(self.json(Call::get(path_of(key)), self.timeout).await)
     }
 
-    /// Sets the value of a key. If a key is written twice, the later write stays,
-    /// on every node.
+    /// Sets the value of a key. If a key is written twice, the later write wins on every
+    /// node.
     ///
     /// If the client has several nodes ([`Client::of`]) and the first does not
     /// answer, it sends the request to the next one. Then there may be two writes,
@@ -134,8 +134,8 @@ impl Client {
         unless_unknown(self.json(call, options.patience(self.timeout)).await)
     }
 
-    /// A page of the entries whose keys begin with `prefix`, at most 1,000.
-    /// `cursor` comes from the page before.
+    /// A page of the entries whose keys begin with `prefix`. A page has at most 1,000
+    /// entries. `cursor` comes from the previous page.
     pub async fn page(
         &self,
         prefix: &str,

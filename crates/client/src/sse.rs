@@ -8,8 +8,8 @@
 
 use std::collections::VecDeque;
 
-/// Maximum size of a line or a message in bytes. The largest correct message is the
-/// present state of a cluster. It has about 400 bytes for each member.
+/// Maximum size of a line or a message in bytes. The largest valid message is the
+/// member list of a cluster. It has about 400 bytes for each member.
 pub(crate) const BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// One message of the stream.

@@ -29,8 +29,8 @@ impl Trust {
         self.0.clone()
     }
 
-    /// Sets the authorities, from a PEM text. The client accepts a node only if one
-    /// of them has signed its certificate.
+    /// Sets the certificate authorities, in PEM format. The client accepts a node only if
+    /// one of them has signed its certificate.
     pub(crate) fn set_authorities(&mut self, text: &[u8]) -> Result<(), Error> {
         let mut roots = RootCertStore::empty();
         for certificate in certificates(text)? {
@@ -137,8 +137,8 @@ fn explained(error: &rustls::Error) -> String {
 /// What is wrong with the certificate of a node.
 fn certificate(why: &CertificateError) -> String {
     match why {
-        // Several authorities often have the same name if one program has made
-        // them.
+        // A bad signature can also mean an unknown CA. Different CAs often have the same name
+        // if the same program has created them.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             "this client does not know the authority that has signed the node's certificate: give the file with it (--ca-file or DUI_CA_FILE)".into()
         }

@@ -90,7 +90,7 @@ pub enum Comparison {
 }
 
 impl Compare {
-    /// The last change of the key had this revision. 0: the key does not exist.
+    /// A condition: the key was last modified at this revision. 0: the key does not exist.
     pub fn revision(key: impl Into<String>, revision: u64) -> Self {
         Self {
             revision: Some(revision),
@@ -98,7 +98,7 @@ impl Compare {
         }
     }
 
-    /// This revision created the key. 0: the key does not exist.
+    /// A condition: the key was created at this revision. 0: the key does not exist.
     pub fn create_revision(key: impl Into<String>, revision: u64) -> Self {
         Self {
             create_revision: Some(revision),
@@ -106,8 +106,8 @@ impl Compare {
         }
     }
 
-    /// The key had this number of writes since it was created. 0: the key does not
-    /// exist.
+    /// A condition: the key was written this many times since it was created. 0: the key
+    /// does not exist.
     pub fn version(key: impl Into<String>, version: u64) -> Self {
         Self {
             version: Some(version),
@@ -115,7 +115,7 @@ impl Compare {
         }
     }
 
-    /// The key has this lease.
+    /// A condition: the key has this lease.
     pub fn lease(key: impl Into<String>, lease: impl Into<String>) -> Self {
         Self {
             lease: Some(lease.into()),
@@ -123,7 +123,7 @@ impl Compare {
         }
     }
 
-    /// The key has this value.
+    /// A condition: the key has this value.
     pub fn value(key: impl Into<String>, value: impl Into<Vec<u8>>) -> Self {
         let (value, value_base64) = split(value.into());
         Self {
@@ -193,7 +193,7 @@ impl TxnOperation {
         Self::of(OperationKind::Delete, key)
     }
 
-    /// For a get or delete: uses all keys that begin with the key.
+    /// For a get or delete: treats the key as a prefix.
     #[must_use]
     pub fn prefix(mut self) -> Self {
         self.prefix = true;

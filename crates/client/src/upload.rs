@@ -1,5 +1,5 @@
-//! Upload: the body of a request that is read from a file while it is sent. So the file is
-//! never in memory as a whole.
+//! Upload: a request body that is streamed from a file. So the whole file is never in
+//! memory.
 
 use std::io::{self, Read};
 use std::pin::Pin;
@@ -23,8 +23,8 @@ pub(crate) struct Upload {
 }
 
 impl Upload {
-    /// Begins to read the file on another thread. Also returns the number of bytes that the
-    /// connection has taken so far.
+    /// Starts to read the file on another thread. Also returns a counter of the bytes that
+    /// were passed to the connection so far.
     pub(crate) fn of(file: impl Read + Send + 'static) -> (Self, Arc<AtomicU64>) {
         let (sender, pieces) = mpsc::channel(1);
         spawn_blocking(move || read(file, &sender));

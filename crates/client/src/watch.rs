@@ -1,7 +1,8 @@
 //! A watch: the events of one node, as a stream. It ends when the node leaves.
 //!
-//! The server sends a comment every 15 s. If three comments are missing, the server
-//! is gone. Then the stream fails, so the caller does not wait for ever.
+//! The server sends an SSE comment every 15 s as a keep-alive. If three of them are
+//! missing, the client assumes that the server is gone. Then the stream fails, so the
+//! caller does not wait forever.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -28,14 +29,14 @@ pub struct WatchFilter {
     pub leader: bool,
     /// Which user events to watch.
     pub events: EventFilter,
-    /// Watches shared entries whose keys begin with this text. An empty text means
-    /// all entries.
+    /// Watches shared entries whose keys begin with this prefix. An empty prefix means all
+    /// entries.
     pub shared: Option<String>,
-    /// Watches consistent entries whose keys begin with this text. An empty text
-    /// means all entries. Such a watch can continue at any node, without a gap.
+    /// Watches consistent entries whose keys begin with this prefix. An empty prefix means
+    /// all entries. Such a watch can continue at any node, without a gap.
     pub consistent: Option<String>,
-    /// The first revision of consistent entries to report. By default, the next
-    /// one.
+    /// The first revision of consistent entries to report. By default, only new changes are
+    /// reported.
     pub revision: Option<u64>,
 }
 

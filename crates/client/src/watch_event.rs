@@ -1,4 +1,4 @@
-//! The events of a watch, in the order of the watched node.
+//! The events of a watch. They arrive in the order in which the watched node saw them.
 
 use crate::consistent_entry::{ConsistentChange, Revision};
 use crate::entry::SharedChange;
@@ -11,10 +11,9 @@ use crate::view::View;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum WatchEvent {
-    /// The present members. Forget all earlier state, including entries. The
-    /// present entries follow one by one. This event comes first if you watch
-    /// members, the leader or entries. It comes again whenever the stream has a
-    /// gap.
+    /// The current members. When you get this event, discard all earlier state, including
+    /// entries. The current entries follow one by one. This event comes first if you watch
+    /// members, the leader or shared entries. It comes again whenever the stream has a gap.
     Reset(MemberList),
     /// A member has appeared, has come back, or has refuted a suspicion.
     MemberAlive(Member),
@@ -33,8 +32,8 @@ pub enum WatchEvent {
     ViewChanged(View),
     /// A user event.
     UserEvent(UserEvent),
-    /// A shared entry has changed. Between a reset and [`Self::Complete`], this is
-    /// an entry that already existed. An older state never follows a newer one.
+    /// A shared entry has changed. Between a reset and [`Self::Complete`], this event also
+    /// reports each entry that already existed. An older state never follows a newer one.
     SharedChanged(SharedChange),
     /// The stream has sent everything that existed at the last reset.
     Complete,

@@ -15,8 +15,9 @@ const UNKNOWN_LEASE: &str = r#"{"type":"about:blank","title":"There is no such l
 const NOT_READY: &str = r#"{"type":"about:blank","title":"Not ready","status":503,
     "detail":"it starts","code":"not_ready"}"#;
 
-/// A client of a test server. The server grants a lease, but refuses to renew it.
-/// After that, it gives these answers to the client that waits for a lock.
+/// Starts a test server, and returns a client for it. The server grants a lease, but
+/// refuses to renew it. After that, it answers the client's lock requests with
+/// `answers`.
 async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32) -> Client {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

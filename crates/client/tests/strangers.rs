@@ -1,4 +1,5 @@
-//! Tests: the server is not a node, or it ends during its answer.
+//! Tests: the server is not a dui node, or it disconnects in the middle of its
+//! response.
 
 #![allow(clippy::unwrap_used)]
 

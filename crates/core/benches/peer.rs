@@ -1,8 +1,9 @@
-//! What one peer costs in a cluster of thousands: `cargo bench -p dui-core`.
+//! Benchmark of the CPU time and memory that one peer needs in a cluster of thousands:
+//! `cargo bench -p dui-core`.
 //!
-//! Each of 32 peers gets packets that name 4,096 members, as after a welcome or
-//! a reconciliation. Then it runs probe rounds, rumors and comparisons, and
-//! every other member answers. The memory figure is the growth of the process,
+//! Each of 32 peers receives packets that list 4,096 members, as after a welcome or a
+//! reconciliation. Then it runs probe rounds, rumors and comparisons, and every other
+//! member answers. Memory is measured as the growth of the process's resident memory,
 //! because a counting allocator needs unsafe code.
 
 #![allow(clippy::unwrap_used)]
@@ -214,7 +215,8 @@ fn record(info: &MemberInfo) -> MemberRecord {
     }
 }
 
-/// A peer whose packets are read and not sent.
+/// A peer that the benchmark drives. The benchmark reads its outgoing packets, but does
+/// not send them.
 struct Driven {
     peer: Peer,
     now: Mono,
@@ -289,8 +291,8 @@ impl Driven {
                 Output::WakeAt { at, .. } => self.wake = at,
                 Output::Send { to, bytes } => {
                     let plain = self.seal.open(Channel::Packet, &bytes).unwrap().plain;
-                    // Decodes only pings. To decode other packets would take
-                    // time that the peer itself does not need.
+                    // Decode only pings. Decoding the other packets would add time to the
+                    // measurement that the peer itself does not spend.
                     if plain.len() < 40 {
                         let packet = Packet::decode(&plain, &"bench".parse().unwrap()).unwrap();
                         self.pings.extend(packet.probe.ping.map(|seq| (to, seq)));

@@ -1,9 +1,10 @@
-//! What a million shared entries cost: `cargo bench -p dui-core --bench shared`.
+//! Benchmark of the CPU time and memory for a million shared entries:
+//! `cargo bench -p dui-core --bench shared`.
 //!
-//! One peer loads, reads and writes entries with keys of 32 bytes and values of
-//! 64 bytes. Then an empty peer copies them all. At the end, two peers that
-//! differ in ten entries become equal. The benchmark runs both peers on one
-//! core, without a network. The memory figure is the growth of the process.
+//! One peer loads, reads and writes entries with keys of 32 bytes and values of 64 bytes.
+//! Then an empty peer copies them all. At the end, the two peers reconcile a difference
+//! of ten entries. The benchmark runs both peers on one CPU core, without a network.
+//! Memory is measured as the growth of the process's resident memory.
 
 #![allow(clippy::unwrap_used)]
 

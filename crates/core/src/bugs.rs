@@ -1,20 +1,20 @@
-//! Bugs: mistakes made on purpose, to show that the simulator finds them.
+//! Bugs: deliberate bugs, which show that the simulator can find such bugs.
 //!
-//! The code of each mistake is next to the correct code. Only the simulator's
-//! tests turn on the feature `bugs`. Without this feature, [`Bugs::has`] is
-//! `false` at compile time, and the program contains no code of the mistakes.
+//! The code of each bug is next to the correct code. Only the simulator's tests turn on
+//! the feature `bugs`. Without this feature, [`Bugs::has`] is `false` at compile time,
+//! and the binary does not contain the buggy code.
 
-/// A mistake, named after its effect.
+/// A deliberate bug, named after its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(feature = "bugs"), allow(unreachable_pub))]
 pub enum Bug {
     /// A suspected node refutes without raising its incarnation.
     FlatRefutation,
-    /// The duplicate window ignores the run of the sender.
+    /// The window that detects duplicates ignores the run id of the sender.
     RunlessWindow,
     /// A suspicion expires although the member has refuted it.
     StaleSuspicion,
-    /// A reconciliation adds members again that have left.
+    /// A reconciliation re-adds members that have left.
     AdoptedLeaver,
     /// An ack counts even if it comes from another node at the same address.
     StrangersAck,
@@ -28,11 +28,11 @@ pub enum Bug {
     ClusterBlind,
     /// After a suspension, a node continues as if no time had passed.
     HastyWaking,
-    /// A node reports events again that it gets from a reconciliation.
+    /// If a reconciliation delivers an event again, the node reports it a second time.
     ToldTwice,
-    /// Nodes with different digests do not compare.
+    /// Nodes do not start a comparison when their digests differ.
     DeafDigest,
-    /// Leader news replaces newer leader news.
+    /// Older leader news replaces newer leader news.
     ForgetfulLeader,
     /// A node believes impossible leader news without asking a manager.
     GullibleNews,
@@ -43,10 +43,11 @@ pub enum Bug {
     /// Evidence counts at once, even if the member has contradicted earlier
     /// evidence.
     Undamped,
-    /// A refusal that no witness confirms counts on any network, not only on
-    /// loopback.
+    /// On any network, an ICMP refusal counts even if no witness confirms it. The correct
+    /// code allows this only on loopback.
     LoneRefusal,
-    /// Without a key, a node sends packets to any address that a packet names.
+    /// Without a cluster key, a node sends packets to any address that is given in a
+    /// received packet.
     OpenHanded,
     /// A newcomer compares at fixed times, and reconciles after every
     /// difference.
@@ -54,7 +55,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// All mistakes.
+    /// All deliberate bugs.
     #[cfg(feature = "bugs")]
     pub const ALL: [Bug; 20] = [
         Bug::FlatRefutation,
@@ -107,12 +108,12 @@ impl Bug {
     }
 }
 
-/// The mistake that a node makes, or none.
+/// The deliberate bug that is enabled on a node, if any.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Bugs(#[cfg(feature = "bugs")] pub(crate) Option<Bug>);
 
 impl Bugs {
-    /// Whether the node makes this mistake.
+    /// Whether this bug is enabled.
     #[cfg_attr(
         not(feature = "bugs"),
         expect(clippy::unused_self, reason = "with the feature")

@@ -49,7 +49,8 @@ pub struct HybridClock {
 }
 
 impl HybridClock {
-    /// A timestamp above all that this node has made or received.
+    /// Returns a timestamp that is higher than all timestamps that this node has created
+    /// or received.
     pub fn tick(&mut self, now: Now) -> Timestamp {
         let wall = Timestamp::from_ms(now.wall_ms);
         self.last = wall.max(Timestamp(self.last.0.saturating_add(1)));
@@ -57,10 +58,10 @@ impl HybridClock {
         self.last
     }
 
-    /// Continues above a timestamp from another node, or from an earlier run of
-    /// this node, even if the wall clock is behind. The caller must check first
-    /// that the timestamp is not too far ahead. Otherwise one node with a wrong
-    /// clock could stop the clocks of all others.
+    /// Advances the clock to a timestamp from another node, or from an earlier run of
+    /// this node, even if the wall clock is behind. The caller must check first that the
+    /// timestamp is not too far ahead. Otherwise one node with a wrong clock could stop
+    /// the clocks of all others.
     pub fn resume(&mut self, now: Now, last: Timestamp) {
         if last > self.last {
             self.last = last;
@@ -73,16 +74,17 @@ impl HybridClock {
         timestamp <= self.last
     }
 
-    /// Goes back to the wall clock, if that clock was wrong and is now right.
-    /// Everything with a timestamp from the wrong time needs a new timestamp.
+    /// Resets the hybrid clock to the wall clock. Call this after a wrong wall clock was
+    /// corrected. All data that got a timestamp from the wrong clock needs a new
+    /// timestamp.
     pub fn rewind(&mut self, now: Now) {
         self.last = Timestamp::from_ms(now.wall_ms);
         self.since = now.mono;
     }
 
-    /// Milliseconds of the hybrid clock, without a tick. They number the probe
-    /// rounds. They go on even if the hybrid clock is ahead of the wall clock.
-    /// Otherwise the rounds would stop until the wall clock has caught up.
+    /// Reads the hybrid clock in ms, without a tick. The probe rounds are numbered by
+    /// this value. The value keeps advancing even if the hybrid clock is ahead of the
+    /// wall clock. Otherwise the rounds would stop until the wall clock has caught up.
     pub fn ms(&self, now: Now) -> u64 {
         let elapsed = now.mono.saturating_sub(self.since).as_millis() as u64;
         now.wall_ms.max(self.last.ms().saturating_add(elapsed))

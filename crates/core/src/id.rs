@@ -41,8 +41,8 @@ impl Incarnation {
         Self(wall_ms.max(after_last))
     }
 
-    /// Whether a node with this incarnation has started within this time, if its clock and
-    /// ours agree.
+    /// Whether a node with this incarnation was started less than `time` ago. This
+    /// assumes that its clock agrees with ours.
     pub(crate) fn is_within(self, time: Duration, wall_ms: u64) -> bool {
         Duration::from_millis(wall_ms.abs_diff(self.0)) < time
     }
@@ -85,8 +85,8 @@ impl RunId {
     }
 }
 
-/// The hexadecimal digits of each byte. Every answer to a write has some of them, and the
-/// formatting of the standard library takes several times as long.
+/// Converts each byte to two hexadecimal digits. Every response to a write contains such
+/// digits, and the formatting of the standard library takes several times as long.
 pub(crate) fn hex<const N: usize>(bytes: [u8; N]) -> [[u8; 2]; N] {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     bytes.map(|byte| [byte >> 4, byte & 15].map(|digit| DIGITS[usize::from(digit)]))
@@ -131,10 +131,10 @@ hex_text!(RunId);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// The text does not consist of 32 hexadecimal digits.
+    /// The string does not consist of 32 hexadecimal digits.
     #[error("'{got}' is not an id: an id is 32 hexadecimal digits")]
     NotHex {
-        /// The text, cut after 64 characters.
+        /// The string, truncated to 64 characters.
         got: String,
     },
     /// The name is empty, or longer than 63 bytes.
@@ -178,15 +178,16 @@ fn check_name(what: &'static str, text: &str) -> Result<(), NameError> {
     }
 }
 
-/// The text of a name. A node stores the name of each member, and most names
-/// are short. Short names need no allocation.
+/// The string of a name. A node stores the name of each member, and most names are short.
+/// Short names are stored inline and need no allocation.
 #[derive(Clone)]
 enum Label {
     Short { len: u8, bytes: [u8; SHORT_BYTES] },
     Long(Arc<str>),
 }
 
-/// The longest text that fits without making a label larger than a `String`.
+/// The longest string that can be stored inline without making a label larger than a
+/// `String`.
 const SHORT_BYTES: usize = 22;
 
 impl Label {
@@ -202,7 +203,7 @@ impl Label {
         }
     }
 
-    /// The bytes have the same order as the text, and need no check of the encoding.
+    /// The bytes sort in the same order as the string, and need no UTF-8 validation.
     fn as_bytes(&self) -> &[u8] {
         match self {
             Self::Short { len, bytes } => &bytes[..usize::from(*len)],
@@ -259,7 +260,7 @@ macro_rules! checked_name {
         pub struct $type(Label);
 
         impl $type {
-            /// The name as text.
+            /// The name as a string.
             pub fn as_str(&self) -> &str {
                 self.0.as_str()
             }
@@ -289,9 +290,8 @@ checked_name!(
     "cluster name"
 );
 checked_name!(
-    /// A label of a node, for people. It does not identify the node, because
-    /// several nodes may have the same name. 1 to 63 bytes of letters, digits,
-    /// `.`, `_`, `-`.
+    /// A human-readable label of a node. It does not identify the node, because several
+    /// nodes may have the same name. 1 to 63 bytes of letters, digits, `.`, `_`, `-`.
     NodeName,
     "node name"
 );

@@ -58,8 +58,8 @@ pub enum KeyError {
     /// There are more keys than a keyring can hold.
     #[error("a keyring holds at most {KEYS_MAX} keys")]
     TooMany,
-    /// The node was started without keys and would get some, or would lose all
-    /// of its keys. That needs a restart.
+    /// The change would give keys to a node that was started without keys, or would
+    /// remove all keys of a node. Both changes need a restart.
     #[error("a node cannot begin or stop to encrypt while it runs: restart it")]
     Restart,
 }
@@ -150,11 +150,11 @@ impl Keyring {
         Ok(Self(keys))
     }
 
-    /// Reads the keys from a text.
+    /// Parses the keys from the contents of a key file.
     ///
     /// # Errors
-    /// The number of the wrong line, from 1 on, and the reason. The reason
-    /// contains no part of a key.
+    /// Returns the line number of the invalid line (starting at 1), and the reason. The
+    /// reason contains no part of a key.
     pub fn parse(text: &str) -> Result<Self, (usize, String)> {
         let mut keys = Vec::new();
         for (index, line) in without_mark(text).lines().enumerate() {
@@ -190,7 +190,7 @@ impl Keyring {
         self.0.iter().map(Key::fingerprint).collect()
     }
 
-    /// The fingerprints as text, with commas between them, or `none`.
+    /// The fingerprints as a comma-separated string, or `none`.
     pub fn describe(&self) -> String {
         if self.0.is_empty() {
             return "none".into();

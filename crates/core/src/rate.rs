@@ -1,11 +1,11 @@
 //! Rate: limits how often something may happen, for each address and for all
 //! addresses.
 //!
-//! This module uses token buckets. A full bucket has the same effect as none,
-//! so full buckets are dropped. If more addresses send packets than the table
-//! can hold, most of them are forged. Then a limit for each address is useless,
-//! because the sender can always forge another address. So for new addresses,
-//! only the limit for all addresses applies.
+//! This module uses token buckets. A full bucket has the same effect as no bucket, so
+//! full buckets are dropped. If packets come from more addresses than the table can hold,
+//! most of these addresses are forged. Then a per-address limit is useless, because the
+//! sender can always forge another address. So for new addresses, only the global limit
+//! applies.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ const ADDRESSES_FEW: usize = 64;
 /// Time between two searches for full buckets, if the table is full.
 const TIDY_EVERY: Duration = Duration::from_secs(1);
 
-/// Events per second on average, and events at once.
+/// A rate limit: the average number of events per second, and the burst size.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rate {
     pub(crate) per_second: u32,
@@ -87,7 +87,8 @@ impl PerAddress {
             if self.room < ADDRESSES_MAX || now.saturating_sub(self.tidied) >= TIDY_EVERY {
                 self.tidy(now);
             }
-            // Allow it. Otherwise a member without a bucket would be refused.
+            // The table is full, so allow the event. Otherwise a real member would be
+            // refused only because there is no room for its bucket.
             if self.buckets.len() >= ADDRESSES_MAX {
                 return true;
             }

@@ -1,4 +1,4 @@
-//! Rotation: decides which steps of a change of the cluster key are safe.
+//! Rotation: decides which steps are safe when the cluster key is replaced.
 //!
 //! ```text
 //! each node   old ── add ─▶ old, new ── swap ─▶ new, old ── remove ─▶ new
@@ -11,7 +11,7 @@
 //! - Move a key to the first place only if every member has it.
 //! - Remove a key only if it is not the first key of any member.
 //!
-//! A new key can be added at any time, behind the first one.
+//! A new key can be added at any time, if it does not become the first key.
 
 use crate::id::NodeId;
 use crate::keyring::KeyFingerprint;
@@ -26,8 +26,8 @@ pub struct MemberKeys {
     pub keys: Option<Vec<KeyFingerprint>>,
 }
 
-/// Which members use a key. If the keys of a member are not known, it is in
-/// both lists, because any step might separate it from the others.
+/// Which members use a key. A member with unknown keys is in both lists, because any step
+/// might cut it off from the other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyUse {
     /// The fingerprint of the key.
@@ -50,8 +50,8 @@ impl KeyUse {
     }
 }
 
-/// The use of every key that any of these members has. The order is that of the
-/// members.
+/// Returns one `KeyUse` for each key that any of these members has. The keys are in the
+/// order in which they first occur in `members`.
 pub fn key_uses(members: &[MemberKeys]) -> Vec<KeyUse> {
     let mut uses: Vec<KeyUse> = Vec::new();
     for key in members.iter().filter_map(|it| it.keys.as_ref()).flatten() {

@@ -1,4 +1,4 @@
-//! Tuning: the protocol constants that other values could replace.
+//! Tuning: the protocol parameters that could also have other values.
 //!
 //! Every node uses [`Tuning::default`]. The simulator also uses other values,
 //! to measure their effects. `docs/tuning.md` shows the results.
@@ -14,7 +14,7 @@ pub struct Tuning {
     /// Number of further rings, on which the successor gets only the id of the
     /// rumor.
     pub repair_rings: usize,
-    /// Wait before the first repair. Each further wait is twice as long.
+    /// Delay before the first repair. Each further delay is twice as long.
     pub repair_first: Duration,
     /// If many rumors come at once, they wait this long and are then sent
     /// together.
@@ -25,7 +25,8 @@ pub struct Tuning {
     pub relays: usize,
     /// If a suspicion has several accusers, it lasts at least this long.
     pub suspicion_min: Duration,
-    /// If a suspicion has one accuser, it lasts this many times the minimum.
+    /// If a suspicion has only one accuser, it lasts `suspicion_min` multiplied by this
+    /// factor.
     pub suspicion_max_times: u32,
     /// Number of further accusers that shorten a suspicion to the minimum.
     pub accusers: usize,

@@ -1,8 +1,8 @@
 //! Directory: the few operations that a log needs from a file system.
 //!
-//! They are a trait, so that tests can replace the disk. The disk of the tests
-//! loses unsynced data, tears writes, fills up, delays syncs, and crashes between
-//! any two calls. `real` has the directory of a real disk. File names are relative
+//! The operations form a trait, so that tests can replace the disk. The test disk loses
+//! unsynced data, tears writes, fills up, delays syncs, and crashes between any two
+//! calls. The module `real` implements the trait for a real disk. File names are relative
 //! to one directory.
 
 use std::fmt;
@@ -44,20 +44,20 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// An error of the disk. It is then unknown which names are durable.
     fn sync_names(&self) -> io::Result<()>;
-    /// Checks that every file still has its name, if it was created or read here. A
-    /// file that was removed here is not checked. If another process removes a
-    /// file, all later writes to it are lost, but their syncs succeed. So call this
-    /// before you acknowledge a write.
+    /// Checks that no file that was created or read through this `Disk` has been removed
+    /// or replaced. Files that were removed through this `Disk` are not checked. If
+    /// another process removes a file, all later writes to the file are lost, but their
+    /// syncs succeed. So call this before you acknowledge a write.
     ///
     /// # Errors
-    /// An error of the disk; it holds a [`Missing`](crate::Missing) if a file lost
-    /// its name.
+    /// An error of the disk. It contains a [`Missing`](crate::Missing) if a file was
+    /// removed, moved or replaced.
     fn check(&self) -> io::Result<()>;
     /// Starts again after files were lost. Creates the directory if it is missing.
     /// [`Self::check`] no longer expects the earlier files.
     ///
     /// # Errors
-    /// An error of the disk, also if the outer directory is missing.
+    /// An error of the disk. It is also an error if the outer directory is missing.
     fn renew(&self) -> io::Result<()>;
     /// How many bytes are free on the disk. [`u64::MAX`] if this is unknown.
     ///
@@ -84,8 +84,8 @@ pub trait DiskFile: fmt::Debug + Send {
     /// An error of the disk. It is then unknown which contents are durable. A later
     /// sync may succeed even if contents are lost.
     fn sync(&mut self) -> io::Result<()>;
-    /// Tells the system that it need not keep the synced bytes before this offset in
-    /// its cache. The file does not change.
+    /// Advises the system to drop the synced bytes before this offset from the page
+    /// cache. The file does not change.
     fn uncache(&mut self, _end: u64) {}
 }
 
@@ -97,12 +97,12 @@ pub fn is_full(error: &io::Error) -> bool {
     )
 }
 
-/// How much space [`leave_space`] leaves to the logs.
+/// How much free space [`leave_space`] reserves for the logs.
 pub const SPARE_BYTES: u64 = 8 << 20;
 
-/// Checks that there is still enough space for the logs. Call this again and again
-/// while you write a large file that can also be written later. If such a file
-/// filled the disk, no log could be written until the file is removed.
+/// Checks that there is still enough space for the logs. Call this repeatedly while you
+/// write a large file that is not urgent. If such a file filled the disk, no log could be
+/// written until the file is removed.
 ///
 /// # Errors
 /// If fewer than [`SPARE_BYTES`] are free.
@@ -115,7 +115,8 @@ pub fn leave_space(disk: &dyn Disk) -> io::Result<()> {
             );
             Err(io::Error::new(io::ErrorKind::StorageFull, what))
         }
-        // If the disk does not answer, the next write reports that.
+        // If the free space cannot be read, continue. The next write will report a disk
+        // failure.
         _ => Ok(()),
     }
 }
@@ -133,28 +134,27 @@ pub fn is_out_of_files(error: &io::Error) -> bool {
 
 // --- whole files ---
 
-/// Suffix of the name of an unfinished file.
+/// Suffix of the name of a temporary file that is still being written.
 pub const UNFINISHED: &str = ".new";
 
-/// The name that a file has until it is complete.
+/// The temporary name under which the file `name` is written until it is complete.
 pub fn unfinished(name: &str) -> String {
     format!("{name}{UNFINISHED}")
 }
 
-/// Writes a file with these contents. The file is durable on return. It gets its
-/// name only when it is complete.
+/// Writes a file with these contents atomically: it writes a temporary file, and then
+/// renames it. The file is durable on return.
 ///
 /// # Errors
-/// An error of the disk. The name then belongs to the new file or to the earlier
-/// one.
+/// An error of the disk. `name` then refers either to the new file or to the old file.
 pub fn put(disk: &dyn Disk, name: &str, contents: &[u8]) -> io::Result<Box<dyn DiskFile>> {
     let file = prepare(disk, name, contents)?;
     give_name(disk, name)?;
     Ok(file)
 }
 
-/// The first half of [`put`]: writes the file under a temporary name. An existing
-/// file keeps its name.
+/// The first half of [`put`]: writes the file under a temporary name. An existing file
+/// with the final name is not touched.
 ///
 /// # Errors
 /// An error of the disk. Then nothing has changed.
@@ -181,9 +181,9 @@ pub fn give_name(disk: &dyn Disk, name: &str) -> io::Result<()> {
     disk.sync_names()
 }
 
-/// Removes unfinished files that a crash has left. `is_own` gets the name that a
-/// file would have got, and returns whether the file can be removed. Returns how
-/// many files were removed. Call this only while no file is being written.
+/// Removes temporary files that a crash has left. `is_own` is called with the final name
+/// of each such file, and returns whether the file can be removed. Returns how many files
+/// were removed. Call this only while no file is being written.
 ///
 /// # Errors
 /// An error of the disk.

@@ -1,13 +1,14 @@
-//! Frame: a record with checksums, which also show that it is at its own offset.
+//! Frame: a record with checksums. The checksums also prove that the record is at the
+//! offset for which it was written.
 //!
 //! ```text
 //!   length 4 · check of this head 4 · check of the body 8 · body
 //! ```
 //!
-//! Both checks are shortened BLAKE3 hashes. They include the file's salt and the
-//! frame's offset, so a frame at another offset fails them. A client that chooses
-//! the stored data cannot forge a frame, because it does not know the salt. Numbers
-//! are little-endian.
+//! Both checksums are truncated BLAKE3 hashes. They include the file's salt and the
+//! frame's offset, so a frame that was moved to another offset is invalid. A client that
+//! chooses the stored data cannot forge a frame, because it does not know the salt.
+//! Numbers are little-endian.
 
 use crate::header::array;
 
@@ -70,8 +71,8 @@ impl Head {
         let mut bytes = [0; 12];
         bytes[..4].copy_from_slice(&length.to_le_bytes());
         bytes[4..].copy_from_slice(&body_check.to_le_bytes());
-        // With another salt, the check of a head never equals the check of a body
-        // with the same bytes.
+        // The inverted salt ensures that the checksum of a head differs from the checksum
+        // of a body with the same bytes.
         check(!salt, place, &bytes) as u32
     }
 
@@ -83,7 +84,8 @@ impl Head {
         bytes
     }
 
-    /// The head for this offset; `None` if it is not valid.
+    /// Decodes the head of a frame at the offset `place`. Returns `None` if it is not
+    /// valid.
     pub(crate) fn decode(bytes: &[u8; HEAD_BYTES], salt: u128, place: u64) -> Option<Self> {
         let head = Self {
             length: Self::length_of(bytes)? as u32,
@@ -94,7 +96,8 @@ impl Head {
         (head.own_check == own_check).then_some(head)
     }
 
-    /// The body's length according to this head; `None` if no body can have it.
+    /// The body's length according to this head. Returns `None` if the length is out of
+    /// range.
     fn length_of(bytes: &[u8; HEAD_BYTES]) -> Option<usize> {
         let length = u32::from_le_bytes(array(&bytes[..4])) as usize;
         (1..=BODY_BYTES_MAX).contains(&length).then_some(length)

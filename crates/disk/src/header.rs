@@ -4,9 +4,9 @@
 //!   magic 8 · version 4 · kind 4 · number 8 · mark 8 · salt 16 · check 8
 //! ```
 //!
-//! The check is a shortened BLAKE3 hash of all bytes before it. Numbers are
-//! little-endian. A file gets its name only after its header is complete. So a
-//! crash cannot cause an invalid header; only damage can.
+//! `check` is a truncated BLAKE3 hash of all bytes before it. Numbers are little-endian.
+//! A file is renamed to its final name only after its header is complete. So a crash
+//! cannot cause an invalid header; only damage can.
 
 /// Bytes of a header.
 pub const HEADER_BYTES: usize = 56;
@@ -33,8 +33,9 @@ pub struct Header {
     pub kind: u32,
     /// The number in the file's name. It shows if a file was renamed by mistake.
     pub number: u64,
-    /// An offset, in this file or in another one. All data before it were synced
-    /// before this file got its name. So an error before it is damage.
+    /// An offset, in this file or in another file. All data before this offset was synced
+    /// before this file got its final name. So invalid data before this offset is damage,
+    /// and not the result of a crash.
     pub mark: u64,
     /// Random, and different for every file.
     pub salt: u128,
@@ -43,7 +44,7 @@ pub struct Header {
 /// Why a file cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wrong {
-    /// A newer dui has written the file, in this version.
+    /// A newer dui has written the file. The value is the format version of the file.
     Newer(u32),
     /// The file has changed since it was written, and a crash cannot be the cause.
     Damaged {
@@ -85,7 +86,7 @@ impl Header {
         if check.as_bytes()[..8] != bytes[CHECKED_BYTES..] {
             return damaged("its header's checksum is wrong");
         }
-        // The check is the same in all versions. The other fields may differ.
+        // The checksum has the same format in all versions. The other fields may differ.
         let version = u32::from_le_bytes(array(&bytes[8..12]));
         if version > format.version {
             return Err(Wrong::Newer(version));

@@ -1,10 +1,11 @@
-//! The disk access of both logs, and the checks of what they read back.
+//! Disk access for the two logs of a node, and validation of the data that they read
+//! back.
 //!
-//! Shared entries and managers each have a log of their own. Each log defines its
-//! files, their contents, and what a torn end means. Both logs use the same parts
-//! below that: a [`Disk`], which a test can replace; files that get their name only
-//! when they are [complete](put); and [frames](Frames) with checksums, which show
-//! the damage by a crash or a bad disk.
+//! There is one log for the shared entries, and one for the managers. Each log defines
+//! its files, their contents, and what a torn write at the end means. Both logs are built
+//! on the same parts. A [`Disk`] provides the file operations, and a test can replace it.
+//! A file gets its final name only when it is [complete](put). [Frames](Frames) have
+//! checksums, which detect damage from a crash or a bad disk.
 //!
 //! The [`Directory`] of a real disk also notices when another process removes a
 //! file. Later writes to that file would be lost.

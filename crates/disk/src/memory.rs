@@ -1,5 +1,5 @@
-//! Memory: a disk for tests that crashes, fills up, slows down, damages files, and
-//! delays its syncs.
+//! Memory: an in-memory disk for tests. It can crash, fill up, slow down, damage files,
+//! and delay its syncs.
 //!
 //! Like a kernel, it keeps the visible contents apart from the durable contents. A
 //! test repeats its steps, and lets the disk crash at each call in turn. Then
@@ -33,7 +33,7 @@ struct State {
     files: Vec<Contents>,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
-    /// All names after each change that was not synced yet.
+    /// A snapshot of the directory after each unsynced change to it.
     pending_names: Vec<BTreeMap<String, usize>>,
     calls: usize,
     /// This call and all later calls fail, as after a crash.
@@ -58,7 +58,7 @@ struct Contents {
     seen: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<(usize, Vec<u8>)>,
-    /// The bytes before this offset are not in the cache of the system.
+    /// The bytes before this offset are not in the simulated page cache.
     uncached: usize,
 }
 
@@ -120,7 +120,7 @@ impl Memory {
         disk
     }
 
-    /// How many bytes of all files are in the cache of the system.
+    /// How many bytes of all files are in the simulated page cache.
     pub fn cached(&self) -> usize {
         let state = self.state();
         let files = state.names.values().map(|index| &state.files[*index]);
@@ -166,7 +166,7 @@ impl Memory {
                 }
             }
             if !names.values().any(|named| *named == index) {
-                // The file has lost its name, so no process can find it.
+                // The file has no directory entry, so no process can find it.
                 bytes.clear();
             }
             file.seen.clone_from(&bytes);
@@ -224,8 +224,8 @@ impl Memory {
         rot(&mut state.files[index].seen);
     }
 
-    /// Removes all files, as another process can do. A process can still write to
-    /// its open files.
+    /// Simulates that another process removes all files. Files that are already open can
+    /// still be written.
     pub fn take_away(&self) {
         let mut state = self.state();
         state.taken = state.names.keys().next().cloned();
@@ -264,7 +264,7 @@ impl Memory {
         self.state().hold_syncs = true;
     }
 
-    /// Waits until a sync waits for [`Self::release_syncs`].
+    /// Blocks until a sync has started and is waiting for [`Self::release_syncs`].
     pub fn wait_for_sync(&self) {
         let state = self.state();
         let waited = self.0.changed.wait_while(state, |state| !state.held);

@@ -1,15 +1,15 @@
-//! Missing: a file that was removed or replaced under the process.
+//! Missing: the error for a file that was removed or replaced while the process used it.
 
 use std::path::PathBuf;
 use std::{fmt, io};
 
-/// Reports a file that no longer has its name.
+/// Reports that a file was removed, moved or replaced.
 #[derive(Debug)]
 pub struct Missing {
     /// The path that the file had.
     pub file: PathBuf,
-    /// Whether the file was in the directory that was checked, and not in the outer
-    /// one.
+    /// `true` if the file was in the directory that was checked. `false` if it was in the
+    /// outer directory.
     pub here: bool,
 }
 

@@ -1,9 +1,9 @@
 //! Reader: reads the frames of a file in order, and the bytes after the last valid
 //! frame.
 //!
-//! An unreadable frame alone does not show its cause: a crash may have torn it, or
-//! the disk may have damaged it. The bytes after it can show the cause, together
-//! with what the owner of the file knows. So the owner decides.
+//! If a frame is unreadable, a crash may have torn it, or the disk may have damaged it.
+//! The frame itself does not show the cause. The cause can be derived from the bytes
+//! after the frame, and from the caller's knowledge of the file. So the caller decides.
 
 use std::io::{self, BufReader, Read};
 
@@ -32,13 +32,13 @@ impl From<Wrong> for ReadError {
     }
 }
 
-/// A file whose frames are read one by one, so it may have any size.
+/// Reads the frames of a file one by one, so the file may have any size.
 pub struct Frames {
     reader: BufReader<Reader>,
     header: Header,
     /// The end of the last valid frame.
     offset: u64,
-    /// Bytes after `offset` that are already read, and are no valid frame.
+    /// Bytes after `offset` that were already read, and do not form a valid frame.
     rest: Vec<u8>,
 }
 
@@ -47,8 +47,8 @@ pub struct Frames {
 pub struct Rest {
     /// The length without the zeros at the end.
     pub bytes: u64,
-    /// Whether a valid frame is among them. If so, it was written after the invalid
-    /// one.
+    /// Whether these bytes contain a valid frame. If so, that frame was written after the
+    /// invalid frame.
     pub good: bool,
 }
 

@@ -1,18 +1,18 @@
-//! Real: a directory of the file system, which notices when it loses a file.
+//! Real: a directory on the real file system. It detects if one of its files is removed
+//! or replaced.
 //!
-//! A sync makes the contents of a file durable, but not its name. Suppose that
-//! another process removes, moves or replaces the log's directory. Then the log can
-//! still write its records, but no later process finds them. So each important file
-//! stays open. The directory compares the inode of the open file with the inode
-//! that the name leads to now. No other file can get this inode number while the
-//! file is open.
+//! A sync makes the contents of a file durable, but not its name. Suppose that another
+//! process removes, moves or replaces the log's directory. Then the log can still write
+//! its records, but no later process finds them. So each important file stays open. The
+//! directory compares the inode of the open file with the inode that the file's path
+//! refers to now. No other file can get this inode number while the file is open.
 //!
 //! Only the error *not found* means that a file is absent. Every other error of the
 //! system is returned: if a disk does not answer, its files may still exist.
 //!
-//! Inside a data directory, no symbolic link is followed. Otherwise, another user
-//! with write access to the directory could let the node overwrite any of its
-//! user's files.
+//! Inside a data directory, no symbolic link is followed. Otherwise, another user with
+//! write access to the directory could make the node overwrite any file that the node's
+//! user owns.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -34,7 +34,7 @@ pub struct Directory {
     path: PathBuf,
     /// The directory that contains this one. Its files are checked as well.
     outer: Option<Weak<Directory>>,
-    /// How many parts of the path come after the path of `outer`. 1 without
+    /// Number of path components after the path of `outer`. It is 1 if there is no
     /// `outer`.
     depth: usize,
     /// The files that must exist, by name.
@@ -63,8 +63,8 @@ impl Directory {
         }
     }
 
-    /// A directory inside `outer`. Checks of this directory include the files of
-    /// `outer`. They fail if `outer` was dropped.
+    /// A directory inside `outer`. Checks of this directory include the files of `outer`.
+    /// The checks fail if `outer` was dropped.
     pub fn inside(outer: &Arc<Self>, name: impl AsRef<Path>) -> Self {
         Self {
             outer: Some(Arc::downgrade(outer)),
@@ -79,7 +79,8 @@ impl Directory {
     /// mounted yet.
     ///
     /// # Errors
-    /// An error of the system; also if one of them is a symbolic link.
+    /// An error of the system. It is also an error if one of these directories is a
+    /// symbolic link.
     pub fn make(&self) -> io::Result<()> {
         let mut inner: Vec<&Path> = self.path.ancestors().take(self.depth).collect();
         while let Some(path) = inner.pop() {
@@ -93,7 +94,8 @@ impl Directory {
         Ok(())
     }
 
-    /// Lets all later writes fail as on a full disk, or stops that: for tests.
+    /// For tests: if `full` is `true`, simulates a full disk, so that writes to new files
+    /// fail.
     #[cfg(any(test, feature = "memory"))]
     pub fn fill(&self, full: bool) {
         self.full.store(full, std::sync::atomic::Ordering::Relaxed);
@@ -104,7 +106,8 @@ impl Directory {
         &self.path
     }
 
-    /// From now on, checks fail if this open file loses its name.
+    /// Starts to watch this open file. From now on, checks fail if the file is removed,
+    /// moved or replaced.
     ///
     /// # Errors
     /// An error of the system.
@@ -118,11 +121,12 @@ impl Directory {
         Ok(())
     }
 
-    /// Checks that this file still has its name. Only files that must exist are
-    /// checked.
+    /// Checks that `name` still refers to the same file. Files that are not watched
+    /// always pass.
     ///
     /// # Errors
-    /// An error of the system; it holds a [`Missing`] if the file lost its name.
+    /// An error of the system. It contains a [`Missing`] if the file was removed, moved
+    /// or replaced.
     pub fn check_file(&self, name: &str) -> io::Result<()> {
         match self.held().get(name) {
             Some(held) => self.compare(name, held),
@@ -195,8 +199,9 @@ impl Disk for Directory {
         fs::rename(self.path.join(from), self.path.join(to))?;
         let moved = held.remove(from);
         let replaced = moved.and_then(|file| held.insert(to.into(), file));
-        // The system frees the replaced file when it is closed. For a snapshot that takes
-        // long, and the log needs the lock after each sync.
+        // Release the lock before closing the replaced file. Closing makes the system
+        // free the file, which takes long for a snapshot. The log needs the lock after
+        // each sync.
         drop(held);
         drop(replaced);
         Ok(())
@@ -244,8 +249,9 @@ impl Disk for Directory {
 
 /// The device and the inode to which a name leads. A symbolic link is not followed.
 ///
-/// This does not ask for the times of the file. After such a request, Linux 6.13 and
-/// later give the next write a new time. Then the next sync must write the inode, too.
+/// This does not request the timestamps of the file. After such a request, Linux 6.13 and
+/// later update the file's timestamp at the next write. Then the next sync must write the
+/// inode, too.
 fn inode_of(path: &Path) -> io::Result<(u64, u64)> {
     #[cfg(target_os = "linux")]
     {
@@ -278,7 +284,7 @@ impl DiskFile for File {
         use rustix::fs::{Advice, fadvise};
         // Without a length, the advice would apply to the whole file.
         if let Some(length) = std::num::NonZeroU64::new(end) {
-            // If the system ignores the advice, it only keeps the bytes.
+            // If the system ignores the advice, the bytes only stay in the page cache.
             let _ = fadvise(&*self, 0, Some(length), Advice::DontNeed);
         }
     }
@@ -289,7 +295,8 @@ impl DiskFile for File {
 /// Opens a file inside of a data directory.
 ///
 /// # Errors
-/// An error of the system; also if it is a symbolic link, or no regular file.
+/// An error of the system. It is also an error if the path is a symbolic link, or not a
+/// regular file.
 pub fn open_own(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
     // Without `O_NONBLOCK`, opening a pipe would wait for its other end for ever.
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
@@ -309,7 +316,8 @@ pub fn open_own(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
 /// Whether this path exists, and is a directory.
 ///
 /// # Errors
-/// An error of the system; also if the path is a symbolic link, or no directory.
+/// An error of the system. It is also an error if the path is a symbolic link, or not a
+/// directory.
 pub fn is_own_directory(path: &Path) -> io::Result<bool> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.file_type().is_symlink() => Err(link(path)),
@@ -332,7 +340,7 @@ fn no_file() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "it is no regular file")
 }
 
-// --- checks that tell an error from a missing file ---
+// --- checks that distinguish an error from a missing file ---
 
 /// Whether this path exists.
 ///
@@ -349,7 +357,7 @@ pub fn is_there(path: &Path) -> io::Result<bool> {
 /// Whether this path exists, and is a directory. Symbolic links are followed.
 ///
 /// # Errors
-/// An error of the system; also if the path is no directory.
+/// An error of the system. It is also an error if the path is not a directory.
 pub fn is_directory(path: &Path) -> io::Result<bool> {
     match fs::metadata(path) {
         Ok(found) if found.file_type().is_dir() => Ok(true),
@@ -459,7 +467,7 @@ mod tests {
         assert_eq!(missing(&inner), ("log".into(), true));
         inner.renew().unwrap();
         inner.check().unwrap();
-        // The failed check has released the lock.
+        // After the outer directory is dropped, checks of the inner directory fail.
         drop(outer);
         inner.check().unwrap_err();
     }
@@ -490,7 +498,7 @@ mod tests {
         }
         assert_eq!(fs::read(path("victim")).unwrap(), b"precious");
         assert_eq!(fs::read_dir(path("elsewhere")).unwrap().count(), 0);
-        // The first failure has removed its unfinished file.
+        // The first failed `put` has removed the link at its temporary name.
         put(&*data, "state", b"mine").unwrap();
         assert_eq!(fs::read(path("victim")).unwrap(), b"precious");
         assert_eq!(fs::read(path("real/state")).unwrap(), b"mine");

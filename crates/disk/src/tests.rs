@@ -1,5 +1,4 @@
-//! Tests: files on disks that crash, fill up and get damaged, and the bytes of
-//! their format.
+//! Tests of the file format, and of files on disks that crash, fill up or get damaged.
 
 #![allow(clippy::unwrap_used)]
 

@@ -50,7 +50,7 @@ impl Appender {
         self.written - self.end
     }
 
-    /// How many of the zeros that were written ahead are left for further frames.
+    /// How many bytes of the preallocated zeros are left for further frames.
     pub fn room(&self) -> u64 {
         self.ahead.saturating_sub(self.written)
     }
@@ -80,16 +80,17 @@ impl Appender {
         Ok(())
     }
 
-    /// Removes the synced frames from the cache of the system. Call this from time to
-    /// time if only the next start reads them. Then further frames use the same memory.
-    /// In a virtual machine, the first use of fresh memory takes longer than a sync.
+    /// Removes the synced frames from the page cache. Call this from time to time if the
+    /// frames are not read before the next start. Then further frames reuse the same
+    /// memory. This matters in a virtual machine, where the first use of fresh memory
+    /// takes longer than a sync.
     pub fn uncache(&mut self) {
         self.file.uncache(self.end);
     }
 
-    /// Writes this many zeros ahead if less than a quarter of them is left. Returns
-    /// whether there are enough zeros. A full disk is no error, because writes also
-    /// work without zeros.
+    /// Preallocates space: appends `bytes` zeros if less than a quarter of that amount is
+    /// left. Returns whether there are enough zeros. A full disk is not an error, because
+    /// writes also work without zeros.
     ///
     /// # Errors
     /// Any error of the disk except that it is full.
@@ -105,7 +106,7 @@ impl Appender {
             }
             Err(error) if is_full(&error) => {
                 // Remove the zeros, because other files may need the space. If this
-                // fails, the reader takes the zeros for room.
+                // fails, the reader treats the zeros as preallocated space.
                 let _ = self.file.truncate(from);
                 Ok(false)
             }
@@ -113,8 +114,8 @@ impl Appender {
         }
     }
 
-    /// Removes all frames that were not synced, and the zeros that were written
-    /// ahead. Returns whether the disk has done that.
+    /// Removes all frames that were not synced, and the preallocated zeros. Returns
+    /// whether the file was truncated successfully.
     pub fn cut(&mut self) -> bool {
         // If this fails, the reader finds a torn end. Other files record where this
         // file ends.

@@ -1,8 +1,8 @@
-//! Backup: everything on which the managers have agreed, as a file for `dui restore`.
+//! Backup: sends the whole replicated state of the managers as a file for `dui restore`.
 //!
 //! The leader sends the file in pieces, and encodes each piece only when the one before it
-//! was sent. So neither the leader nor the node that passes the file on needs much memory,
-//! and a slow client does not delay any writes.
+//! was sent. So neither the leader nor a node that forwards the file needs much memory, and
+//! a slow client does not delay any writes.
 
 use bytes::Bytes;
 use futures_util::stream;

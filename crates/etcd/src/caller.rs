@@ -1,7 +1,8 @@
-//! Caller: the client of a request, for the limits and for the log.
+//! Caller: identifies the client of a request, for per-client limits and for logging.
 //!
-//! A node that forwards a long call names the client in a header. So the client has
-//! one share of the leader's watches, even if it uses several nodes.
+//! When a node forwards a long call, it puts the client's identity into a header. So all
+//! watches of a client count towards one memory share on the leader, even if the client
+//! uses several nodes.
 
 use std::net::IpAddr;
 
@@ -15,7 +16,7 @@ const HEADER: &str = "dui-client";
 /// The client of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
-    /// The client whose limits apply. `None` if no limits for single clients apply.
+    /// The client whose limits apply. `None` if no per-client limits apply.
     pub consumer: Option<Consumer>,
     /// The address of the client. `None` if it is not known.
     pub address: Option<IpAddr>,
@@ -36,14 +37,14 @@ impl Caller {
     }
 }
 
-/// Creates a request to another node for this client.
+/// Creates a request to another node on behalf of this client.
 pub(crate) fn request_for<T>(client: Option<&Consumer>, message: T) -> Request<T> {
     let mut request = Request::new(message);
     let text = client.map(|client| match client {
         Consumer::Named(name) => format!("name={name}"),
         Consumer::Host(host) => format!("host={host}"),
     });
-    // Names of tokens are ASCII, so the text is a valid value.
+    // Token names are ASCII, so this string is a valid header value.
     if let Some(Ok(value)) = text.map(|text| text.parse()) {
         request.metadata_mut().insert(HEADER, value);
     }

@@ -7,9 +7,9 @@
 //!                └────────────┘ repeat for up to 5 s
 //! ```
 //!
-//! A request is sent again in three cases: it has changed nothing, it only
-//! reads or renews a lease, or the managers know it by an id. In all other cases,
-//! the client learns that the result is unknown.
+//! A failed request is retried in three cases: it has changed nothing, it only reads or
+//! renews a lease, or it has an id by which the managers detect duplicates. In all other
+//! cases, the client learns that the result is unknown.
 
 use std::time::Duration;
 
@@ -27,12 +27,14 @@ use crate::methods::{Access, Answer, Handler, Method, Needs};
 use crate::once;
 use crate::service::{Etcd, TIME_MAX};
 
-/// The longest wait before a request is sent again. News of a new leader end the wait.
+/// The longest wait before a request is sent again. The wait ends early if a new leader
+/// becomes known.
 const PAUSE: Duration = Duration::from_millis(20);
-/// How long a former leader has to answer a request that can be sent again.
+/// How long a node still waits for the response of a replaced leader, if the request can be
+/// retried.
 const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
-/// A long request may lose its node after it has waited for more than this
-/// time. Then the whole [`TIME_MAX`] is available again to find the next node.
+/// If an attempt of a long request fails after more than this time, the deadline is reset.
+/// The request then has the full [`TIME_MAX`] again to find the next node.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// The largest number of requests of one stream that run at the same time. So
@@ -44,7 +46,8 @@ const TOGETHER_MAX: usize = 64;
 pub(crate) enum Origin {
     /// A client.
     Client,
-    /// Another node, for its own client. This node must not forward such a request to a third node.
+    /// Another node that forwards the request of its own client. This node must not forward
+    /// such a request to a third node.
     Node,
 }
 
@@ -76,14 +79,14 @@ impl Etcd {
             if Instant::now() + PAUSE >= until {
                 return Err(tries.result(status));
             }
-            // In a box, the rare wait needs no memory in each request.
+            // This wait is rare. Box it, so that it does not enlarge the future of every request.
             Box::pin(self.pause(asked, asked.is_some() && asked != last)).await;
             last = asked;
         }
     }
 
-    /// Waits before the next try. `is_first`: the node that was `asked` has failed for the
-    /// first time. Then the wait ends as soon as another node leads.
+    /// Waits before the next try. `is_first` is true if the node `asked` has just failed
+    /// for the first time. In that case, the wait ends as soon as another node leads.
     async fn pause(&self, asked: Option<Place>, is_first: bool) {
         tokio::select! {
             () = sleep(PAUSE) => {}
@@ -171,7 +174,7 @@ impl Etcd {
         }
         let limit = match origin {
             Origin::Client => until.saturating_duration_since(Instant::now()),
-            // The other node may know a moment earlier that this node leads.
+            // The sender may have learned that this node leads shortly before this node learns it.
             Origin::Node => PAUSE,
         };
         match self.consistent().leader(limit).await.map_err(failed)? {
@@ -203,8 +206,9 @@ fn is_harmless(method: &Method) -> bool {
     method.access == Access::Read || [once::PATH, WAIT, KEEP_ALIVE].contains(&method.path)
 }
 
-/// Waits for the response of a leader, unless that leader was `replaced` and does not
-/// answer. If its host has vanished, the connection needs seconds to notice that.
+/// Waits for the response of a leader. Gives up shortly after the future `replaced` reports
+/// another leader. If the host of the old leader has vanished, the connection would need
+/// seconds to detect that.
 async fn unless(
     replaced: impl Future<Output = ()>,
     response: impl Future<Output = Result<Bytes, Status>>,
@@ -228,7 +232,7 @@ fn is_unknown(status: &Status) -> bool {
 /// The results of several tries of one request.
 #[derive(Default)]
 struct Tries {
-    /// The last result after which it is unknown whether the request was carried out.
+    /// The error of the last try that may have been carried out.
     unknown: Option<Status>,
 }
 
@@ -245,8 +249,8 @@ impl Tries {
     }
 }
 
-/// Replaces the error that a node does not lead. A client can do nothing about
-/// it, and some clients would give up.
+/// Replaces the error `NotLeader` with `TimedOut`. A client can do nothing about
+/// `NotLeader`, and some clients would give up.
 fn for_client(status: Status) -> Status {
     match Problem::NotLeader.is(&status) {
         true => Problem::TimedOut.status(),
@@ -254,10 +258,10 @@ fn for_client(status: Status) -> Status {
     }
 }
 
-/// Reports a missing leader as [`Problem::LeaderLost`]. After this error,
-/// etcd's clients open their stream again. After another error about the
-/// leader, they would end their watches. If a client wants to know whether
-/// there is a leader, `leaderless` ends its stream.
+/// Reports a missing leader as [`Problem::LeaderLost`]. After this error, etcd's clients
+/// open their stream again. After another error about the leader, they would cancel their
+/// watches. If a client requires a leader (header `hasleader`), the module `leaderless`
+/// closes its stream.
 fn for_stream(status: Status) -> Status {
     match Problem::NotLeader.is(&status) || Problem::NoLeader.is(&status) {
         true => Problem::LeaderLost.status(),

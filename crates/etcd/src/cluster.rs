@@ -17,7 +17,7 @@ use crate::service::{Etcd, stopped};
 
 /// The query for the address of the client port.
 const QUERY: &str = "dui/client-url";
-/// If a member needs more time than this, the list does not have its address.
+/// If a member does not answer within this time, it is listed without its client address.
 const QUERY_TIME: Duration = Duration::from_secs(1);
 
 /// The id of a node for etcd's clients. It is the upper half of the node id.

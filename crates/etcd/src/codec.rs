@@ -1,4 +1,4 @@
-//! Codec: passes the messages of gRPC on as bytes.
+//! Codec: a gRPC codec that leaves messages as raw bytes.
 //!
 //! So a node can forward a message without decoding it, and a response of the
 //! store is copied only once.
@@ -19,7 +19,7 @@ pub type Responses = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 /// Size of the buffer for each request or response. Most messages are smaller.
 /// The default of the library is 8 KiB.
 const BUFFER_BYTES: usize = 512;
-/// Responses on a stream are sent together until they have this size.
+/// Responses on a stream are batched up to this size.
 const TOGETHER_BYTES: usize = 32 << 10;
 
 /// Neither encodes nor decodes messages.
@@ -72,7 +72,7 @@ impl Decoder for Raw {
 /// Decodes a request.
 pub(crate) fn decode<M: Message + Default>(request: Bytes) -> Result<M, Status> {
     M::decode(request).map_err(|error| {
-        // Etcd's library sends the same text.
+        // Etcd's library sends the same error message.
         Status::internal(format!("grpc: error unmarshalling request: {error}"))
     })
 }

@@ -25,11 +25,12 @@ impl Etcd {
         self.call(method, request, Origin::Client).await
     }
 
-    /// The pieces of a file with everything on which the managers have agreed. Any node can
-    /// get it from the leader.
+    /// Streams a backup file that contains the whole replicated state of the managers. Any
+    /// node can get this file from the leader.
     ///
     /// # Errors
-    /// The reason of the leader, or an error that a client of etcd gets.
+    /// The reason why the leader has refused the backup, or one of the errors that etcd
+    /// clients get.
     pub async fn backup(&self) -> Result<Responses, Status> {
         let method = methods::by_path(backup::PATH).method()?;
         let requests = stream::iter([Ok::<_, Status>(Bytes::new())]);

@@ -63,7 +63,8 @@ pub(crate) async fn resign(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaderRequest { name } = decode(request)?;
     let header = etcd.header().await?;
-    // Requests that wait for the same read also share the order.
+    // Get the handle before the read. Then all requests that wait for this read share one
+    // sorted queue.
     let order = etcd.orders().share(&name);
     etcd.consistent().read().await.map_err(status)?;
     let (leader, revision) = order.read(etcd.consistent(), |order, store| {
@@ -145,15 +146,15 @@ impl Observer {
                     Answer::Events(_, events) => {
                         self.news.extend(self.candidates.follow(&events.events));
                     }
-                    // The client was too slow. The next events for it are
-                    // compacted, so start again with the present state.
+                    // The client was too slow. The next events for it are compacted, so
+                    // restart from the current state.
                     Answer::Notice(_) => self.begin()?,
                 }
             }
         }
     }
 
-    /// Starts with the present candidates.
+    /// Loads the current candidates, and watches them for changes.
     fn begin(&mut self) -> Result<(), Status> {
         loop {
             let store = self.etcd.copy()?;
@@ -167,7 +168,7 @@ impl Observer {
     }
 }
 
-/// A request for the changes of an election, with the versions that they replace.
+/// A watch request for the changes of an election. Each event includes the previous version.
 fn changes_after(revision: i64, name: &[u8]) -> WatchCreateRequest {
     let range = places(name);
     WatchCreateRequest {
@@ -304,7 +305,7 @@ mod tests {
                 .map(|(at, value)| (*at, &value[..]))
                 .eq(expected)
         );
-        // Both candidates end in the same revision. So the second one never was the leader.
+        // Both candidates are deleted in the same revision. So the second one never was the leader.
         election.delete("e/2", "e/4");
         assert_eq!(election.heard(), []);
         election.put("e/4", "di");

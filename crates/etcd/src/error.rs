@@ -1,6 +1,6 @@
-//! Error: the errors of etcd, with their codes and texts.
+//! Error: the errors of etcd, with their codes and messages.
 //!
-//! They are exactly those of etcd, because clients compare both.
+//! The codes and messages are exactly the same as in etcd, because clients compare them.
 //! [`dui_kv::Error`] has the errors that come from the store.
 
 use dui_node::consistent::Failure;
@@ -21,11 +21,11 @@ pub enum Problem {
     ConnectionLost,
     /// The node is stopping.
     Stopped,
-    /// The leader cannot hand over to a member with this id.
+    /// The leader cannot transfer the leadership to the requested member.
     BadTransferee,
     /// The client sends more requests than it is allowed to.
     TooManyRequests,
-    /// The token has another name.
+    /// A login has failed. The token does not exist, or its name differs from the user name.
     WrongPassword,
     /// This node requires no tokens.
     NoTokens,

@@ -32,15 +32,15 @@ use crate::unary::{self, BodyError, REQUEST_BYTES_MAX, too_long};
 /// If a client sends this header with `true`, it gets an error when there is no leader.
 const WANTS_LEADER: &str = "hasleader";
 
-/// How often a node pings a node that has forwarded requests to it. Without
-/// pings, requests of a dead node could wait for ever.
+/// How often a node pings a node that has forwarded requests to it. Without pings, the
+/// requests from a dead node could wait for ever.
 const PING_EVERY: Duration = Duration::from_secs(30);
 const PING_TIME: Duration = Duration::from_secs(20);
-/// How many requests another node may cancel at the same time. All of its
-/// clients can have the same time limit.
+/// How many requests another node may cancel at the same time. The limit is high, because
+/// the timeouts of all its clients can expire together.
 const GIVEN_UP_MAX: usize = 100_000;
-/// How many bytes of one forwarded request or stream can wait here. The connection has
-/// no limit of its own, so a stream that waits for its client stops no other one.
+/// The HTTP/2 flow-control window for one forwarded request or stream. The connection has
+/// no limit of its own, so a stalled stream does not block the other streams.
 const REQUEST_WINDOW: u32 = 256 << 10;
 
 impl Etcd {
@@ -84,7 +84,7 @@ impl Etcd {
             wants_leader,
         };
         let mut grpc = Grpc::new(Raw).max_decoding_message_size(REQUEST_BYTES_MAX);
-        // In a box, this large future needs no memory in other calls.
+        // Box this large future, so that it does not enlarge the future of unary calls.
         Box::pin(grpc.streaming(call, request)).await
     }
 
@@ -100,7 +100,7 @@ impl Etcd {
         B::Error: Into<BodyError>,
     {
         let request = unary::request(body).await?;
-        // The client port has already counted the requests of its own clients.
+        // The client port has already charged direct requests to the memory budget.
         let _place = match origin {
             Origin::Client => None,
             Origin::Node => memory::place_for(request.len(), self.budget())

@@ -15,7 +15,8 @@ use crate::service::{Etcd, apart};
 /// If a range has more keys than this, another thread reads it.
 const KEYS_HERE_MAX: usize = 1_000;
 
-/// Whether any copy can answer this `RangeRequest`, even an old one.
+/// Whether any manager can answer this `RangeRequest` from its own copy, even if that copy
+/// is stale.
 pub(crate) fn is_serializable(request: &Bytes) -> bool {
     decode(request.clone()).is_ok_and(|range: RangeRequest| range.serializable)
 }
@@ -77,15 +78,16 @@ pub(crate) async fn compact(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status
 
 /// Writes a change, and returns the response.
 pub(crate) async fn write(etcd: &Etcd, change: Change) -> Result<Bytes, Status> {
-    // Get the header before the change, because this can fail. An error after the
-    // change would tell the client that nothing has changed.
+    // Get the header first, because that can fail. If it failed after the write, the client
+    // would wrongly conclude that nothing has changed.
     let header = etcd.header().await?;
     if let Some(txn) = txn_in(&change) {
         etcd.copy()?.visits(txn).map_err(refused)?;
     }
     let response = etcd.write(change).await?;
     match memory::is_excessive(&response, etcd.budget()) {
-        // The response is too large, but the change is done. The client can read the present state.
+        // The response is too large, but the change was applied. The client can read the
+        // current state.
         true => Err(refused(dui_kv::Error::DoneBefore)),
         false => Ok(response.encode(&header).into()),
     }
@@ -99,7 +101,8 @@ fn txn_in(change: &Change) -> Option<&TxnRequest> {
     }
 }
 
-/// This node's own copy if any copy is enough. Otherwise a copy with all earlier writes.
+/// Returns this node's own copy for a serializable read. Otherwise returns a copy that
+/// contains all earlier writes.
 async fn store_to_read(etcd: &Etcd, is_serializable: bool) -> Result<Store, Status> {
     match is_serializable {
         true => etcd.copy(),

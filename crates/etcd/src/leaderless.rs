@@ -1,4 +1,4 @@
-//! Leaderless: ends the streams of clients that need a leader, if there is none.
+//! Leaderless: if a client requires a leader and there is no leader, closes the client's stream.
 //!
 //! Such a client then connects to another node. That node may still reach a majority.
 
@@ -11,11 +11,11 @@ use futures_util::stream;
 use crate::codec::Responses;
 use crate::error::Problem;
 
-/// If there is no leader for this time, a stream ends. This is three times the
+/// If there is no leader for this long, the stream is closed. This is three times the
 /// election timeout of etcd.
 const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 
-/// Passes responses on while there is a leader.
+/// Forwards responses as long as there is a leader.
 pub(crate) fn while_led(consistent: Consistent, mut responses: Responses) -> Responses {
     let mut lost = Box::pin(async move {
         loop {

@@ -1,4 +1,4 @@
-//! Lease: grants, renews, ends and shows leases.
+//! Lease: grants, renews, revokes and lists leases.
 
 use bytes::Bytes;
 use dui_kv::{Body, Change, Header, LeaseGrantRequest, Response, Store};
@@ -37,7 +37,7 @@ pub(crate) async fn revoke(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 pub(crate) async fn keep_alive(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaseKeepAliveRequest { id } = decode(request)?;
     let header = etcd.header().await?;
-    // Use the revision before the renewal. The lease may end with the next revision.
+    // Use the revision before the renewal. The lease may already be gone in the next revision.
     let revision = etcd.copy()?.revision();
     let renewed = etcd.consistent().keep_alive(id).await.map_err(status)?;
     let body = Body::Lease(renewed);

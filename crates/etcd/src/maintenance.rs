@@ -78,7 +78,7 @@ async fn status_of(etcd: &Etcd, node: NodeId) -> Result<StatusResponse, Status> 
     decode(tunnels.call(node, STATUS, None, Bytes::new()).await?)
 }
 
-/// Shows, sets or ends alarms. The alarm of the quota belongs to the leader. In
+/// Lists, sets or clears alarms. The quota alarm is reported as an alarm of the leader. In
 /// etcd, it belongs to the member that has noticed the problem.
 pub(crate) async fn alarm(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let asked: AlarmRequest = decode(request)?;
@@ -122,7 +122,7 @@ pub(crate) async fn hash_kv(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status
     Ok(response.encode_to_vec().into())
 }
 
-/// The hash of this node's copy. A million keys take a second.
+/// The hash of this node's copy. For a million keys, this takes a second.
 async fn hash_of(etcd: &Etcd, revision: i64) -> Result<(Option<Header>, KvHash), Status> {
     let header = etcd.header().await?;
     let store = etcd.copy()?;

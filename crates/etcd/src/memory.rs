@@ -12,8 +12,8 @@ use tonic::Status;
 /// Messages up to this size are not counted. So a busy node can still renew leases.
 const FREE_BYTES: usize = 16 << 10;
 
-/// Takes memory for a message from the budget. Returns `None` if the message is
-/// too small to be counted.
+/// Reserves memory for a message in the budget. Returns `None` if the message is too small
+/// to be counted.
 pub(crate) fn place_for(bytes: usize, budget: &Budget) -> Result<Option<Account>, BudgetFull> {
     if bytes <= FREE_BYTES {
         return Ok(None);

@@ -24,7 +24,7 @@ pub(crate) struct Method {
     pub(crate) handler: Handler,
 }
 
-/// What a client needs to use a method.
+/// The access level that a client needs for a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Access {
     /// Nothing, not even a token.
@@ -144,9 +144,8 @@ static METHODS: &[Method] = methods! {
     "/grpc.health.v1.Health/Watch", "", Read, Needs::Nothing, Responses health::watch;
 };
 
-/// Methods of etcd that dui replaces with a command. Each line has the
-/// beginning of the path in gRPC, the beginning of the path in the JSON
-/// gateway, and what to do instead.
+/// Methods of etcd that dui replaces with a command. Each entry has a gRPC path prefix, a
+/// path prefix in the JSON gateway, and a hint about what to do instead.
 static COMMANDS: &[(&str, &str, &str)] = &[
     (
         "/etcdserverpb.Cluster/MemberAdd",
@@ -204,7 +203,7 @@ pub(crate) fn by_json(path: &str) -> Found {
     let Some(rest) = rest.filter(|rest| !rest.is_empty()) else {
         return Found::Nothing;
     };
-    // The gateway has two paths for each method of leases.
+    // The gateway has two paths for each lease method.
     let lease = rest.strip_prefix("kv/");
     let rest = lease
         .filter(|path| path.starts_with("lease/"))
@@ -222,7 +221,7 @@ fn command(is_it: impl Fn(&(&str, &str, &str)) -> bool) -> Found {
 }
 
 impl Found {
-    /// What a client needs to use the method. `None` if the path does not exist.
+    /// The access level that a client needs for the method. `None` if the path does not exist.
     pub(crate) fn access(self) -> Option<Access> {
         match self {
             Self::Method(method) => Some(method.access),

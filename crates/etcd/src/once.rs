@@ -1,8 +1,8 @@
-//! Once: writes that can be sent again, because the managers know them by an id.
+//! Once: writes that are safe to retry, because the managers detect duplicates by a request id.
 //!
-//! If the leader is lost before its answer arrives, it is unknown whether the
-//! write was done. A write with an id is then sent to the next leader. If the
-//! write was already done, that leader returns the first answer.
+//! If the leader is lost before its answer arrives, it is unknown whether the write was
+//! applied. A write with an id is then sent to the next leader. If the write was already
+//! applied, that leader returns the first answer.
 
 use bytes::Bytes;
 use dui_kv::{Change, Once, RequestId};
@@ -18,9 +18,9 @@ use crate::{kv, lease};
 pub(crate) const PATH: &str = "/dui.KV/Once";
 
 impl Etcd {
-    /// The same as [`Self::unary`], for a transaction, a compaction, or the
-    /// beginning or end of a lease. A request with the same id is only done
-    /// once, even if it is sent several times.
+    /// The same as [`Self::unary`], for a transaction, a compaction, a lease grant or a
+    /// lease revocation. A request with the same id is applied only once, even if it is
+    /// sent several times.
     ///
     /// # Errors
     /// The same errors that a client of etcd gets.

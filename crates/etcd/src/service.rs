@@ -22,8 +22,8 @@ pub(crate) const TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Etcd's API on one node.
 ///
-/// A clone is cheap. A new value is also cheap, because no connection is opened
-/// before the first request.
+/// A clone is cheap. A new instance is also cheap, because no connection is opened before
+/// the first request.
 #[derive(Clone)]
 pub struct Etcd(Arc<Shared>, Option<Arc<Caller>>);
 
@@ -83,9 +83,9 @@ impl Etcd {
         Self(Arc::new(shared), None)
     }
 
-    /// The same API for the requests of one client. The client's watches count for
-    /// its share, and a failed login has its address. Short calls of clients with
-    /// a token do not need this.
+    /// Returns the same API, bound to one client. The client's watches then count towards
+    /// its memory share, and a failed login is reported with the client's address. Short
+    /// calls from clients with a token do not need this binding.
     #[must_use]
     pub fn for_caller(&self, caller: Caller) -> Self {
         Self(self.0.clone(), Some(Arc::new(caller)))
@@ -126,7 +126,7 @@ impl Etcd {
         &self.0.feeds
     }
 
-    /// The orders of the queues of locks and elections.
+    /// The sorted queues of locks and elections.
     pub(crate) fn orders(&self) -> &Orders {
         &self.0.orders
     }
@@ -142,8 +142,8 @@ impl Etcd {
         header.ok_or_else(|| Problem::NoLeader.status())
     }
 
-    /// Writes a change. If this node leads but has lost its majority, that may
-    /// never end. So the wait has a limit.
+    /// Writes a change. If this node leads but has lost its majority, the write might never
+    /// complete. So the wait has a timeout.
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Status> {
         let written = timeout(TIME_MAX, self.consistent().write(change)).await;
         let written = written.map_err(|_| Problem::TimedOut.status())?;
@@ -172,7 +172,7 @@ pub(crate) fn stopped(_: HandleError) -> Status {
 pub(crate) async fn apart<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
-    // If there is no result, the runtime has ended, and so has the node.
+    // If there is no result, the runtime has shut down. Then the node has stopped, too.
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|_| Problem::Stopped.status())
 }

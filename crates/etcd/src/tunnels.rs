@@ -4,9 +4,9 @@
 //! requests, and one for streams. The other node trusts it as a member, so a request
 //! needs no token.
 //!
-//! A stream is read only as fast as its client reads. So each stream has a small window
-//! of flow control, and the connection has no limit of its own. Otherwise a few clients
-//! that do not read would stop all others (RFC 9113, section 5.2.2).
+//! A stream is read only as fast as its client reads. So each stream has a small
+//! flow-control window, and the connection has no limit of its own. Otherwise a few clients
+//! that do not read would block all other clients (RFC 9113, section 5.2.2).
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -36,12 +36,14 @@ use crate::error::Problem;
 
 /// How often a node pings the other node while it waits for a response.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// If a ping has no answer after this time, the connection ends. If the host of
-/// the leader vanishes, a request still has time to reach the next leader.
+/// If a ping has no answer after this time, the connection is closed. The time is short, so
+/// that a request still has time to reach the next leader if the host of the old leader
+/// vanishes.
 const PING_TIME: Duration = Duration::from_secs(2);
 /// The largest window that HTTP/2 allows.
 pub(crate) const WINDOW_MAX: u32 = (1 << 31) - 1;
-/// How many bytes of a stream can wait here for its client.
+/// The flow-control window of a stream: how many bytes this node buffers until the client
+/// reads them.
 const STREAM_WINDOW: u32 = 64 << 10;
 
 /// What a connection carries.
@@ -55,8 +57,8 @@ enum Kind {
 /// The connections from this node to other nodes.
 pub(crate) struct Tunnels {
     consistent: Consistent,
-    /// The runtime that drives the connections. Other runtimes of this process
-    /// may end before the node.
+    /// The runtime that drives the connections. Other runtimes of this process may shut
+    /// down before the node stops.
     runtime: OnceLock<Handle>,
     all: Mutex<BTreeMap<(NodeId, Kind), Slot>>,
 }
@@ -176,7 +178,7 @@ where
     Ok(link)
 }
 
-/// A connection in the form that the library for gRPC needs.
+/// Adapts a connection to the interface that tonic's gRPC client needs.
 struct Link(SendRequest<Body>);
 
 impl GrpcService<Body> for Link {

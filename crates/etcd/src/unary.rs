@@ -19,7 +19,7 @@ use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
 
 /// The longest request that a node reads, as in etcd. The store only accepts 1.5 MiB.
 pub(crate) const REQUEST_BYTES_MAX: usize = 2 << 20;
-/// Before each message there are a byte for compression, and four bytes for its length.
+/// Each message has a prefix: one byte for the compression flag, and four bytes for the length.
 const PREFIX_BYTES: usize = 5;
 
 /// The error type that the HTTP libraries use for bodies.
@@ -28,7 +28,7 @@ pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;
 /// Reads a body to its end, and returns its only message.
 ///
 /// # Errors
-/// An error for the client if the body breaks off, or is not exactly one message.
+/// An error for the client if the body is truncated, or is not exactly one message.
 pub(crate) async fn request<B>(body: B) -> Result<Bytes, Status>
 where
     B: HttpBody<Data = Bytes>,
@@ -82,7 +82,7 @@ pub(crate) fn too_long() -> Status {
 /// Creates the response with this message.
 ///
 /// # Errors
-/// An error for the client if the prefix cannot express the length.
+/// An error for the client if the length does not fit into the prefix.
 pub(crate) fn response(message: &[u8]) -> Result<Response<Body>, Status> {
     let length = u32::try_from(message.len()).map_err(|_| {
         Status::resource_exhausted("dui: a response has at most 4 GiB: read less at once")
@@ -142,7 +142,8 @@ mod tests {
 
     use super::*;
 
-    /// Reads a body that arrives in parts of this size. `ends`: the client ends the body.
+    /// Reads a body that arrives in parts of this size. If `ends` is false, the body stays
+    /// open after the last part.
     async fn read(bytes: &'static [u8], part: usize, ends: bool) -> Result<Bytes, Code> {
         let frame = |part| Ok::<_, Infallible>(Frame::data(Bytes::from_static(part)));
         let rest = stream::pending().take(usize::from(!ends));

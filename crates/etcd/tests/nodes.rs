@@ -317,8 +317,8 @@ async fn a_client_that_waits_in_rounds_keeps_its_place_at_any_node() {
     };
     let first: Standing = ask(&manager, WAIT, &wanted(1, 0)).await;
     assert!(first.is_held && first.key == b"lock/1", "{first:?}");
-    // A late copy of an earlier request must not change the value that the
-    // client has announced since.
+    // A late duplicate of an earlier request must not change the value that the client has
+    // announced since.
     let late = Wanted {
         value: b"earlier".into(),
         ..wanted(1, 0)
@@ -373,8 +373,8 @@ async fn a_client_that_wants_a_leader_is_refused_at_once_without_one() {
 async fn a_message_that_is_too_long_is_refused_as_by_etcd() {
     let alone = TestNode::start("long", &[], |options| options.expect = Some(3)).await;
     for path in ["/etcdserverpb.KV/Put", "/etcdserverpb.Lease/LeaseKeepAlive"] {
-        // The header already has the length of the message. So the node refuses
-        // it before the message arrives.
+        // The gRPC prefix contains the length of the message. So the node refuses the
+        // message before its content arrives.
         let message = Bytes::from_static(b"\0\x7f\0\0\0");
         let request = Request::post(path).body(Full::new(message)).unwrap();
         let response = alone.etcd.grpc(request).await;

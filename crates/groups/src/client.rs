@@ -1,4 +1,4 @@
-//! Client: reads, writes and swaps the values of a few keys, and records what it learns.
+//! Client: reads, writes and swaps the values of a few keys, and records the results.
 
 use std::sync::Arc;
 
@@ -90,7 +90,7 @@ async fn write(world: &World, process: &Process, key: &'static str, puts: bool) 
     true
 }
 
-/// Writes a new value, if the key still has the value in this manager's copy.
+/// Compare-and-swap: writes a new value if the key still has the value from this manager's copy.
 async fn swap(world: &World, process: &Process, key: &'static str) -> bool {
     let old = value_in(&process.copy(), key);
     let call = world.record().call();

@@ -1,4 +1,4 @@
-//! Faults: crashes, cuts and other faults of the managers while clients work.
+//! Faults: injects crashes, partitions and other faults into the managers while clients work.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use crate::world::{MANAGERS, Trouble, World};
 /// How long the faults continue, and the longest pause between two faults.
 const TROUBLE: Duration = Duration::from_secs(15);
 const EVERY_MS: u64 = 900;
-/// A disk that must fail does so within this number of calls.
+/// A disk that is chosen to fail will fail within this many calls.
 const CALLS: u64 = 12;
-/// A disk that becomes full still has at most this much space. A log often fits into it,
-/// but a snapshot does not.
+/// When a disk is made full, it keeps at most this much free space. A log often
+/// fits into this space, but a snapshot does not fit.
 const SPACE_BYTES: u64 = 64 << 10;
 /// The longest time to wait for a change of the voters.
 pub(crate) const CHANGE_MAX: Duration = Duration::from_secs(3);
@@ -79,7 +79,7 @@ fn strike(world: &Arc<World>, victim: Arc<Process>) {
     }
 }
 
-/// Loses all messages from a manager, or all messages to it, or both.
+/// Drops all messages from a manager, or all messages to it, or both.
 fn cut_off(world: &World, id: NodeId) {
     let (sends, receives) = [(true, false), (false, true), (false, false)][world.below(3) as usize];
     world.tell(&format!("{} sends: {sends}, receives: {receives}", id.0));
@@ -94,7 +94,7 @@ fn cut_off(world: &World, id: NodeId) {
     }
 }
 
-/// Makes one to five managers with neighbouring ids the voters.
+/// Sets the voters to a random range of one to five managers with consecutive ids.
 async fn change_voters(world: Arc<World>) {
     let Some(leader) = world.leader() else {
         return;

@@ -1,8 +1,8 @@
 //! Lessee: a client with leases. It renews a lease a few times, and then checks
-//! how the lease ends.
+//! when the lease expires.
 //!
-//! A lease must not end too early, even if the leader changes. It must not get
-//! more time if no client has renewed it.
+//! A lease must not expire too early, even if the leader changes. A lease must not
+//! be extended unless a client has renewed it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,21 +15,21 @@ use crate::world::World;
 
 const TTL_S: u64 = 4;
 const TTL: Duration = Duration::from_secs(TTL_S);
-/// The largest number of renewals of one lease.
+/// The maximum number of renewals of one lease.
 const RENEWALS: u64 = 3;
 /// The time between two checks of a lease.
 const LOOK_MS: u64 = 500;
-/// A lease may end this much too early. The reason: a leader that was replaced
+/// A lease may expire this much too early. The reason: a leader that was replaced
 /// might not know that yet, and its clock can be ahead.
 const EARLY_MAX: Duration = Duration::from_millis(500);
 
-/// Takes one lease after another, until the trial is over. The ids begin with
+/// Takes one lease after another, until the trial is over. The lease ids start at
 /// `first_id`. No other client uses these ids.
 pub(crate) async fn work(world: Arc<World>, first_id: i64) {
     let mut id = first_id;
     while !world.is_over() {
-        // If the result of a request is unknown, the client does not know when
-        // the lease must end. Then it does not check this lease.
+        // If the result of a request is unknown, the client does not know when the
+        // lease must expire. Then it does not check this lease.
         if let Some(renewed) = rent(&world, id).await {
             watch(&world, id, renewed).await;
         }
@@ -38,8 +38,8 @@ pub(crate) async fn work(world: Arc<World>, first_id: i64) {
     }
 }
 
-/// Takes a lease and renews it. Returns the time of the last successful
-/// renewal. Returns `None` if the lease has ended, or if its end is unknown.
+/// Takes a lease and renews it. Returns the time of the last successful renewal.
+/// Returns `None` if the lease has expired, or if its expiry time is unknown.
 async fn rent(world: &World, id: i64) -> Option<Instant> {
     let grant = LeaseGrantRequest {
         ttl: TTL_S as i64,
@@ -61,8 +61,8 @@ async fn rent(world: &World, id: i64) -> Option<Instant> {
     Some(renewed)
 }
 
-/// Sends a change to a leader, until a leader has written it. Returns the time
-/// of that request, and the result.
+/// Sends a change repeatedly, until a leader has written it. Returns the time of
+/// the successful request, and the result.
 async fn write(world: &World, change: Change) -> Option<(Instant, Body)> {
     while !world.is_over() {
         if let Some(leader) = world.leader() {
@@ -78,7 +78,7 @@ async fn write(world: &World, change: Change) -> Option<(Instant, Body)> {
     None
 }
 
-/// Checks a lease that nobody renews any more, until it ends.
+/// Checks a lease that is no longer renewed, until it expires.
 async fn watch(world: &World, id: i64, renewed: Instant) {
     let mut first_end_ms = None;
     while !world.is_over() {
@@ -101,7 +101,7 @@ async fn watch(world: &World, id: i64, renewed: Instant) {
     }
 }
 
-/// Called when a lease has ended. Reports a violation if it ended too early.
+/// Called when a lease has expired. Reports a violation if it expired too early.
 /// `renewed` is the time of its last renewal.
 fn judge_end(world: &World, id: i64, renewed: Instant) {
     let lived = renewed.elapsed();

@@ -1,4 +1,5 @@
-//! Life: tells whether a process still runs. After its end, the process must not change anything.
+//! Life: tracks whether a simulated process is still running. A dead process must
+//! not change anything.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -21,7 +22,7 @@ impl Life {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// Does this work, and returns its result. Returns `None` if the process ends before.
+    /// Runs `work` and returns its result. Returns `None` if the process dies first.
     pub(crate) async fn within<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
@@ -31,7 +32,8 @@ impl Life {
     }
 
     async fn over(&self) {
-        // Create the listener before the check. Otherwise a signal between both would be lost.
+        // Create the listener before the check. Otherwise, a signal between the two
+        // steps would be lost.
         let ending = self.ending.notified();
         if !self.is_over() {
             ending.await;

@@ -1,9 +1,9 @@
 //! dui-groups: runs trials of real Raft groups in virtual time, from the command line.
 //!
-//! stdout has a line for each thousand seeds, and a line at the end. If a rule
-//! is broken, stdout has the rule and the command that repeats the trial. Exit
-//! code 1 means that a rule was broken. Exit code 2 means that the arguments
-//! are wrong.
+//! The program prints a line to stdout after every thousand seeds, and a line at
+//! the end. If a rule is broken, it prints the rule and the command that repeats
+//! the trial. Exit code 1 means that a rule was broken. Exit code 2 means that the
+//! arguments are wrong.
 
 mod client;
 mod faults;
@@ -109,7 +109,7 @@ impl Asked {
     }
 }
 
-/// The sums of all trials so far.
+/// The totals of all trials so far.
 struct Tally {
     began: Instant,
     seeds: u64,

@@ -1,6 +1,6 @@
-//! Process: one process of a manager. It runs until it is killed or its disk fails.
+//! Process: a simulated manager process. It runs until it is killed or its disk fails.
 //!
-//! While the manager leads, it also ends leases, as a real node does.
+//! While the manager leads, it also expires leases, as a real node does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -28,7 +28,7 @@ pub(crate) const KIND: ManagerKind = ManagerKind { ephemeral: false };
 const FILE_BYTES: u64 = 32 << 10;
 /// How long a client waits for an answer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// How often a leader checks whether a lease has ended.
+/// How often a leader checks whether a lease has expired.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The reasons why a change has no response.
@@ -87,7 +87,7 @@ impl Process {
         self.group.watch_status().status()
     }
 
-    /// This manager's copy of the entries. It may be old.
+    /// This manager's copy of the entries. It may be stale.
     pub(crate) fn copy(&self) -> Store {
         self.group.agreed().borrow().state.kv().clone()
     }
@@ -143,9 +143,10 @@ impl Process {
         self.group.set_voters(voters).await
     }
 
-    /// Answers a request of another manager. Returns `None` if the process ends before the answer.
+    /// Answers a request of another manager. Returns `None` if the process dies before it answers.
     pub(crate) async fn answer(&self, from: NodeId, request: &[u8]) -> Option<Vec<u8>> {
-        // The power may have failed while a snapshot was saved. Then the log has not noticed it.
+        // The power may have failed while a snapshot was being saved. Then the log
+        // has not noticed the failure.
         if self.disk.has_crashed() {
             self.kill();
             return None;
@@ -159,12 +160,12 @@ impl Process {
 
     // --- commands ---
 
-    /// Ends the process in the same way as a power failure.
+    /// Kills the process in the same way as a power failure.
     pub(crate) fn kill(&self) {
         self.life.end();
     }
 
-    /// Ends leases while this manager leads. Returns when the group stops.
+    /// Expires leases while this manager leads. Returns when the group stops.
     /// `renews_leases` is a deliberate mistake: each new leader renews all leases.
     pub(crate) async fn lead(self: Arc<Self>, renews_leases: bool) {
         let mut watch = self.group.watch_status();
@@ -187,8 +188,8 @@ impl Process {
             if let Some(change) = due {
                 // If this takes too long, check again whether this manager still leads.
                 if let Ok(Err(_)) = timeout(LOOK_EVERY, self.write(change)).await {
-                    // A refusal takes no time, and wakes the watch. Without a pause, the
-                    // virtual time would stand still.
+                    // A refused write returns at once, and wakes `watch`. Without a
+                    // pause, the virtual time would never advance.
                     sleep(LOOK_EVERY).await;
                 }
             }
@@ -204,7 +205,7 @@ impl Process {
     }
 }
 
-/// Writes to the disk until the store is closed. If the disk fails, ends the process.
+/// Writes to the disk until the store is closed. If the disk fails, kills the process.
 async fn write(log: LogStore, life: Arc<Life>, sync_time: impl Fn() -> Duration) {
     loop {
         log.wait_for_changes().await;

@@ -1,4 +1,4 @@
-//! Record: the answers that clients got, and the rules that were broken.
+//! Record: stores the answers that clients got, and the rules that were broken.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,7 +22,7 @@ impl fmt::Display for Broken {
 /// The beginning of an operation of a client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call {
-    /// The number of this call. Each call has another number.
+    /// The unique id of this call.
     pub(crate) number: u64,
     /// The highest revision that any client had seen before this call.
     revision: i64,
@@ -32,7 +32,7 @@ pub(crate) struct Call {
 #[derive(Debug)]
 pub(crate) struct Record {
     began: Instant,
-    /// Number of calls and answers so far. The histories use it as the time.
+    /// The count of calls and answers so far. The histories use this count as their clock.
     events: u64,
     /// The highest revision that any client has seen.
     revision: i64,
@@ -55,7 +55,7 @@ impl Record {
 
     // --- getters ---
 
-    /// Number of operations that have ended.
+    /// How many operations have finished.
     pub(crate) fn operations(&self) -> usize {
         self.histories.values().map(Vec::len).sum()
     }
@@ -109,7 +109,7 @@ impl Record {
         }
     }
 
-    /// Records an answer. `revision` is the revision of the entries in it.
+    /// Records an answer. `revision` is the revision of the entries in the answer.
     pub(crate) fn answer(&mut self, key: &'static str, call: Call, revision: i64, action: Action) {
         if revision < call.revision {
             let earlier = call.revision;

@@ -1,4 +1,4 @@
-//! Supervisor: restarts a manager when its process has ended.
+//! Supervisor: restarts a manager when its process has died.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use crate::process::Process;
 use crate::wire::Wire;
 use crate::world::World;
 
-/// The longest time before a restart. Half of the restarts come soon. Then a
-/// leader can return before the other managers have elected another one.
+/// The longest delay before a restart. Half of the restarts use the short delay.
+/// Then a leader can return before the other managers have elected a new leader.
 const SOON_MS: u64 = 150;
 const LATER_MS: u64 = 3_000;
-/// One of this many processes gets a disk that will fail.
+/// On average, one in this many processes gets a disk that will fail.
 const ONE_FAILS_OF: u64 = 4;
-/// This disk fails within this number of calls. The first calls belong to the start of the process.
+/// Such a disk fails within this many calls. The first calls happen while the process starts.
 const CALLS: u64 = 300;
 
 /// Runs the manager until the end of the simulation.
@@ -34,7 +34,7 @@ pub(crate) async fn supervise(world: Arc<World>, id: NodeId) {
     }
 }
 
-/// Starts a process, and waits for its end.
+/// Starts a process, and waits until it dies.
 async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) {
     let life = Arc::<Life>::default();
     let wire = Wire {

@@ -1,8 +1,8 @@
-//! Time: the agreed time on one manager. Leases end by this time.
+//! Time: the agreed time on one manager. Leases expire according to this time.
 //!
-//! On a follower, the time continues from the last applied command. The leader
-//! continues its own clock instead: when it applies its own command, the time
-//! in the command is already old.
+//! A follower counts the time from the timestamp of the last applied command. The
+//! leader keeps using its own clock instead. The reason: when the leader applies
+//! its own command, the timestamp in the command is already old.
 
 use std::sync::{Mutex, MutexGuard};
 

@@ -1,7 +1,7 @@
 //! Trial: creates a group, causes faults, and waits until the group works again.
 //!
-//! At the end, there must be an order of all operations that explains every
-//! answer. All leases must have ended, and all managers must have the same entries.
+//! At the end, there must be an order of all operations that explains every answer.
+//! All leases must have expired, and all managers must have the same entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -212,7 +212,7 @@ fn compare(world: &World) {
     }
 }
 
-/// The index of the last applied record, and the entries after it.
+/// The index of the last applied record, and the entries that result from applying it.
 fn copy_of(process: &Process) -> (u64, Store) {
     let agreed = process.group.agreed();
     let agreed = agreed.borrow();

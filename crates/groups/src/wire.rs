@@ -17,7 +17,7 @@ use crate::world::World;
 /// majority has.
 const HEARTBEAT_MS: u64 = 3;
 const RECORDS_MS: u64 = 25;
-/// The longest time until a repeated request arrives again.
+/// The longest delay before the duplicate of a request arrives.
 const REPEATED_MS: u64 = 1_000;
 
 /// The connections of one process.

@@ -18,12 +18,12 @@ pub(crate) const MANAGERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeI
 
 /// The longest delay of a late message.
 const LATE_MS: u64 = 300;
-/// The longest time of a sync, on a normal disk and on a slow one. A sync often
+/// The longest duration of a sync, on a normal disk and on a slow one. A sync often
 /// takes longer than a message. So if a manager answers before its sync has
-/// ended, a power failure shows this mistake.
+/// finished, a power failure exposes this mistake.
 const SYNC_MS: u64 = 40;
 const SLOW_SYNC_MS: u64 = 300;
-/// During the faults: how many of a million messages are late, lost or repeated.
+/// How many messages per million are late, lost or duplicated while faults are active.
 const LATE_PPM: u32 = 20_000;
 const LOST_PPM: u32 = 5_000;
 const TWICE_PPM: u32 = 10_000;
@@ -47,7 +47,7 @@ pub(crate) struct World {
     record: Mutex<Record>,
     /// Whether faults can happen now.
     is_troubled: AtomicBool,
-    /// Whether the clients must end.
+    /// Whether the clients must stop.
     is_over: AtomicBool,
 }
 
@@ -158,7 +158,7 @@ impl World {
         self.is_troubled.load(Ordering::Relaxed)
     }
 
-    /// Begins the time in which faults happen.
+    /// Starts the phase in which faults happen.
     pub(crate) fn begin_trouble(&self) {
         self.is_troubled.store(true, Ordering::Relaxed);
     }
@@ -169,7 +169,7 @@ impl World {
         *self.trouble() = Trouble::default();
         for process in self.processes() {
             process.disk.room(None);
-            // If the disk has already failed, the process must end.
+            // If the disk has already failed, leave it failed, because the process must die.
             if !process.disk.has_crashed() {
                 process.disk.crash_after(None);
             }

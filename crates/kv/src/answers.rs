@@ -1,12 +1,12 @@
-//! Answers: stores the responses to requests that their clients may send again.
+//! Answers: a cache of responses. It prevents a retried request from being applied twice.
 //!
-//! If a connection breaks, a client cannot know whether its request was done.
-//! So the client sends the request again, with the same id. The store then
-//! finds the old response, and changes nothing.
+//! If a connection breaks, a client cannot know whether its request was applied. So the
+//! client sends the request again, with the same id. The store then finds the old response,
+//! and changes nothing.
 //!
-//! Each id has a *series* and a number. In one series, a client sends a request
-//! only after the one before was answered. So the store needs only the last
-//! response of each series. It also limits the memory of all responses.
+//! Each id has a *series* and a number. Within a series, a client sends the next request
+//! only after it has received the previous response. So the store needs only the last
+//! response of each series. The total size of the stored responses is limited, too.
 //!
 //! Source: the slots of NFS 4.1 (RFC 8881, section 2.10.6).
 
@@ -22,11 +22,11 @@ use crate::sequence::Sequence;
 /// A client may send a request again only within this time. Afterwards the
 /// store drops the response.
 const KEPT_MS: u64 = 600_000;
-/// The most memory for all responses. If there is no room, the oldest ones are dropped.
+/// The memory limit for all responses together. Above it, the oldest responses are dropped.
 const BYTES_MAX: usize = 32 << 20;
-/// Memory for each response in addition to its bytes.
+/// The memory overhead of each response, in addition to its body.
 const OVERHEAD_BYTES: usize = 160;
-/// A larger response is not stored. The store then only knows that the request was done.
+/// A larger response is not stored. The store then only knows that the request was applied.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// The last response of a series. Snapshots store it in this form.
@@ -50,7 +50,7 @@ pub(crate) struct Answer {
 pub(crate) struct Answers {
     /// The responses, sorted by series. A copy of this list does not copy the responses.
     all: Sequence<Arc<Answer>>,
-    /// The time and the series of each response, sorted by time.
+    /// The timestamp and the series of each response, sorted by time.
     ages: Sequence<(u64, u64)>,
     bytes: usize,
 }
@@ -70,7 +70,7 @@ impl Answers {
         &self.all
     }
 
-    /// The response to a request that was done before. `None` if the request is new.
+    /// The response to a request that was already applied. `None` if the request is new.
     ///
     /// # Errors
     /// [`Error::DoneBefore`]: the response was too large, or the client has

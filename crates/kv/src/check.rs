@@ -18,7 +18,8 @@ use crate::request::{
 
 /// The largest request, in bytes.
 pub const REQUEST_BYTES_MAX: usize = 1_536 * 1_024;
-/// The largest number of operations in each part of a transaction.
+/// The largest number of operations in each branch of a transaction. The same limit applies
+/// to its conditions.
 const OPERATIONS_MAX: usize = 128;
 
 impl Change {
@@ -165,8 +166,8 @@ impl<'a> Writes<'a> {
     }
 }
 
-/// Deleted keys. Ranges that touch each other are joined, so that a search is
-/// fast even with many ranges.
+/// Deleted keys. Overlapping and adjacent ranges are merged, so that a search is fast even
+/// with many ranges.
 #[derive(Default)]
 struct Deletions<'a> {
     keys: BTreeSet<&'a [u8]>,
@@ -211,8 +212,8 @@ impl<'a> Deletions<'a> {
         is_within || self.keys.contains(key)
     }
 
-    /// The last range that begins at this key or before it. If `key` is `None`,
-    /// the last of all ranges.
+    /// The last range that begins at this key or before it. If `key` is `None`, returns the
+    /// last range.
     fn last_range(&self, key: Option<&[u8]>) -> Option<(&'a [u8], Option<&'a [u8]>)> {
         let to: Bound<&[u8]> = key.map_or(Bound::Unbounded, Bound::Included);
         let mut ranges = self.ranges.range::<[u8], _>((Bound::Unbounded, to));

@@ -1,17 +1,17 @@
-//! Clock: the time that all managers agree on. Leases end by this time.
+//! Clock: the time that all managers agree on. Lease expiry is based on this time.
 //!
-//! Each command has the time of its leader, but the clocks of the managers
-//! differ. So a new leader starts with the time in the last command that it has
-//! applied. It adds the time that its own clock has measured since that
-//! command. This clock also runs while the machine sleeps.
+//! Each command contains a timestamp from the leader, but the clocks of the managers
+//! differ. So a new leader starts with the timestamp of the last command that it has
+//! applied. It adds the time that its own clock has measured since that command. This clock
+//! also runs while the machine sleeps.
 
 use std::time::Duration;
 
-/// The agreed time, as one manager measures it. It is not part of the agreed state.
+/// The agreed time, as one manager measures it. It is not part of the replicated state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
     agreed_ms: u64,
-    /// What this manager's own clock showed at that time.
+    /// The reading of this manager's own clock at the agreed time `agreed_ms`.
     at: Duration,
 }
 
@@ -28,9 +28,9 @@ impl Clock {
         *self = Self { agreed_ms, at: now };
     }
 
-    /// Called when this manager becomes the leader. There was no leader since
-    /// `lost`. In that time, no client could renew a lease, so the time does
-    /// not count.
+    /// Called when this manager becomes the leader. The cluster has had no leader since the
+    /// local time `lost`. No client could renew a lease in that period, so the period is
+    /// not added to the agreed time.
     pub fn lead(&mut self, lost: Duration, now: Duration) {
         self.applied(self.now_ms(lost.min(now)), now);
     }

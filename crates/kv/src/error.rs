@@ -1,6 +1,6 @@
 //! Error: the reasons to refuse a request.
 //!
-//! The codes and texts are exactly those of etcd, because clients compare them.
+//! The error codes and messages are exactly the same as in etcd, because clients compare them.
 
 /// Why a request was refused. The request has changed nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,7 +21,7 @@ pub enum Error {
     /// A transaction has more than 128 operations.
     #[error("etcdserver: too many operations in txn request")]
     TooManyOperations,
-    /// The conditions and reads of a transaction have too many keys together. Etcd does
+    /// The conditions and reads of a transaction cover too many keys in total. Etcd does
     /// not have this limit.
     #[error("dui: the ranges of this transaction have too many keys: read them separately")]
     TooManyKeys,
@@ -40,7 +40,7 @@ pub enum Error {
     /// The quota is used up. Only deletions and compactions are allowed.
     #[error("etcdserver: mvcc: database space exceeded")]
     NoSpace,
-    /// This lease does not exist, or has ended.
+    /// This lease does not exist, or has expired.
     #[error("etcdserver: requested lease not found")]
     LeaseNotFound,
     /// Another lease already has the id of the new lease.
@@ -49,8 +49,8 @@ pub enum Error {
     /// The lease would last for more than 285 years.
     #[error("etcdserver: too large lease TTL")]
     LeaseTtlTooLarge,
-    /// The request was done before, and its response is not stored any more.
-    /// Etcd does not have this error, because only requests with an id can get it.
+    /// The request was already applied, and its response is not stored any more. Etcd does
+    /// not have this error, because only requests with an id can get it.
     #[error(
         "the request was done before, and its response is no longer kept: read what is there now"
     )]

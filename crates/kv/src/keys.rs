@@ -1,11 +1,11 @@
-//! Keys: the keys that a request names.
+//! Keys: the key or key range that a request refers to.
 
 /// One key, or a range of keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys<'a> {
     /// Only this key.
     One(&'a [u8]),
-    /// The first key and all keys before the second key.
+    /// All keys from the first key (inclusive) to the second key (exclusive).
     Between(&'a [u8], &'a [u8]),
     /// This key and all keys after it.
     From(&'a [u8]),
@@ -15,7 +15,7 @@ impl<'a> Keys<'a> {
     /// All keys.
     pub const ALL: Keys<'static> = Keys::From(&[]);
 
-    /// The keys that `key` and `range_end` mean in a request of etcd.
+    /// Interprets the fields `key` and `range_end` of an etcd request.
     pub fn new(key: &'a [u8], range_end: &'a [u8]) -> Self {
         match range_end {
             [] => Keys::One(key),

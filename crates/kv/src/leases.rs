@@ -1,7 +1,7 @@
 //! Leases: if nobody renews a lease, its keys are deleted.
 //!
-//! A lease ends at an agreed time (see [`Clock`](crate::Clock)), which all
-//! managers know. So a new leader does not change how much time a lease has left.
+//! A lease expires at an agreed time (see [`Clock`](crate::Clock)), which all managers
+//! know. So a new leader does not change how much time a lease has left.
 
 use prost::Message;
 
@@ -22,7 +22,7 @@ pub(crate) struct Lease {
     /// The time to live, in seconds.
     #[prost(int64, tag = "2")]
     pub(crate) ttl: i64,
-    /// The agreed time at which the lease ends.
+    /// The agreed time at which the lease expires.
     #[prost(uint64, tag = "3")]
     pub(crate) ends_ms: u64,
     /// The agreed time at which the lease was granted.
@@ -35,7 +35,7 @@ pub(crate) struct Lease {
 pub(crate) struct Leases {
     /// The leases, sorted by id.
     all: Sequence<Lease>,
-    /// The end and the id of each lease, sorted by end.
+    /// The expiry time and the id of each lease, sorted by expiry time.
     ends: Sequence<(u64, i64)>,
 }
 
@@ -53,12 +53,12 @@ impl Leases {
         lease.filter(|lease| lease.id == id)
     }
 
-    /// The end and the id of each lease. The lease that ends first comes first.
+    /// The expiry time and the id of each lease. The lease that expires first comes first.
     pub(crate) fn ends(&self) -> impl Iterator<Item = (u64, i64)> {
         self.ends.iter_from(0).copied()
     }
 
-    /// A copy of all leases. Each lease in it has its whole time to live again.
+    /// A copy of all leases. In the copy, each lease is reset to its full time to live.
     pub(crate) fn renewed(&self, now_ms: u64) -> Self {
         let mut renewed = Self::default();
         for lease in self.all.iter_from(0) {
@@ -97,16 +97,16 @@ impl Leases {
         Ok(LeaseTtl { id, ttl })
     }
 
-    /// Adds a lease with a new id.
+    /// Adds a lease. Its id must not be in use.
     pub(crate) fn add(&mut self, lease: Lease) {
         self.all.insert(self.place(lease.id), lease);
         let end = (lease.ends_ms, lease.id);
         self.ends.insert(self.place_of_end(end), end);
     }
 
-    /// Gives a lease its whole time to live again. This also works if its time
-    /// is over, as long as the lease was not removed. Its keys still exist
-    /// until then. The request may be late only because the disks were slow.
+    /// Resets a lease to its full time to live. This also works if the lease has expired
+    /// but was not removed yet, because its keys still exist. The renewal may be late only
+    /// because the disks were slow.
     pub(crate) fn keep_alive(&mut self, id: i64, now_ms: u64) -> LeaseTtl {
         let Some(lease) = self.get(id) else {
             return LeaseTtl { id, ttl: 0 };
@@ -135,7 +135,7 @@ impl Leases {
     }
 }
 
-/// The end of a lease that starts now.
+/// The expiry time of a lease that starts now.
 fn end(ttl: i64, now_ms: u64) -> u64 {
     now_ms.saturating_add(ttl.unsigned_abs().saturating_mul(1_000))
 }

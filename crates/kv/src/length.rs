@@ -1,15 +1,15 @@
 //! Length: counts the parts of a transaction before it is decoded.
 //!
-//! An encoded operation can have only two bytes. The decoded operation needs a
-//! hundred times as much memory. So a small request could otherwise use much memory.
+//! An encoded operation can be as small as two bytes. The decoded operation needs a hundred
+//! times as much memory. Without this check, a small request could use a lot of memory.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 use crate::error::Error;
 use crate::request::{Once, TxnRequest};
 
-/// The largest number of conditions and operations in a transaction, together
-/// with all nested ones. Each single list can have 128, see [`TxnRequest::check`].
+/// The largest number of conditions and operations in a transaction, including its nested
+/// transactions. Each single list is limited to 128 items, see [`TxnRequest::check`].
 const PARTS_MAX: usize = 1_024;
 
 /// The messages that can contain parts.
@@ -62,7 +62,7 @@ fn check(kind: Kind, bytes: &[u8]) -> Result<(), Error> {
     Ok(())
 }
 
-/// All fields with bytes. Ends at the first field that cannot be decoded.
+/// Iterates over the length-delimited fields. Stops at the first field that cannot be decoded.
 fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     std::iter::from_fn(move || {
         while !message.is_empty() {
@@ -117,7 +117,7 @@ mod tests {
                 number: 1,
             };
             let change = Change::Txn(txn(operations, None)).once(id);
-            // A client could also send such transactions with an id.
+            // Nest one `Once` in another. A client could send such a request, too.
             let change = Some(change);
             let once = Once { id, change }.encode_to_vec();
             assert_eq!(Once::check_bytes(&once), expected);

@@ -1,4 +1,4 @@
-//! Record: one version of a key, in the bytes that clients receive.
+//! Record: one version of a key, stored in the same encoding that clients receive.
 //!
 //! ```text
 //!   number in its transaction · KeyValue
@@ -14,13 +14,13 @@ use std::sync::Arc;
 
 use prost::encoding::{decode_varint, encode_varint};
 
-/// Memory for each version in addition to its own bytes. All managers must
-/// count the same number of bytes, so this number never changes.
+/// The memory overhead that is counted for each version, in addition to its own bytes. All
+/// managers must count the same number of bytes, so this number never changes.
 const OVERHEAD_BYTES: u64 = 64;
-/// The largest size of all numbers in a record together.
+/// An upper bound for the total encoded size of the integers in a record.
 const NUMBERS_BYTES_MAX: usize = 80;
 
-/// The fields of `KeyValue`. Each value is: field number << 3 | type.
+/// The Protobuf tags of the fields of `KeyValue`. Each tag is `field number << 3 | wire type`.
 const KEY: u8 = 0x0a;
 const CREATE_REVISION: u8 = 0x10;
 const MOD_REVISION: u8 = 0x18;
@@ -45,15 +45,16 @@ pub struct KeyValue<'a> {
     pub version: i64,
     /// The value.
     pub value: &'a [u8],
-    /// The lease of the key. The key is deleted when this lease ends. 0 if the key has no lease.
+    /// The lease of the key. The key is deleted when this lease expires or is revoked. 0 if
+    /// the key has no lease.
     pub lease: i64,
 }
 
-/// Orders all changes: the revision of a change, and its number in its transaction.
+/// The sort key of a change: its revision, and its index within its transaction.
 pub(crate) type Place = (i64, u64);
 
 impl Record {
-    /// Creates the version that the change `number` of a transaction makes.
+    /// Creates a record. `number` is the index of the change within its transaction.
     pub(crate) fn new(number: u64, version: KeyValue<'_>) -> Self {
         let length = version.key.len() + version.value.len() + NUMBERS_BYTES_MAX;
         let mut bytes = Vec::with_capacity(length);
@@ -108,10 +109,10 @@ impl Record {
         self.fields().version == 0
     }
 
-    /// The key and the value under which etcd stores this version. The key has
-    /// the revision and the number of the change, and also `t` for a deletion.
-    /// The value is the message `KeyValue`. For a deletion, this message has
-    /// only the key.
+    /// The key and the value that etcd stores in its database for this version. The key
+    /// consists of the revision and the index of the change, followed by `t` for a
+    /// deletion. The value is the message `KeyValue`. For a deletion, this message has only
+    /// the key.
     pub fn as_stored(&self) -> (Vec<u8>, Cow<'_, [u8]>) {
         let (revision, number) = self.place();
         let mut place = [&revision.to_be_bytes()[..], b"_", &number.to_be_bytes()].concat();
@@ -141,8 +142,8 @@ impl fmt::Debug for Record {
 }
 
 impl KeyValue<'_> {
-    /// Encodes the message `KeyValue` as etcd does. The fields are in order,
-    /// and fields that are 0 or empty are missing.
+    /// Encodes the message `KeyValue` as etcd does. The fields are in order, and fields
+    /// that are 0 or empty are omitted.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let text = |field, bytes: &[u8], out: &mut Vec<u8>| {
             out.push(field);
@@ -245,7 +246,7 @@ mod tests {
         }
     }
 
-    /// A version is a single allocation, with its bytes and two counters. Each
+    /// A version is a single allocation, with its bytes and two reference counts. Each
     /// index only has a pointer and a length.
     #[test]
     fn a_version_takes_little_more_than_its_key_and_value() {

@@ -1,16 +1,15 @@
 //! Request: the requests of clients, and the commands that a leader writes to the log.
 //!
-//! The messages are those of etcd's API, with the same field numbers. So a
-//! request goes to the log in the form in which the client sent it. A
-//! [`Command`] also has the time of the leader, because managers must not read
-//! a clock when they apply it.
+//! The messages are those of etcd's API, with the same field numbers. So a request goes to
+//! the log in the form in which the client sent it. A [`Command`] also contains the
+//! leader's timestamp, because managers must not read a clock when they apply it.
 
 use std::fmt;
 use std::str::FromStr;
 
 use prost::{Enumeration, Message, Oneof};
 
-/// Shown for a change that only a newer version knows.
+/// The name in logs for a change that only a newer version of dui knows.
 const UNKNOWN: &str = "unknown";
 
 /// A record of the log.
@@ -49,13 +48,13 @@ pub enum Change {
     /// Creates a lease.
     #[prost(message, tag = "6")]
     Grant(LeaseGrantRequest),
-    /// Ends a lease, and deletes its keys.
+    /// Revokes a lease, and deletes its keys.
     #[prost(message, tag = "7")]
     Revoke(LeaseRevokeRequest),
-    /// Gives these leases their whole time to live again.
+    /// Resets these leases to their full time to live.
     #[prost(message, tag = "8")]
     KeepAlive(LeaseIds),
-    /// Ends the leases in this list whose time is over. See [`Store::due`](crate::Store::due).
+    /// Removes each listed lease if it has expired. See [`Store::due`](crate::Store::due).
     #[prost(message, tag = "9")]
     Expire(LeaseIds),
     /// Visits this many compacted changes, and frees their memory. See
@@ -65,13 +64,13 @@ pub enum Change {
     /// Changes the settings.
     #[prost(message, tag = "11")]
     Configure(Settings),
-    /// Sets or ends the alarm of the quota. Only logs of earlier versions have this.
+    /// Sets or clears the quota alarm. Only logs from earlier versions of dui contain this change.
     #[prost(bool, tag = "12")]
     Full(bool),
-    /// A change that must be done only once, even if its client sends it again.
+    /// A change that must be applied only once, even if its client sends it again.
     #[prost(message, tag = "13")]
     Once(Box<Once>),
-    /// Sets or ends an alarm.
+    /// Sets or clears an alarm.
     #[prost(message, tag = "14")]
     Alarm(AlarmRequest),
 }
@@ -89,7 +88,7 @@ pub struct Once {
 
 /// The id of a request that a client may send again.
 ///
-/// Its text is the series in 16 hexadecimal digits, a dash, and the number.
+/// As a string, it consists of the series (16 hexadecimal digits), a dash, and the number.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct RequestId {
     /// A random number. A client sends only one request of a series at a time.
@@ -107,8 +106,8 @@ pub struct Settings {
     /// bytes. The default 0 means 2 GiB.
     #[prost(uint64, tag = "1")]
     pub quota_bytes: u64,
-    /// Whether only a client can end the alarm of the quota. By default, it
-    /// ends when there is space again.
+    /// Whether only a client can clear the quota alarm. By default, the alarm is cleared
+    /// when there is space again.
     #[prost(bool, tag = "2")]
     pub is_alarm_manual: bool,
 }
@@ -171,7 +170,7 @@ pub struct RangeRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum SortOrder {
-    /// Sorts by key. If the request names another field, sorts by this field in ascending order.
+    /// Sorts by key. If `sort_target` is another field, sorts by this field in ascending order.
     None = 0,
     /// The lowest first.
     Ascend = 1,
@@ -204,7 +203,8 @@ pub struct PutRequest {
     /// The value.
     #[prost(bytes = "vec", tag = "2")]
     pub value: Vec<u8>,
-    /// The lease of the key. The key is deleted when this lease ends. 0 means no lease.
+    /// The lease of the key. The key is deleted when this lease expires or is revoked. 0
+    /// means no lease.
     #[prost(int64, tag = "3")]
     pub lease: i64,
     /// Whether the response has the version before this write.
@@ -366,7 +366,7 @@ pub struct LeaseGrantRequest {
     pub id: i64,
 }
 
-/// Ends a lease, and deletes its keys.
+/// Revokes a lease, and deletes its keys.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct LeaseRevokeRequest {
     /// The id of the lease.
@@ -374,10 +374,10 @@ pub struct LeaseRevokeRequest {
     pub id: i64,
 }
 
-/// Shows, sets or ends alarms.
+/// Lists, sets or clears alarms.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct AlarmRequest {
-    /// Whether to show, set or end alarms.
+    /// Whether to list, set or clear alarms.
     #[prost(enumeration = "AlarmAction", tag = "1")]
     pub action: i32,
     /// The member that the alarm belongs to. 0 means that it belongs to no single member.
@@ -392,11 +392,11 @@ pub struct AlarmRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum AlarmAction {
-    /// Shows all alarms that are set.
+    /// Lists all alarms that are set.
     Get = 0,
     /// Sets an alarm.
     Activate = 1,
-    /// Ends an alarm.
+    /// Clears an alarm.
     Deactivate = 2,
 }
 
@@ -404,7 +404,7 @@ pub enum AlarmAction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum AlarmType {
-    /// All kinds. Only requests that show alarms use this.
+    /// All kinds. Only requests that list alarms use this.
     None = 0,
     /// The quota is used up.
     NoSpace = 1,
@@ -424,7 +424,7 @@ pub struct AlarmMember {
 /// Watches keys.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct WatchCreateRequest {
-    /// The first key. If it is empty, the range begins with the first of all keys.
+    /// The first key. If it is empty, the range begins with the lowest key in the store.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
     /// The end of the range, as in [`RangeRequest`].
@@ -462,7 +462,7 @@ pub enum FilterType {
 }
 
 impl Change {
-    /// Wraps this change, so that it is done only once for all requests with this id.
+    /// Wraps this change, so that it is applied only once for all requests with this id.
     #[must_use]
     pub fn once(self, id: RequestId) -> Self {
         let change = Some(self);
@@ -509,12 +509,12 @@ impl FromStr for RequestId {
             let number = number.parse().ok()?;
             Some(Self { series, number })
         });
-        // Only one text is valid for each id.
+        // Accept only the canonical string form of an id.
         id.filter(|id| id.to_string() == text).ok_or(BadRequestId)
     }
 }
 
-/// The text is not the id of a request.
+/// The string is not a valid request id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the id of a request is 16 random hexadecimal digits, a dash and a number")]
 pub struct BadRequestId;

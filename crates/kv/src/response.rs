@@ -1,7 +1,7 @@
-//! Response: the results of requests, and their bytes for clients.
+//! Response: the results of requests, and their encoding for clients.
 //!
-//! The bytes are etcd's messages. A record already has these bytes, so a
-//! response only copies them.
+//! Responses are encoded as etcd's Protobuf messages. A record is already stored in this
+//! encoding, so a response only copies its bytes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub enum Body {
     Done,
     /// A key was written.
     Put {
-        /// The version before, if the client wants it.
+        /// The previous version, if the client has requested it.
         prev_kv: Option<Record>,
     },
     /// Keys that were read.
@@ -53,7 +53,8 @@ pub enum Body {
     /// Several leases were kept alive, in the order of the request. Each client
     /// then gets one of them as a [`Body::Lease`].
     Leases(Vec<LeaseTtl>),
-    /// The alarms that are set. If the request set or ended an alarm, only this alarm.
+    /// The alarms that are set. If the request has set or cleared an alarm, the result
+    /// contains only that alarm.
     Alarms(BTreeSet<AlarmMember>),
     /// A client has sent the same request again. These are the bytes of the
     /// first response, without its header.
@@ -69,7 +70,7 @@ pub struct Range {
     pub keys_only: bool,
     /// Whether the range has more keys than the limit.
     pub more: bool,
-    /// Number of keys in the range. The limit and the filters do not matter.
+    /// Number of keys in the range. The limit and the filters do not affect this count.
     pub count: usize,
 }
 

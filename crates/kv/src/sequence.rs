@@ -1,13 +1,13 @@
-//! Sequence: a list that can be copied at no cost, and that finds an item by its place.
+//! Sequence: a list that can be copied at no cost, and that finds an item by its index (*place*).
 //!
 //! It is a B+ tree. Each node knows how many items are below it. Copies share
 //! all nodes. A change copies only the nodes on the path to one item, and only
 //! if another copy still uses them. So a snapshot of a million keys is one
 //! pointer, and writes can continue.
 //!
-//! The list does not sort its items. If the caller keeps them sorted,
-//! `partition_point` finds the place of an item. Then the list works as a map.
-//! It can also count the items in a range without reading them.
+//! The list does not sort its items. If the caller keeps them sorted, `partition_point`
+//! finds the index of an item. Then the list works as a map. It can also count the items in
+//! a range without reading them.
 
 use std::slice;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use std::sync::Arc;
 /// The largest number of items in a node. A change copies at most this many
 /// items on each level of the tree.
 const WIDTH: usize = 32;
-/// If a node has this many items or fewer, it is joined with a neighbour. The
-/// neighbour must have enough room.
+/// If a node has this many items or fewer, it is merged with a neighbour, if that neighbour
+/// has enough room.
 const FEW: usize = WIDTH / 4;
 
 /// A list whose copies share their items.
@@ -29,13 +29,14 @@ pub(crate) struct Sequence<T> {
 #[derive(Debug)]
 enum Node<T> {
     Leaf(Vec<T>),
-    /// This list always has a child, and each child always has an item.
+    /// An inner node has at least one child, and each child has at least one item.
     Inner(Vec<Child<T>>),
 }
 
 #[derive(Clone, Debug)]
 struct Child<T> {
-    /// The first item in this child. With it, a search needs no other node on this level.
+    /// The first item in this child. A search uses it to choose a child without reading the
+    /// child's node.
     first: T,
     len: usize,
     node: Arc<Node<T>>,
@@ -58,7 +59,7 @@ impl<T: Clone> Sequence<T> {
         self.len
     }
 
-    /// The item at this place.
+    /// The item at this index.
     pub(crate) fn get(&self, mut place: usize) -> Option<&T> {
         let mut node = self.root.as_ref();
         loop {
@@ -76,8 +77,8 @@ impl<T: Clone> Sequence<T> {
         self.get(self.len.checked_sub(1)?)
     }
 
-    /// The number of items at the beginning of the list for which `is_before`
-    /// is true. It must be false for all items after them.
+    /// The index of the first item for which `is_before` is false, as in
+    /// `slice::partition_point`. `is_before` must also be false for all later items.
     pub(crate) fn partition_point(&self, is_before: impl Fn(&T) -> bool) -> usize {
         let mut node = self.root.as_ref();
         let mut place = 0;
@@ -94,7 +95,7 @@ impl<T: Clone> Sequence<T> {
         }
     }
 
-    /// The items from this place to the end.
+    /// The items from this index to the end.
     pub(crate) fn iter_from(&self, mut place: usize) -> Iter<'_, T> {
         let mut above = Vec::new();
         let mut node = self.root.as_ref();
@@ -120,7 +121,7 @@ impl<T: Clone> Sequence<T> {
         self.insert(self.len, item);
     }
 
-    /// Adds an item at this place. The later items move one place up.
+    /// Inserts an item at this index. The index of each later item grows by 1.
     pub(crate) fn insert(&mut self, place: usize, item: T) {
         assert!(place <= self.len, "a list has no gaps");
         self.len += 1;
@@ -131,13 +132,13 @@ impl<T: Clone> Sequence<T> {
         }
     }
 
-    /// Replaces the item at this place, and returns the old one.
+    /// Replaces the item at this index, and returns the old one.
     pub(crate) fn replace(&mut self, place: usize, item: T) -> T {
         assert!(place < self.len, "only an item can be replaced");
         Arc::make_mut(&mut self.root).replace(place, item)
     }
 
-    /// Removes the item at this place. The later items move one place down.
+    /// Removes the item at this index. The index of each later item shrinks by 1.
     pub(crate) fn remove(&mut self, place: usize) -> T {
         assert!(place < self.len, "only an item can be removed");
         self.len -= 1;
@@ -168,15 +169,14 @@ impl<T: Clone> Node<T> {
         }
     }
 
-    /// Adds an item. If there is no room, some items move to a new node. This
-    /// node comes after the old one, and is returned.
+    /// Adds an item. If the node is full, it is split. Then this returns the new right sibling.
     fn insert(&mut self, place: usize, item: T) -> Option<Node<T>> {
         match self {
             Node::Leaf(items) => add(items, place, item).map(Node::Leaf),
             Node::Inner(children) => {
-                // Put the item into the node of the item before it, and not
-                // into the next node. So items that are added in order fill
-                // their nodes.
+                // Put the new item into the same node as its predecessor, and not into the
+                // next node. Then items that are added in order fill their nodes
+                // completely.
                 let mut before = place.saturating_sub(1);
                 let at = child_with(children, &mut before);
                 let within = if place == 0 { 0 } else { before + 1 };
@@ -229,8 +229,8 @@ impl<T: Clone> Node<T> {
     }
 }
 
-/// Each new list gets its full capacity at once. A list that grows step by step
-/// would leave gaps in memory.
+/// Each new list gets its full capacity at once. A list that grows step by step would
+/// fragment the heap.
 impl<T: Clone> Clone for Node<T> {
     fn clone(&self) -> Self {
         match self {
@@ -254,8 +254,8 @@ impl<T: Clone> Child<T> {
     }
 }
 
-/// Finds the child that has the item at this place. Then `place` is the place
-/// within this child. If there is no such item, returns the last child.
+/// Returns the index of the child that contains the item at index `place`. Changes `place`
+/// to the index within that child. If there is no such item, returns the last child.
 fn child_with<T>(children: &[Child<T>], place: &mut usize) -> usize {
     let mut at = 0;
     while at + 1 < children.len() && *place >= children[at].len {
@@ -290,7 +290,7 @@ fn add<U>(list: &mut Vec<U>, place: usize, item: U) -> Option<Vec<U>> {
     Some(right)
 }
 
-/// Joins a child with a neighbour, if the child has few items and one node has room for both.
+/// Merges a child with a neighbour, if the child has few items and one node has room for both.
 fn join<T: Clone>(children: &mut Vec<Child<T>>, at: usize) {
     if children[at].node.width() > FEW {
         return;
@@ -313,8 +313,8 @@ fn join<T: Clone>(children: &mut Vec<Child<T>>, at: usize) {
     }
 }
 
-/// Builds the tree from the leaves to the root. This is much faster than to add the items
-/// one by one, because it does not have to find the place of each item.
+/// Builds the tree from the leaves to the root. This is much faster than inserting the
+/// items one by one, because no search is needed.
 impl<T: Clone> FromIterator<T> for Sequence<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
         let mut level = nodes(items, Node::Leaf);
@@ -354,7 +354,7 @@ impl<T: Clone + Eq> Eq for Sequence<T> {}
 #[derive(Debug)]
 pub(crate) struct Iter<'a, T> {
     leaf: slice::Iter<'a, T>,
-    /// The nodes on each level that follow the current one. The lowest level comes last.
+    /// For each level, the siblings after the current node. The lowest level comes last.
     above: Vec<slice::Iter<'a, Child<T>>>,
 }
 

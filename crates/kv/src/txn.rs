@@ -17,9 +17,8 @@ use crate::request::{
 use crate::response::{Body, Response};
 use crate::versions::Versions;
 
-/// Refuses a write in two cases. In the first case, its lease does not exist.
-/// In the second case, the write keeps the value or the lease of a key, and
-/// this key does not exist.
+/// Refuses a write if its lease does not exist. Also refuses a write that keeps the old
+/// value or lease of a key, if this key does not exist.
 pub(crate) fn check_put(
     versions: &Versions,
     leases: &Leases,
@@ -82,7 +81,7 @@ pub(crate) fn is_read_only(txn: &TxnRequest) -> bool {
     operations.all(|operation| matches!(operation.request, Some(Operation::Range(_))))
 }
 
-/// The highest number of keys that the conditions and reads of a transaction visit.
+/// An upper bound for the number of keys that a transaction visits in conditions and reads.
 pub(crate) fn visits(versions: &Versions, txn: &TxnRequest) -> usize {
     let puts = largest_sum(txn, &|_| 0, &|operation| {
         usize::from(matches!(operation, Operation::Put(_)))
@@ -97,7 +96,7 @@ pub(crate) fn visits(versions: &Versions, txn: &TxnRequest) -> usize {
     })
 }
 
-/// The largest number of bytes that a transaction can write, if a put has this size.
+/// An upper bound for the bytes that a transaction writes. `size` returns the size of one put.
 pub(crate) fn written_bytes(txn: &TxnRequest, size: impl Fn(&PutRequest) -> usize) -> usize {
     largest_sum(txn, &|_| 0, &|operation| match operation {
         Operation::Put(put) => size(put),
@@ -105,8 +104,9 @@ pub(crate) fn written_bytes(txn: &TxnRequest, size: impl Fn(&PutRequest) -> usiz
     })
 }
 
-/// Adds up a number for the conditions and operations of a transaction, including those
-/// of nested ones. Of two branches, the one with the larger sum counts.
+/// Sums the costs of all conditions and operations of a transaction, including nested
+/// transactions. `of_compare` and `of_operation` return these costs. Only one branch runs,
+/// so only the branch with the larger sum counts.
 fn largest_sum(
     txn: &TxnRequest,
     of_compare: &dyn Fn(&Compare) -> usize,
@@ -189,7 +189,7 @@ fn execute<Results: Iterator<Item = bool>>(
     respond(versions, body)
 }
 
-/// Whether a condition holds for all keys that it names.
+/// Whether a condition holds for every key in its range.
 fn holds(versions: &Versions, compare: &Compare) -> bool {
     let keys = Keys::new(&compare.key, &compare.range_end);
     let mut records = versions.read(keys, versions.revision()).peekable();

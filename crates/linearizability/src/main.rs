@@ -1,8 +1,8 @@
 //! Checks the histories in files: `dui-linearizability FILE…`.
 //!
-//! stdout has a line for each key with a violation, and a summary. Exit code 1
-//! means that a history is not linearizable, or that the search was too long.
-//! Exit code 2 means that a file cannot be read.
+//! The program prints a line to stdout for each key with a violation, and a
+//! summary. Exit code 1 means that a history is not linearizable, or that the
+//! search was too long. Exit code 2 means that a file cannot be read.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};

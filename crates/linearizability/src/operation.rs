@@ -1,4 +1,4 @@
-//! Operation: a request of a client to a register, its times, and its answer.
+//! Operation: a client's request to a register, with its timestamps and its answer.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ pub type Value = Option<u64>;
 /// An operation of one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The time of the call. All times of a history must have the same unit.
+    /// The time of the call. All timestamps in a history must have the same unit.
     pub called: u64,
     /// The time of the answer. `None` means that no answer came. Then the
     /// operation can take effect at any time after the call, or never.
@@ -41,8 +41,8 @@ pub enum Action {
 }
 
 impl Action {
-    /// Applies this action to a register with this value. Returns the value
-    /// after it. Returns `None` if the register cannot have given this answer.
+    /// Applies this action to a register that has `value`. Returns the new value of the
+    /// register. Returns `None` if the register could not have given this answer.
     pub(crate) fn apply(self, value: Value) -> Option<Value> {
         match self {
             Self::Read(read) => (read == value).then_some(value),

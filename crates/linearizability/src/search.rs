@@ -1,21 +1,21 @@
 //! Search: looks for an order of the operations on one key that explains all answers.
 //!
-//! The search adds one operation after another to the order. An operation can
-//! be next if no remaining operation was answered before its call. If an answer
-//! cannot be explained, the search removes the last operation from the order
-//! and tries another one. It stores which sets of operations it has tried with
-//! which value, and never tries the same combination twice.
+//! The search adds one operation after another to the order. An operation can be
+//! next if no remaining operation was answered before its call. If an answer cannot
+//! be explained, the search removes the last operation from the order and tries
+//! another one. It caches each combination of an operation set and a register value
+//! that it has tried, and never tries the same combination twice.
 //!
 //! Source: Wing and Gong, "Testing and Verifying Concurrent Objects" (1993).
-//! The store of combinations is from Lowe, "Testing for Linearizability" (2017).
+//! The cache of combinations is from Lowe, "Testing for Linearizability" (2017).
 
 use std::collections::HashSet;
 
 use crate::operation::{Operation, Value};
 
-/// The largest number of steps. A search needs a few steps for each operation,
-/// and more if many operations overlap. So many steps take about a second, and
-/// at most 200 MB for a thousand operations.
+/// The maximum number of steps. A search needs a few steps for each operation, and
+/// more if many operations overlap. A search that reaches this limit takes about a
+/// second, and uses at most 200 MB for a thousand operations.
 const STEPS_MAX: usize = 1_000_000;
 
 /// The result of a search.
@@ -23,15 +23,15 @@ const STEPS_MAX: usize = 1_000_000;
 pub enum Verdict {
     /// There is an order that explains all answers.
     Linearizable,
-    /// No order explains all answers. This is the place of the first operation
+    /// No order explains all answers. The value is the index of the first operation
     /// that the search could not add to its longest order.
     Violated(usize),
     /// Too many operations overlap. The search has stopped without a result.
     Undecided,
 }
 
-/// Checks whether one register can have given all of these answers. The key
-/// does not exist before the first operation.
+/// Checks whether one register could have given all of these answers. The key does
+/// not exist before the first operation.
 pub fn check(operations: &[Operation]) -> Verdict {
     Search::new(operations).run()
 }
@@ -43,7 +43,7 @@ struct Search<'a> {
     value: Value,
     taken: Places,
     tried: HashSet<(Places, Value)>,
-    /// The current order: the place of each operation, and the value before it.
+    /// The current order: the index of each operation, and the register's value before it.
     order: Vec<(usize, Value)>,
 }
 
@@ -105,7 +105,7 @@ impl<'a> Search<'a> {
         true
     }
 
-    /// Removes the last operation from the order, and returns its place.
+    /// Removes the last operation from the order, and returns its index.
     fn take_back(&mut self) -> Option<usize> {
         let (place, value) = self.order.pop()?;
         self.value = value;
@@ -118,7 +118,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// A set of operations, by their places in the history.
+/// A set of operations, as a bitset of their indices in the history.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Places(Vec<u64>);
 
@@ -132,7 +132,7 @@ impl Places {
     }
 }
 
-/// Marks the beginning and the end of the ring.
+/// The sentinel that marks the beginning and the end of the circular list `Events`.
 const END: usize = 0;
 
 /// The event number of a call.
@@ -145,12 +145,12 @@ fn answer(place: usize) -> usize {
     2 * place + 2
 }
 
-/// The place of the operation that this event belongs to.
+/// The index of the operation that this event belongs to.
 fn place(event: usize) -> usize {
     (event - 1) / 2
 }
 
-/// Calls and answers in the order of their times. The list is a ring.
+/// Calls and answers, ordered by time, in a circular doubly linked list.
 struct Events {
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -205,7 +205,7 @@ impl Events {
         self.previous[next] = previous;
     }
 
-    /// Inserts the event again that was removed last.
+    /// Reinserts the most recently removed event.
     fn restore(&mut self, event: usize) {
         let (previous, next) = (self.previous[event], self.next[event]);
         self.next[previous] = event;

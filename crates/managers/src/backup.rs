@@ -7,9 +7,10 @@
 //! The file contains only the agreed state. A restore creates a new group, which
 //! has its own voters and its own log.
 //!
-//! A state can have gigabytes. So the file is made and read in pieces, and is never in
-//! memory as a whole. The length and the checksum come before the state. So the state is
-//! encoded twice before the first piece, and these bytes are dropped.
+//! A state can be gigabytes in size. So the file is written and read in pieces, and
+//! is never in memory as a whole. The header needs the length and the checksum of
+//! the state. So the state is encoded twice to compute them, before the first piece
+//! is returned. The output of these two passes is discarded.
 
 use std::iter;
 
@@ -27,12 +28,12 @@ const MAGIC: &[u8; 8] = b"duibckup";
 /// The newest format that this dui can read. It also writes this format.
 pub const VERSION: u32 = 1;
 const CHECK: std::ops::Range<usize> = 24..56;
-/// The number of the field that has the state. It is the last field of the body.
+/// The Protobuf field number of the state. The state is the last field of the body.
 const STATE: u32 = 5;
 /// An empty configuration of voters. The state is encoded as in a snapshot, and a
 /// snapshot needs a configuration.
 const NO_VOTERS: &[u8] = &[0x12, 6, 0x12, 4, 0x12, 0, 0x1a, 0];
-/// The state begins within this many bytes.
+/// The state begins within this many bytes from the start of the file.
 const HEAD_BYTES_MAX: usize = 4 << 10;
 
 /// A copy of what the managers of a cluster agreed on.
@@ -60,7 +61,7 @@ pub enum BadBackup {
         /// The format of the file.
         found: u32,
     },
-    /// The length differs from the one in the header.
+    /// The length of the file differs from the length in its header.
     #[error("this backup has {found} bytes instead of {wanted}: take another copy")]
     Length {
         /// The length in the header.
@@ -91,9 +92,9 @@ struct Proto {
 }
 
 impl Backup {
-    /// The bytes of a file, in pieces. Each piece is encoded only when the iterator
-    /// returns it. With a million entries, this takes seconds, and most of that time is
-    /// before the first piece. So do it on another thread.
+    /// Returns the bytes of the backup file, in pieces. Each piece is encoded only when the
+    /// iterator returns it. With a million entries, this takes seconds, and the first piece
+    /// takes most of that time. So run the iterator on another thread.
     pub fn pieces(self) -> impl Iterator<Item = Vec<u8>> + Send {
         let state = self.encoded_state();
         iter::once_with(move || self.head()).chain(state)
@@ -147,19 +148,19 @@ impl Backup {
     }
 }
 
-/// Reads a backup from a file, piece by piece. If the file is no valid backup, only
-/// [`Self::finish`] reports that.
+/// Reads a backup from a file, piece by piece. If the file is not a valid backup,
+/// the error is reported only by [`Self::finish`].
 #[derive(Debug, Default)]
 pub struct Loading {
-    /// The bytes before the field of the state, as far as they were read.
+    /// The bytes that were read so far and that come before the state field.
     head: Vec<u8>,
     /// The number of bytes that were read.
     length: u64,
-    /// `None` before the state begins.
+    /// `None` until the start of the state has been read.
     body: Option<Body>,
 }
 
-/// The state in a file, as far as it was read.
+/// The part of the state that has been read so far.
 #[derive(Debug)]
 struct Body {
     hasher: blake3::Hasher,
@@ -203,8 +204,8 @@ impl Loading {
         self.body = Some(body);
     }
 
-    /// The name of the cluster, and the revision of its state. `None` before the state
-    /// begins.
+    /// The name of the cluster, and the revision of its state. `None` until the
+    /// start of the state has been read.
     pub fn title(&self) -> Option<(String, u64)> {
         self.body.as_ref()?;
         let fields = Proto::decode(self.head.get(CHECK.end..)?).ok()?;
@@ -262,9 +263,9 @@ impl Loading {
     }
 }
 
-/// Where the field of the state begins, and where the state itself begins. `None` if these
-/// bytes do not reach the state, or if the file is no backup. Such a file can be large, and
-/// its bytes must not take memory.
+/// Returns the offset of the state field, and the offset of the state inside this field.
+/// Returns `None` if `head` ends before the state, or if the file is not a backup. A file
+/// that is not a backup can be large, so it must not be kept in memory.
 fn place_of_state(head: &[u8]) -> Option<(usize, usize)> {
     if !head.starts_with(MAGIC) {
         return None;
@@ -361,7 +362,7 @@ mod tests {
         assert!(large().pieces().all(|piece| piece.len() < 500_000));
     }
 
-    /// The body, as earlier versions encoded it at once.
+    /// The body as one message. Earlier versions encoded it this way.
     #[derive(Clone, PartialEq, Message)]
     struct Whole {
         #[prost(string, tag = "1")]

@@ -1,4 +1,4 @@
-//! Bugs: mistakes that the tests switch on, to show that they would find them.
+//! Bugs: deliberate mistakes that tests switch on, to show that the tests would find them.
 //!
 //! The code of each mistake is next to the correct code. Outside of tests,
 //! [`Bugs::has`] is always `false`, and the compiler removes the mistakes.
@@ -14,7 +14,7 @@ pub(crate) enum Bug {
     JoinsWhileHolding,
     /// A stand-by manager never leaves a cluster whose voters are gone for good.
     StaysWithoutVoters,
-    /// A manager assumes that the news of a leader names all voters.
+    /// A manager assumes that the leader news lists all voters.
     TrustsNews,
     /// A manager always waits for an operator if its cluster has lost its majority.
     NeverContinuesAlone,

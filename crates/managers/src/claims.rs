@@ -6,17 +6,17 @@
 //! ([`Request::News`](crate::rpc::Request::News)). Each manager answers with its
 //! own confirmed news.
 //!
-//! If the news is about the cluster that the node knows, it names managers that may
-//! be false. So the node asks only the voters that it knows, if one of them is
-//! alive. If the news is about another cluster, the node can only ask the managers
-//! that the news names.
+//! A claim is leader news that is not confirmed yet. If a claim is about the cluster that
+//! the node knows, the managers in the claim may be forged. So the node asks only the
+//! voters that it already knows, if at least one of them is alive. If the claim is about
+//! another cluster, the node can only ask the managers that the claim lists.
 
 use dui_core::{LeaderNews, NodeId};
 
 use crate::backup::Backup;
 
-/// The managers to ask about a claim, in this order. They are in `here`, and `me`
-/// is not among them. `held` is this node's own confirmed news.
+/// Returns the managers to ask about a claim, in the order of asking. The result contains
+/// only managers from `here`, and never `me`. `held` is this node's own confirmed news.
 pub fn witnesses(
     claim: &LeaderNews,
     held: Option<&LeaderNews>,
@@ -40,8 +40,8 @@ pub fn witnesses(
 }
 
 /// Whether the answer of another manager confirms the claim. `reported` is the news
-/// that the other manager has confirmed. It must be the same as the claim or newer,
-/// or prove the claim.
+/// that the other manager has confirmed. The claim must be the same as this news,
+/// be older than this news, or follow from it.
 pub fn confirms(reported: &LeaderNews, claim: &LeaderNews, me: NodeId) -> bool {
     let same = reported.cluster_id == claim.cluster_id;
     reported.is_decodable()
@@ -49,8 +49,8 @@ pub fn confirms(reported: &LeaderNews, claim: &LeaderNews, me: NodeId) -> bool {
         && (!claim.is_newer_than(reported) || claim.follows(reported, me))
 }
 
-/// Whether a backup from the claimed leader confirms the claim. Only older managers
-/// need this: they do not know [`Request::News`](crate::rpc::Request::News).
+/// Whether a backup from the claimed leader confirms the claim. This is needed only for managers of
+/// older versions, which do not know [`Request::News`](crate::rpc::Request::News).
 pub fn copy_confirms(copy: &Backup, claim: &LeaderNews) -> bool {
     let election = copy.state.election();
     let elected = election.is_some_and(|election| {

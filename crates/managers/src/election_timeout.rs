@@ -14,23 +14,23 @@
 //! ```
 //!
 //! But a manager can only measure its own disk. Suppose that two of three voters
-//! are left, and one of them has a slow disk. The vote of the slow one always
-//! arrives too late for the fast one. Each new campaign of the fast one also
-//! restarts the wait of the slow one. So no manager would be elected. Therefore
-//! each answer of a voter contains its own election timeout. While there is no
-//! leader, [`TimeoutFloor`] raises a manager's timeout to the longest one that
-//! another voter has reported. If that is not enough, or if no answer has arrived,
-//! the timeout doubles.
+//! remain, and one of them has a slow disk. The vote of the slow voter always
+//! arrives too late for the fast voter. Each new campaign of the fast voter also
+//! restarts the timeout of the slow voter. So no manager would be elected.
+//! Therefore each answer of a voter contains its own election timeout. While there
+//! is no leader, [`TimeoutFloor`] raises a manager's timeout to the longest one
+//! that another voter has reported. If that is not enough, or if no answer has
+//! arrived, the timeout doubles.
 //!
-//! A voter begins to wait when it votes. The new leader sends nothing before it has
-//! written to disk that it leads. That takes two more syncs, or three if both
+//! A voter's timeout starts when it votes. The new leader sends nothing before it
+//! has written to disk that it leads. That takes two more syncs, or three if both
 //! managers were candidates. The timeout allows for a fourth sync, because the
 //! network takes time and some syncs take longer than the measured one.
 //!
 //! A slow disk may become fast again. Suppose that another manager leads, and that
-//! this manager's disk has been fast enough for half of the timeout for a long
-//! time. Then the group restarts without a floor. If another voter's disk is still
-//! slow, the next election raises the floor again.
+//! for a long time this manager's disk has needed at most half of the timeout. Then
+//! the group restarts without a floor. If another voter's disk is still slow, the
+//! next election raises the floor again.
 
 use std::time::Duration;
 
@@ -39,9 +39,9 @@ const MIN: Duration = Duration::from_millis(600);
 /// The longest election timeout. A silent leader is replaced after about twice this
 /// time. If a disk needs a longer timeout, its manager is rarely elected.
 const MAX: Duration = Duration::from_secs(20);
-/// For how many syncs an election timeout has time.
+/// An election timeout is long enough for this many syncs.
 const SYNCS: u32 = 4;
-/// With time for fewer syncs, no election can succeed.
+/// If the timeout is too short for this many syncs, no election can succeed.
 const SYNCS_MIN: u32 = 2;
 
 /// The shortest time that a manager waits for an election. See the [module](self).
@@ -138,7 +138,7 @@ const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 /// The timeout is raised only after this many election timeouts without a leader.
 /// Both this limit and [`LEADERLESS_MAX`] must be reached.
 const CAMPAIGNS: u32 = 3;
-/// A disk counts as fast after it was fast for this long.
+/// A disk counts as fast again after it has been fast for this long.
 const EASED_AFTER: Duration = Duration::from_secs(300);
 
 /// The lower limit of a manager's own election timeout. It rises while there is no
@@ -147,7 +147,7 @@ const EASED_AFTER: Duration = Duration::from_secs(300);
 pub struct TimeoutFloor {
     floor: Duration,
     leaderless: Option<Duration>,
-    /// Since when another manager leads and a shorter timeout would be enough.
+    /// The time since which another manager has led and a shorter timeout has been enough.
     eased: Option<Duration>,
 }
 

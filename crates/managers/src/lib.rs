@@ -1,10 +1,10 @@
 //! What the managers of a cluster decide, as one state machine without I/O.
 //!
-//! [`manager::Manager`] is the part of one node. It combines the other modules.
-//! [`bootstrap`] defines which managers may create a cluster. [`join`] decides
-//! which cluster a manager joins. [`leadership`] is what a leader does. [`state`]
-//! is what the managers agree on. [`rpc`] defines the requests between them.
-//! Nothing here has a clock, a socket, a file or a thread.
+//! [`manager::Manager`] is the state machine of one node. It combines the other
+//! modules. [`bootstrap`] defines which managers may create a cluster. [`join`]
+//! decides which cluster a manager joins. [`leadership`] is what a leader does.
+//! [`state`] is what the managers agree on. [`rpc`] defines the requests between
+//! them. This crate uses no clock, socket, file or thread.
 
 pub mod backup;
 pub mod bootstrap;

@@ -23,10 +23,10 @@ use crate::rpc::ManagerStatus;
 const WAIT_MIN: Duration = Duration::from_millis(10);
 /// Time between two requests to one manager, after a long time without a change.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The time between two requests is the time since the last change, divided by
-/// this.
+/// The time between two requests is the time since the last change, divided by this
+/// number.
 const PART: u32 = 4;
-/// An answer is removed if its manager was not asked again for this long.
+/// The answer of a manager is forgotten if this manager is not asked again for this long.
 const KEPT: Duration = Duration::from_secs(60);
 
 /// The requests of one manager to others, and their answers.
@@ -45,7 +45,7 @@ struct Asked {
 }
 
 impl Polling {
-    /// How long to wait until this manager may be asked again. If the result is
+    /// How long to wait until the manager `id` may be asked again. If the result is
     /// zero, the caller must ask now.
     pub fn ask(&mut self, now: Duration, id: NodeId) -> Duration {
         self.asked

@@ -1,5 +1,5 @@
-//! Readiness: decides when a manager proposes a cluster, from the status of the
-//! others.
+//! Readiness: uses the status of the other managers to decide when a manager
+//! proposes a cluster.
 //!
 //! The rules in [`bootstrap`](crate::bootstrap) make sure that there is only one
 //! cluster. This module only avoids useless proposals. N fresh managers create the
@@ -20,7 +20,7 @@ const STEADY: Duration = Duration::from_millis(300);
 /// What a fresh manager has to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Advice {
-    /// Wait, and tell people this reason.
+    /// Wait, and report this reason to the user.
     Wait(String),
     /// Propose that these managers bootstrap a cluster.
     Propose(BTreeSet<NodeId>),

@@ -8,8 +8,8 @@ use dui_core::{Histogram, NodeId};
 use crate::state::State;
 use crate::voters::has_caught_up;
 
-/// The position of a log's last record. If one voter has a higher position than
-/// another one, it has every record on which a majority has agreed.
+/// The position of a log's last record. If voter A has a higher position than voter
+/// B, then A has every committed record that B has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
     /// The term of the leader that wrote the record.
@@ -66,8 +66,8 @@ impl RaftStatus {
         })
     }
 
-    /// Whether this state needs no other reaction than `before`. New records count
-    /// only if a learner has now received enough of them to vote.
+    /// Whether this status is so similar to `before` that the manager need not react. New
+    /// records matter only if a learner has now received enough of them to vote.
     pub fn is_like(&self, before: &Option<RaftStatus>) -> bool {
         let what = |raft: &RaftStatus| {
             let lead = (raft.leader, raft.leads, raft.term, raft.stopped.clone());
@@ -86,8 +86,8 @@ impl RaftStatus {
 pub struct FullCopy {
     /// The state after all of the manager's records.
     pub state: State,
-    /// How many records a majority might not have agreed on. This manager cannot know
-    /// that.
+    /// How many records are not known to be committed. This manager cannot know
+    /// whether a majority has agreed on them.
     pub unknown: u64,
 }
 
@@ -102,16 +102,16 @@ pub struct StoreMetrics {
     pub fsyncs: Histogram,
     /// 99 % of the last 512 syncs took less time than this.
     pub fsync_time_p99: Duration,
-    /// How long the latest sync took. At first, this is the sync when the log was
-    /// opened.
+    /// How long the latest sync took. Initially, this is the sync that was made
+    /// when the log was opened.
     pub fsync_time_last: Duration,
-    /// The longest time of the last 16 syncs. The sync when the log was opened
-    /// counts, too.
+    /// The longest duration among the last 16 syncs. This includes the sync that
+    /// was made when the log was opened.
     pub fsync_time_max: Duration,
     /// The reason why the store has failed; `None` while it works.
     pub failed: Option<String>,
-    /// Whether the last attempt to save a snapshot has worked, or why it has not.
-    /// `None` before the first attempt.
+    /// The result of the last attempt to save a snapshot. `None` before the first
+    /// attempt.
     pub snapshot: Option<Result<(), String>>,
 }
 

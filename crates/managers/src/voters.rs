@@ -5,9 +5,9 @@
 //! votes, it gets all records as a learner.
 //!
 //! A voter is replaced if it is gone for too long. A voter without a data directory
-//! is replaced at once if its process has ended, because its id never comes back.
-//! One change replaces several voters, but never so many that the others could not
-//! have decided it alone.
+//! is replaced at once if its process has exited, because its id never comes back.
+//! One change can replace several voters. But the voters that stay must be enough
+//! to decide on the change alone.
 //!
 //! When a leader without a data directory leaves, it first makes another manager a
 //! voter, and keeps its own vote until then. So there is one more voter for a
@@ -29,7 +29,7 @@ const CAUGHT_UP: u64 = 64;
 /// The rules for all clusters.
 #[derive(Clone, Copy, Debug)]
 pub struct Rules {
-    /// The highest number of voters. Default 5.
+    /// The maximum number of voters. Default 5.
     pub voters_max: usize,
     /// How long a voter without a data directory may be silent before it is
     /// replaced. Default 60 s.
@@ -54,8 +54,8 @@ impl Default for Rules {
 pub struct Candidate {
     /// Whether the manager has a data directory.
     pub kind: ManagerKind,
-    /// How long the manager has been gone. The time counts at most from the
-    /// leader's election. `None`: the manager is alive.
+    /// How long the manager has been gone. Time before the leader's election is not
+    /// counted. `None`: the manager is alive.
     pub gone: Option<Duration>,
     /// Whether the manager has left, or its process is proven dead.
     pub ended: bool,
@@ -163,10 +163,10 @@ impl Situation<'_> {
         Step::Rest
     }
 
-    /// How many managers must vote. It is an odd number, and at most the number of
-    /// available managers. If there is no replacement for lost voters, they are
-    /// removed in pairs. To remove only one of three voters would not help, because
-    /// the remaining two both have to agree.
+    /// The desired number of voters. It is odd, and at most the number of available
+    /// managers. If there is no replacement for lost voters, they are removed in
+    /// pairs. Removing only one of three voters would not help, because the
+    /// remaining two would both have to agree.
     fn target(&self) -> usize {
         let Situation { me, leaving, .. } = *self;
         let votes = |id: &NodeId| self.voters.contains(id);
@@ -209,8 +209,8 @@ impl Situation<'_> {
         let target = target + self.leaver();
         let mut next = voters.clone();
         next.extend(promoted);
-        // First remove the lost voters, and then those that are too many. Never
-        // remove the leader.
+        // First remove the lost voters, and then the surplus voters. Never remove
+        // the leader.
         let here = |id: &NodeId| {
             let manager = self.managers.get(id);
             manager.is_some_and(|manager| manager.gone.is_none())
@@ -227,8 +227,8 @@ impl Situation<'_> {
             let last = others.max_by_key(|id| (!here(id), *id))?;
             next.remove(&last);
         }
-        // An even number of voters tolerates no more failures than one voter less.
-        // So wait until another manager can vote.
+        // An even number of voters tolerates no more failures than the next lower
+        // odd number. So wait until another manager can vote.
         let stay = next.len().saturating_sub(self.leaver());
         if stay.is_multiple_of(2) && next.len() > voters.len() {
             let new = promoted.iter().copied().next_back()?;
@@ -314,7 +314,7 @@ mod tests {
             self.change(id, |manager| manager.gone = Some(Duration::from_secs(secs)));
         }
 
-        /// Marks a manager's process as proven dead from this moment.
+        /// Marks a manager's process as proven dead, starting now.
         fn ended(&mut self, id: u128) {
             self.gone(id, 0);
             self.change(id, |manager| manager.ended = true);
@@ -407,8 +407,8 @@ mod tests {
         );
     }
 
-    /// If the other voter is killed next, this voter may have the last copy of the
-    /// data.
+    /// If one of the two voters is killed next, the other voter may have the last
+    /// copy of the data.
     #[test]
     fn both_remaining_voters_of_three_keep_voting() {
         let mut group = Group::of(3, 3).nobody_has_a_disk();

@@ -1,10 +1,10 @@
 //! Many lives: starts and stops many nodes in one process, and shows that the
 //! process does not grow.
 //!
-//! Run it with `cargo run -p dui-node --example many_lives -- 1000`. Each node is
-//! alone, creates a cluster in memory, and leaves before the next one starts. After
-//! every 100 nodes, the example prints the resident memory of the process. The show
-//! `many-lives` compares these numbers.
+//! Run it with `cargo run -p dui-node --example many_lives -- 1000`. Each node is alone,
+//! creates a cluster in memory, and leaves before the next one starts. After every 100
+//! nodes, the example prints the resident memory of the process. The benchmark `many-lives`
+//! compares these numbers.
 
 use std::error::Error;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 /// How many nodes start and stop between two lines of output.
 const STEP: usize = 100;
-/// The longest time until a node leads its cluster. Normally this takes
+/// How long to wait until a node becomes the leader of its cluster. Normally this takes
 /// milliseconds.
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -33,7 +33,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Starts a node, and stops it after it leads.
+/// Starts a node, and stops it after it has become the leader.
 async fn live() -> Result<(), Box<dyn Error>> {
     let options = Options {
         cluster: format!("many-lives-{}", std::process::id()).parse()?,

@@ -1,7 +1,7 @@
 //! Two nodes: they run in one process, find each other, and one of them leaves.
 //!
-//! Run it with `cargo run -p dui-node --example two_nodes`. No node gets an
-//! address: both receive the other's beacons on loopback.
+//! Run it with `cargo run -p dui-node --example two_nodes`. Neither node is given the
+//! address of the other. They discover each other by beacons on loopback.
 
 use std::error::Error;
 use std::time::Duration;
@@ -54,7 +54,7 @@ fn options(name: &str) -> Result<Options, Box<dyn Error>> {
     })
 }
 
-/// Prints events until the expected ones have arrived.
+/// Prints events until the expected event has arrived.
 async fn hear(news: &mut EventStream, expected: &str) {
     while let Some(item) = news.next().await {
         let text = match &item.event {

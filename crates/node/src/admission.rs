@@ -1,21 +1,21 @@
-//! Admission: decides which connections a port keeps.
+//! Admission: limits the connections of a port, and decides which one to close at a limit.
 //!
-//! A port has a limit for all connections together, and one for each host. At a
-//! limit, a new connection replaces the connection that has waited longest for its
-//! client. Such a connection is idle, or its request is incomplete, or its client
-//! has not read an answer. Connections for which the node works are never replaced.
-//! So a client cannot occupy connections that others need.
+//! A port has a limit for all connections together, and one for each host. At a limit, a
+//! new connection replaces the connection that has waited longest for its client. Such a
+//! connection is idle, or its request is incomplete, or its client has not read an answer.
+//! A connection is never replaced while the node processes its request. So a client cannot
+//! occupy connections that others need.
 //!
-//! A host loses connections only to hosts that have fewer. So a host that opens
-//! many connections only replaces its own.
+//! A host can replace a connection of another host only if that host has more connections.
+//! So a host that opens many connections only replaces its own.
 //!
-//! After a client has proved its name, its connections count for this name, and no
-//! longer for its host. The limit for a name depends on what is free, as in
-//! [`shares`](crate::shares): a single client gets three quarters of the port. A
-//! client above its limit can still replace idle connections of a client that has
-//! more. So the first client has no advantage. Connections without a name cannot
-//! replace those of a client with a name, except for a small reserve. This reserve
-//! is for new clients that still have to prove their names.
+//! After a client has authenticated, its connections count for its name, and no longer for
+//! its host. The limit for a name depends on the number of free connections, as in
+//! [`shares`](crate::shares): a single client gets three quarters of the port's
+//! connections. A client above its limit can still replace idle connections of a client
+//! that has more. So the first client has no advantage. A small reserve of connections is
+//! kept for new clients that still have to authenticate. An unauthenticated connection can
+//! replace an authenticated one only to fill this reserve.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -27,12 +27,12 @@ use tokio::time::Instant;
 
 use crate::shares::{Consumer, may_take};
 
-/// The highest number of connections of a client with a name, as a multiple of the
-/// free connections. Each event stream needs a connection, and one client may have
-/// event streams on five eighths of the port.
+/// The connection limit of an authenticated client, as a multiple of the free connections.
+/// Each event stream needs a connection, and one client may use five eighths of the port's
+/// connections for event streams.
 const SHARE: usize = 3;
 
-/// The value of `waits_since` while the node works for the connection.
+/// The value of `waits_since` while the node processes a request of the connection.
 const WORKING: u64 = u64::MAX;
 
 /// The limits for the connections of a port.
@@ -40,11 +40,10 @@ const WORKING: u64 = u64::MAX;
 pub struct Bounds {
     /// The limit for all clients together.
     pub total: usize,
-    /// The number of connections that are reserved for clients without a name.
+    /// The number of connections that are reserved for unauthenticated clients.
     pub unnamed: usize,
-    /// The limit for one address, for connections without a name. An IPv6 host can
-    /// have any number of addresses. So for IPv6, this is the limit for a 64-bit
-    /// network.
+    /// The limit for unauthenticated connections from one address. An IPv6 host can have
+    /// any number of addresses. So for IPv6, this is the limit for a /64 network.
     pub per_address: usize,
     /// The limit for one loopback address. All programs of a host share this
     /// address.
@@ -66,7 +65,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Table {
     total: usize,
-    /// How many connections belong to clients with a name.
+    /// How many connections belong to authenticated clients.
     named: usize,
     next: u64,
     /// The connections of each client, oldest first. No inner map is empty.
@@ -107,9 +106,9 @@ impl Admission {
         self.lock().total
     }
 
-    /// Accepts a connection from `ip`. It counts as waiting for its client. `None`:
-    /// the connection must be closed, because the port is full and the node works
-    /// for all connections that could be replaced.
+    /// Accepts a connection from `ip`. The connection starts as waiting for its client.
+    /// Returns `None` if the connection must be closed: a limit is reached, and all
+    /// connections that it could replace are busy.
     pub fn admit(&self, ip: IpAddr) -> Option<Admitted> {
         let bounds = self.0.bounds;
         let own_max = if ip.to_canonical().is_loopback() {
@@ -166,9 +165,9 @@ impl Table {
         self.connections.get(consumer).map_or(0, BTreeMap::len)
     }
 
-    /// Closes one waiting connection. `may` decides from which clients: it gets a
-    /// client and the number of the client's connections. The client with the most
-    /// connections comes first, and then the longest wait.
+    /// Closes one waiting connection. `may` gets a client and the number of its
+    /// connections, and returns whether this client can lose one. Selects the client with
+    /// the most connections, and then its connection that has waited longest.
     fn evict(&mut self, may: impl Fn(&Consumer, usize) -> bool) -> Option<()> {
         let waiting = |of_consumer: &BTreeMap<u64, Arc<State>>| {
             let all = of_consumer.iter();
@@ -213,8 +212,8 @@ impl State {
 }
 
 impl Admitted {
-    /// Marks that the node works for this connection. So the connection is not
-    /// replaced.
+    /// Marks this connection as busy: the node is processing its request. A busy connection
+    /// is not replaced.
     pub fn works(&self) {
         self.state.waits_since.store(WORKING, Ordering::Relaxed);
     }
@@ -227,9 +226,9 @@ impl Admitted {
         }
     }
 
-    /// Counts the connection for this name, which its client has proved. Returns
-    /// `false` if the client has reached its limit and the node works for all
-    /// connections that could be replaced.
+    /// Counts the connection for the name with which its client has authenticated. Returns
+    /// `false` if the client has reached its limit, and all connections that could be
+    /// replaced are busy.
     pub fn belongs_to(&self, name: &Arc<str>) -> bool {
         let consumer = self.consumer.lock();
         let mut consumer = consumer.unwrap_or_else(PoisonError::into_inner);
@@ -254,8 +253,8 @@ impl Admitted {
         true
     }
 
-    /// Resolves when another connection has replaced this one. Then this connection must
-    /// end.
+    /// Resolves when another connection has replaced this one. Then this connection must be
+    /// closed.
     pub async fn evicted(&self) {
         self.state.evicted.notified().await;
     }
@@ -364,8 +363,8 @@ mod tests {
             .collect();
         assert_eq!(admission.count(), 5);
         assert_eq!(greedy.iter().filter(|one| is_evicted(one)).count(), 596);
-        // Now all places are taken. So the addresses with the most connections lose
-        // one.
+        // These connections fill the port. After that, the address with the most
+        // connections loses one for each new connection.
         let others: Vec<_> = (3..9)
             .map(|last| admission.admit(host(last)).unwrap())
             .collect();
@@ -395,7 +394,7 @@ mod tests {
         assert_eq!(admission.count(), 8);
         assert!(!known.iter().any(is_evicted));
         assert_eq!(strangers.iter().filter(|one| is_evicted(one)).count(), 28);
-        // A new client can still prove its name. After that, a place is reserved
+        // A new client can still authenticate. After that, a connection slot is reserved
         // for the next new client.
         let newcomer = strangers.last().unwrap();
         assert!(newcomer.belongs_to(&names[1]));
@@ -415,7 +414,7 @@ mod tests {
             assert!(all[usize::from(last)].belongs_to(&name));
             later().await;
         }
-        // The last two places are reserved for other clients.
+        // The last two connection slots are reserved for other clients.
         all.push(admission.admit(host(7)).unwrap());
         assert!(all[6].belongs_to(&name));
         let gone: Vec<_> = all.iter().map(is_evicted).collect();

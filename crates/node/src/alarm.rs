@@ -1,9 +1,10 @@
-//! Alarm: wakes the driver at a time of the core, with one wake-up.
+//! Alarm: the timer that wakes the driver at the core's next deadline, with a single
+//! wake-up.
 //!
-//! A timer of tokio often wakes the thread twice: first at the beginning of its slot of
-//! 64 ms in the timer wheel, and then at its time. A node has little work after most
-//! wake-ups, so the wake-up itself takes most of the CPU time. This is a timer of the
-//! kernel (`timerfd_create(2)`), on the clock of the core.
+//! A timer of tokio often wakes the thread twice: first at the beginning of its slot of 64
+//! ms in the timer wheel, and then at its deadline. A node has little work after most
+//! wake-ups, so the wake-up itself takes most of the CPU time. So this module uses a kernel
+//! timer (`timerfd_create(2)`) with the same clock as the core.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
@@ -16,11 +17,11 @@ use tokio::io::unix::AsyncFd;
 
 use crate::{clock, udp};
 
-/// A timer that rings once for each time that it is set.
+/// A one-shot timer: it fires once after it was set.
 #[derive(Debug)]
 pub(crate) struct Alarm {
     timer: AsyncFd<Timer>,
-    /// The time at which the kernel rings. `None` after [`Self::rings`] has returned.
+    /// The deadline of the kernel timer. `None` after [`Self::rings`] has returned.
     set_for: Option<Mono>,
 }
 
@@ -46,13 +47,15 @@ impl Alarm {
         })
     }
 
-    /// Replaces the time of the alarm. If the time has passed, the alarm rings at once.
-    /// The time is rounded up to a millisecond, so that close timers share a wake-up.
+    /// Sets a new deadline. If the deadline has passed, the alarm fires at once. The
+    /// deadline is rounded up to a millisecond, so that timers with similar deadlines share
+    /// a wake-up.
     pub(crate) fn set(&mut self, at: Mono) {
         let ms = u64::try_from(at.as_nanos().div_ceil(1_000_000));
         let at = Duration::from_millis(ms.unwrap_or(u64::MAX));
         if self.set_for.replace(at) != Some(at) {
-            // libfaketime would shift an absolute time. A wait of zero would stop the timer.
+            // Use a relative time, because libfaketime would shift an absolute one. Wait at
+            // least 1 ns, because zero would disarm the timer.
             let wait = at
                 .saturating_sub(clock::mono())
                 .max(Duration::from_nanos(1));
@@ -62,12 +65,13 @@ impl Alarm {
         }
     }
 
-    /// Waits for the time. It may also return for the time that was set before. Safe to cancel.
+    /// Waits until the deadline. It may also return early, at a deadline that was set
+    /// before. Safe to cancel.
     ///
     /// # Errors
     /// If the runtime stops.
     pub(crate) async fn rings(&mut self) -> io::Result<()> {
-        // The timer needs no read, because each new time resets it.
+        // The timer needs no read, because each new deadline resets it.
         self.timer.readable().await?.clear_ready();
         self.set_for = None;
         Ok(())

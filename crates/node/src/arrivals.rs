@@ -1,14 +1,13 @@
 //! Arrivals: wakes the driver once for many requests.
 //!
-//! The driver is the task that owns the core. To wake a task of another thread
-//! takes a system call, and often two thread switches. A thread that serves many
-//! connections usually has several tasks that are ready to run. So the first
-//! request does not wake the driver at once. The thread first runs all tasks that are
-//! ready now. It then looks for new events, and runs the tasks that have become ready.
-//! It repeats this as long as these tasks send further requests. After that, it wakes
-//! the driver, which handles all these requests together. Meanwhile another event may
-//! have woken the driver. It then handles all requests that wait, and needs no further
-//! wake-up.
+//! The driver is the task that owns the core. Waking a task on another thread takes a
+//! system call, and often two thread switches. A thread that serves many connections
+//! usually has several tasks that are ready to run. So the first request does not wake the
+//! driver at once. The thread first runs all tasks that are ready now. It then looks for
+//! new events, and runs the tasks that have become ready. It repeats this as long as these
+//! tasks send further requests. After that, it wakes the driver, which handles all these
+//! requests together. Meanwhile another event may have woken the driver. In that case, the
+//! driver handles all waiting requests, and needs no further wake-up.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -52,7 +51,7 @@ impl Arrivals {
         self.arrived.notify_one();
     }
 
-    /// Handles that the current task has sent a request on this channel.
+    /// Called after the current task has sent a request on this channel.
     pub(crate) fn note<T: Send + 'static>(self: &Arc<Self>, requests: &mpsc::Sender<T>) {
         let unhandled = waiting(requests);
         if unhandled == 0 {
@@ -76,9 +75,9 @@ impl Arrivals {
             requests: requests.clone(),
             id,
         };
-        // Tasks that are ready run in their order, so this one begins after them. After
-        // `yield_now`, it continues after the tasks that new events have made ready. If
-        // the runtime ends, it drops the task, and that also wakes the driver.
+        // Ready tasks run in order, so this task starts after them. After `yield_now`, it
+        // continues after the tasks that new events have made ready. If the runtime shuts
+        // down, it drops the task, and that also wakes the driver.
         runtime.spawn(async move {
             let mut known = 0;
             while let now = waiting(&plan.requests)
@@ -160,7 +159,8 @@ mod tests {
                     send(&arrivals, &requests);
                     assert!(!is_woken(&arrivals), "{round}: {waiting}");
                 }
-                // The driver is not woken before the tasks that have just become ready.
+                // The driver is not woken until the tasks that have just become ready have
+                // run.
                 yield_now().await;
                 assert!(!is_woken(&arrivals), "{round}");
                 yield_now().await;

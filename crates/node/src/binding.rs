@@ -1,13 +1,12 @@
 //! Binding: checks whether a node can use an address.
 //!
 //! Some addresses can never work, so they are refused before any socket is opened.
-//! Such an address belongs to no single host, but to every host, a group or a whole
-//! network. Or it is a loopback address: every other host would reach itself. A
-//! node with such an address would be in all member lists, and no node could reach
-//! it.
+//! Wildcard, multicast and broadcast addresses do not identify a single host. A loopback
+//! address leads every other host to itself. A node with such an address would be in all
+//! member lists, and no node could reach it.
 //!
-//! A node that can be reached from beyond loopback needs a cluster key. An option
-//! allows it to run without one.
+//! A node that can be reached from beyond loopback needs a cluster key. An option allows
+//! the node to run without a key.
 
 use std::net::IpAddr;
 
@@ -64,7 +63,7 @@ pub(crate) fn check(
 /// Why a node cannot advertise a loopback address to other hosts.
 pub(crate) const LOOPBACK: &str = "a loopback address leads every other host to itself";
 
-/// The reason why an address belongs to no single host; `None` if it belongs to
+/// Returns why an address does not identify a single host. Returns `None` if it identifies
 /// one.
 fn no_host(ip: IpAddr, for_all: impl Fn(IpAddr) -> bool) -> Option<&'static str> {
     let plain = ip.to_canonical();

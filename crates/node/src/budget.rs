@@ -1,18 +1,17 @@
 //! Budget: limits the bytes that a node holds for requests, calls and unread
 //! answers.
 //!
-//! The budget is for all connections together. It counts request bodies, answers,
-//! and calls between nodes. Each of them has an account. The account takes bytes
-//! from the budget as data arrives or is produced. It returns the bytes after the
-//! answer was written. When the budget is used up, a request is refused, and a call
-//! waits.
+//! The budget is for all connections together. It counts request bodies, answers, and calls
+//! between nodes. Each request or call has an account. The account takes bytes from the
+//! budget as data arrives or is produced. It returns the bytes after the answer was
+//! written. When the budget is used up, a request is refused, and a call waits.
 //!
 //! If only one account holds bytes, it may exceed the budget. So a node that does
 //! nothing else can serve the largest request of any route, and the budget need not
 //! know its size.
 //!
-//! One client cannot use the whole part that is for clients: see
-//! [`shares`](crate::shares).
+//! Clients can use only a part of the budget, and a single client cannot use all of this
+//! part: see [`shares`](crate::shares).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,8 +31,8 @@ struct Shared {
     freed: Notify,
 }
 
-/// The bytes of one request, call or message. They are returned when the last clone
-/// is dropped.
+/// Counts the bytes of one request, call or message. They return to the budget when the
+/// last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Account(Arc<Holding>);
 
@@ -68,8 +67,8 @@ pub enum BudgetFull {
         /// The bytes of this client's accounts.
         used: usize,
     },
-    /// The data is larger than the limit for all accounts. Only a node that does
-    /// nothing else accepts it.
+    /// The data is larger than the limit for all accounts. Such data is accepted only while
+    /// no other account holds bytes.
     #[error("it has {bytes} bytes, and requests and answers under way may have {limit} together")]
     TooLarge {
         /// The size of the data.
@@ -151,7 +150,7 @@ impl Account {
         Ok(())
     }
 
-    /// Another, empty account of the same client. It is for a message that the
+    /// Creates a new, empty account for the same client. It is for a message that the
     /// client may still hold after the request has ended.
     pub fn another(&self) -> Self {
         let Holding {
@@ -185,8 +184,8 @@ impl Account {
         while self.take(bytes).is_err() {
             freed.notified().await;
         }
-        // The end of an account wakes only one waiting task. There may be enough
-        // bytes for the next task, too. So wake it.
+        // Dropping an account wakes only one waiting task. There may be enough bytes for
+        // the next task, too. So wake it.
         freed.notify_one();
     }
 }

@@ -1,11 +1,11 @@
-//! Buffer: bytes for a request or an answer, whose memory returns to the system at
-//! once.
+//! Buffer: a byte buffer for a request or an answer. When a large buffer is dropped, its
+//! memory returns to the operating system at once.
 //!
-//! An allocator keeps freed memory until the same thread allocates again. An idle
-//! node rarely allocates. So after many large requests at once, a node kept ten
-//! times its usual memory. Therefore, large data has a memory mapping of its own.
-//! The mapping is longer than almost all data, so data can grow without being
-//! copied. That costs nothing, because only written pages take memory.
+//! An allocator keeps freed memory until the same thread allocates again. An idle node
+//! rarely allocates. So after many large requests at once, a node kept ten times its usual
+//! memory. Therefore, large data has a memory mapping of its own. The mapping is larger
+//! than almost all messages, so data can grow without being copied. That costs nothing,
+//! because only written pages take memory.
 
 use std::io;
 use std::ops::Deref;
@@ -18,10 +18,11 @@ const HEAP_BYTES_MAX: usize = 64 << 10;
 /// The length of the first mapping. Each further mapping is twice as long.
 const MAPPING_BYTES: usize = 64 << 20;
 
-/// Bytes to which more can be appended.
+/// A growable byte buffer.
 #[derive(Debug, Default)]
 pub struct Buffer {
-    /// The bytes. Empty if there is a mapping, which then has all of them.
+    /// The bytes on the heap. If there is a mapping, the mapping holds all bytes, and this
+    /// vector is empty.
     heap: Vec<u8>,
     mapping: Option<Mapping>,
 }
@@ -44,7 +45,7 @@ impl Buffer {
         }
     }
 
-    /// Appends bytes for which the heap has no room yet.
+    /// Appends bytes that do not fit into the current heap allocation.
     fn push_beyond_heap(&mut self, bytes: &[u8]) {
         let length = self.len() + bytes.len();
         let room = self.mapping.as_ref().map_or(0, |it| it.memory.len());

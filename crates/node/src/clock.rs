@@ -1,11 +1,11 @@
 //! Clock: the only place where the node reads the time and random bytes of the
 //! system.
 //!
-//! The core gets both as arguments. Its timers use `CLOCK_BOOTTIME`, which
-//! continues while the machine sleeps. So the core notices that the machine has
-//! slept. The timers of tokio use `CLOCK_MONOTONIC`, which stops in that time. So
-//! after a sleep, such a timer may fire too late, but never too early. The
-//! [alarm](crate::alarm) of the core uses the core's clock.
+//! The core gets both as arguments. Its timers use `CLOCK_BOOTTIME`, which continues while
+//! the machine sleeps. So the core notices that the machine has slept. The timers of tokio
+//! use `CLOCK_MONOTONIC`, which stops while the machine sleeps. So after a sleep, such a
+//! timer may fire too late, but never too early. The [alarm](crate::alarm) of the core uses
+//! the core's clock.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -43,8 +43,8 @@ pub(crate) fn boot() -> Option<String> {
     Some(id.trim().into()).filter(|id: &String| !id.is_empty())
 }
 
-/// Converts a time of the core to a time for a timer of tokio. `None` becomes a
-/// time in the far future.
+/// Converts a time of the core's clock to a tokio `Instant`. `None` becomes a time in the
+/// far future.
 pub(crate) fn instant_of(at: Option<Mono>) -> Instant {
     const FAR: Duration = Duration::from_secs(24 * 3600);
     let wait = at.map_or(FAR, |at| at.saturating_sub(mono()).min(FAR));

@@ -1,8 +1,8 @@
 //! Core handle: how other tasks of a node use its core.
 //!
-//! The driver is the task that owns the core. It gets questions as closures, which
-//! it runs on the core. So the driver need not know each kind of question. Only
-//! operations that take time are requests with a name.
+//! The driver is the task that owns the core. Other tasks send it closures, which it runs
+//! on the core. So the driver need not know each kind of query. Only operations that take
+//! time have their own variant of `Request`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -48,8 +48,7 @@ pub enum HandleError {
     Keys(#[from] KeyError),
 }
 
-/// A closure that the driver runs on the core. It returns the answer for the task
-/// that has asked.
+/// A closure that the driver runs on the core. It returns the answer for the calling task.
 pub(crate) type Question = Box<dyn FnOnce(&mut Peer, Now) -> Reply + Send>;
 
 /// A request to the driver.
@@ -58,7 +57,7 @@ pub(crate) enum Request {
     Ask(Question),
     /// Write entries, and answer after they are written.
     Write(WriteRequest),
-    /// Remove a member for good, and answer when that is durable.
+    /// Remove a member permanently, and answer when that is durable.
     Forget {
         id: NodeId,
         force: bool,
@@ -109,7 +108,7 @@ impl CoreHandle {
         self.requests.closed().await;
     }
 
-    /// Runs a closure on the core, and returns its result. It also runs if the
+    /// Runs a closure on the core, and returns its result. The closure runs even if the
     /// caller stops waiting.
     pub(crate) async fn ask<T: Send + 'static>(
         &self,

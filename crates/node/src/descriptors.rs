@@ -14,8 +14,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 const OWN_MAX: usize = 1_024;
 const PEERS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 256;
-/// The limit for client connections. Each connection takes some ten kilobytes of
-/// memory.
+/// The limit for client connections. Each connection takes tens of kilobytes of memory.
 const CLIENTS_MAX: usize = 16_384;
 
 /// How many connections each port may have.
@@ -51,9 +50,9 @@ impl Descriptors {
     }
 }
 
-/// Raises the soft limit of open files to the hard one, and returns the former soft
-/// limit. If you start other programs, give them the former limit: those that use
-/// `select` fail above 1,024.
+/// Raises the soft limit of open files to the hard one, and returns the former soft limit.
+/// If you start other programs, give them the former limit: programs that use `select` fail
+/// with descriptors above 1,024.
 ///
 /// # Errors
 /// An error of the system. The limit is then unchanged.

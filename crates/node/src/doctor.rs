@@ -1,11 +1,10 @@
 //! Doctor: finds out why nodes do not find one another.
 //!
-//! The core examines the connections and explains the results. This module adds
-//! what only the shell can see: ports, interfaces and names. The examination needs
-//! a node. If no node runs on this host, this module starts an *examiner*: a node
-//! that joins nothing. If only the cluster's name differs, another examiner repeats
-//! the examination with the other name. If no peer is known, this module searches
-//! the network.
+//! The core examines the connections and explains the results. This module adds what only
+//! the shell can see: ports, interfaces and names. The examination needs a node. If no node
+//! runs on this host, this module starts an *examiner*: a node that joins nothing. If a
+//! peer differs only in its cluster name, a second examiner repeats the examination with
+//! that name. If no peer is known, this module searches the network.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
@@ -38,7 +37,8 @@ use crate::resolve::look_up;
 const LOOK: Duration = Duration::from_millis(50);
 /// How long a new node waits for beacons before it examines its connections.
 const LISTEN: Duration = Duration::from_millis(1_200);
-/// The longest wait for names. Each server is asked twice, for two seconds.
+/// The timeout for DNS lookups. Each name server is asked twice, and has two seconds to
+/// answer each time.
 const NAMES: Duration = Duration::from_millis(4_500);
 /// How long to wait for a host to accept a connection at the peer port.
 const KNOCK: Duration = Duration::from_millis(400);
@@ -69,9 +69,9 @@ impl Handle {
     }
 }
 
-/// Examines the connections of this host, as a node with these options would have
-/// them. No node adds the examiner to its member list. `tcp` has the other ports
-/// that the program opens, by name.
+/// Examines the connections that a node with these options would have on this host. No node
+/// adds the examiner to its member list. `tcp` lists the other ports that the program
+/// opens, each with its name.
 pub async fn examine_here(options: Options, tcp: &[(&'static str, Port)]) -> Diagnosis {
     let mut local = Local::default();
     let mut options = options;
@@ -178,9 +178,9 @@ fn note(local: &mut Local, what: &'static str, error: StartError) {
     }
 }
 
-/// Waits for beacons, and for the lookup of names. The examiner sends only one
-/// beacon. Other nodes answer it with a greeting. If the examiner sent more
-/// beacons, they would not.
+/// Waits for beacons, and for the lookup of names. The examiner sends only one beacon.
+/// Other nodes answer it with a *hello* message. They would not answer if the examiner sent
+/// more beacons.
 async fn listen(handle: &Handle) -> Result<(), HandleError> {
     handle.core.ask(|peer, now| peer.call_out(now)).await?;
     sleep(LISTEN).await;
@@ -195,8 +195,8 @@ async fn listen(handle: &Handle) -> Result<(), HandleError> {
     Ok(())
 }
 
-/// Examines the connections. If peers refuse only the cluster's name, repeats the
-/// examination with their names.
+/// Examines the connections. If peers refuse this node only because of its cluster name,
+/// repeats the examination with their cluster names.
 async fn look_closely(
     handle: &Handle,
     kit: &Kit,
@@ -218,7 +218,8 @@ async fn look_closely(
     let mut seen = examine(handle, also.clone()).await?;
     seen.drop_explained();
     if seen.has_late_stranger() {
-        // This time, the core examines them, too.
+        // Repeat the examination, so that the core also examines the nodes with another key
+        // whose first packet arrived during the first examination.
         seen = examine(handle, also).await?;
         seen.drop_explained();
     }
@@ -263,8 +264,8 @@ async fn examine(handle: &Handle, also: ExamineAlso) -> Result<Examination, Hand
     Err(HandleError::Stopped)
 }
 
-/// Groups the peers that have another cluster name but may belong to this cluster,
-/// by their name.
+/// Finds the peers that have a different cluster name but may belong to this cluster.
+/// Groups them by that name.
 fn other_clusters(seen: &Examination) -> Vec<(String, Vec<SocketAddr>)> {
     let mut clusters: BTreeMap<String, Vec<SocketAddr>> = BTreeMap::new();
     for peer in seen.peers.iter().filter(|peer| !seen.is_foreign(peer)) {
@@ -288,8 +289,8 @@ fn merge(peers: &mut [PeerSeen], closer: Vec<PeerSeen>) {
                 state: peer.state,
                 expected: peer.expected,
                 refusal: peer.refusal.take(),
-                // The examiner uses another port than this node, so this result
-                // would be wrong.
+                // The examiner and this node use different ports, so this result would be
+                // wrong.
                 seen: None,
                 ..seen
             };

@@ -30,7 +30,7 @@ use crate::udp::{self, Look, PeerSocket};
 /// How many packets are handled before other inputs.
 const BATCH_MAX: usize = 64;
 
-/// How many writes of clients are handled before other inputs. They take some
+/// How many writes of clients are handled before other inputs. Together they take a few
 /// hundred microseconds. So a busy client cannot make this node miss a probe.
 const WRITES_MAX: usize = 128;
 
@@ -92,8 +92,8 @@ impl Driver {
 
         shell.carry_out().await;
         while shell.fatal.is_none() {
-            // During a pause, the timers wait for its end, because their answers may be in
-            // the socket.
+            // During a pause, timers are delayed until the pause ends. The answers that
+            // they wait for may already be in the socket.
             if !home.udp.is_due() {
                 let next = home.udp.pause_end().or(shell.next_timer());
                 alarm.set(next.unwrap_or(Mono::MAX));
@@ -153,8 +153,8 @@ impl Driver {
                     if let Some(location) = news.location {
                         moving.want(location);
                     }
-                    // After a move, the providers are told about the new address.
-                    // That includes a change of the network.
+                    // After a move, the providers are told about the new address. So they
+                    // need no separate notice that the network has changed.
                     let moved = moving.go(&mut home, &mut shell, &mut buffer).await;
                     if news.network && !moved {
                         shell.discovery.network_changed();
@@ -202,7 +202,7 @@ async fn next_outcome(data_dir: &mut Option<DataDir>) -> Outcome {
     pending().await
 }
 
-/// Handles all results of the disk that have arrived.
+/// Handles the results of disk writes that have arrived, up to the limit of a batch.
 async fn take_outcomes(shell: &mut Shell, first: Outcome) {
     shell.take_outcome(first).await;
     for _ in 1..BATCH_MAX {
@@ -214,8 +214,8 @@ async fn take_outcomes(shell: &mut Shell, first: Outcome) {
     }
 }
 
-/// Handles the waiting requests in their order, up to the limit. Writes that follow
-/// one another are combined.
+/// Handles the waiting requests in their order, up to the limit. Consecutive writes are
+/// combined.
 async fn take_requests(shell: &mut Shell, requests: &mut Requests) {
     let mut writes = Vec::new();
     let mut entries = 0;
@@ -253,8 +253,8 @@ async fn news_of(follower: &mut Option<Follower>) -> News {
     }
 }
 
-/// Handles refusals and packets that have arrived, up to the limit of a batch.
-/// Returns whether more are waiting.
+/// Handles the packets and the ICMP *port unreachable* errors that have arrived, up to the
+/// limit of a batch. Returns whether more are waiting.
 async fn take_packets(
     shell: &mut Shell,
     udp: &PeerSocket,
@@ -277,7 +277,8 @@ async fn take_packets(
     true
 }
 
-/// Handles refusals up to the limit of a batch. Returns whether more are waiting.
+/// Handles ICMP *port unreachable* errors, up to the limit of a batch. Returns whether more
+/// are waiting.
 async fn take_refusals(shell: &mut Shell, udp: &PeerSocket) -> bool {
     for _ in 0..BATCH_MAX {
         match udp.refusal() {
@@ -292,7 +293,7 @@ async fn take_refusals(shell: &mut Shell, udp: &PeerSocket) -> bool {
     true
 }
 
-/// Handles all beacons and addresses that have arrived.
+/// Handles the beacons and addresses that have arrived, up to the limit of a batch.
 async fn take_finds(shell: &mut Shell, first: Find, buffer: &mut [u8]) {
     let mut find = first;
     for _ in 0..BATCH_MAX {

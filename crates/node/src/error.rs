@@ -1,8 +1,7 @@
 //! Errors: why a node did not start, the value that caused it, and what to do.
 //!
-//! All of these errors concern the configuration, and an operator can remove them.
-//! The node has not joined a cluster. It has changed nothing that could disturb
-//! another start.
+//! All of these errors concern the configuration, and an operator can fix them. The node
+//! has not joined a cluster. It has changed nothing that could disturb another start.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -26,7 +25,7 @@ pub enum StartError {
          let everybody on that network read and join"
     )]
     NoKey {
-        /// The address beyond loopback that the node binds or advertises.
+        /// The non-loopback address that the node binds or advertises.
         address: IpAddr,
     },
     /// Several managers would create a cluster without data directories. The
@@ -73,7 +72,7 @@ pub enum StartError {
         /// What is wrong with the address.
         why: &'static str,
     },
-    /// The address belongs to no single host.
+    /// The address does not identify a single host.
     #[error(
         "{bind} is no address that a node can live at: {why}; pass --bind with an address of this \
          host (`ip address` lists them), an interface, or auto"
@@ -128,7 +127,7 @@ pub enum StartError {
         /// The error of the system.
         source: io::Error,
     },
-    /// The system does not create a timer.
+    /// The system cannot create a timer.
     #[error(
         "cannot create a timer: {source}{}",
         if is_out_of_files(source) { format!("; {FILES_REMEDY}") } else { String::new() }

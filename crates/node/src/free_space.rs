@@ -1,8 +1,7 @@
 //! Free space: how many bytes are free on the disk of the data directory.
 //!
-//! A disk may never answer. So the question runs in another thread. Only one
-//! question runs at a time. Otherwise, each further request would block one more
-//! thread.
+//! A disk can hang. So the `statvfs` call runs in another thread. Only one call runs at a
+//! time. Otherwise, each further request would block one more thread.
 
 use std::io;
 use std::path::Path;
@@ -14,10 +13,10 @@ use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// How long the disk has time to answer.
+/// How long to wait for the disk.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Finds out the free space. Requests wait for one another.
+/// Finds out the free space. Only one request runs at a time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FreeSpace(Arc<Mutex<()>>);
 

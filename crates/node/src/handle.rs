@@ -61,7 +61,7 @@ pub struct SharedPage {
     pub entries: Vec<Entry>,
     /// When the entries were read, in ms of the hybrid clock.
     pub at_ms: u64,
-    /// The newest event that these entries include. See
+    /// The sequence number of the newest event that these entries reflect. See
     /// [`Sequenced::sequence`](crate::Sequenced::sequence).
     pub sequence: u64,
 }
@@ -251,10 +251,9 @@ impl Handle {
         self.core.ask(|peer, now| peer.shared(now)).await
     }
 
-    /// Writes shared entries in their order. The accepted ones become durable
-    /// together. Returns a result for each write. The results come when as many
-    /// members as `acks` requires have stored the entries, or when the time is
-    /// over.
+    /// Writes shared entries in their order. The accepted ones become durable together.
+    /// Returns a result for each write. The call returns when enough members have stored
+    /// the entries, or after `timeout`. `acks` sets how many members are needed.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -277,12 +276,11 @@ impl Handle {
         Ok(results)
     }
 
-    /// Removes a member for good. Returns its last known state, or `None` if the
-    /// member is not in the list. With a data directory, the removal is durable on
-    /// return.
+    /// Removes a member permanently. Returns its last known state, or `None` if the member
+    /// is not in the list. With a data directory, the removal is durable on return.
     ///
-    /// `force` is needed if the member is alive. It is also needed if the id is not
-    /// in the list, except for a voter.
+    /// `force` is needed if the member is alive. It is also needed if the id is not in the
+    /// member list, unless the id belongs to a voter.
     ///
     /// # Errors
     /// [`HandleError::Forget`], [`HandleError::NotKept`], [`HandleError::Stopped`].
@@ -294,9 +292,9 @@ impl Handle {
         forgotten.await.map_err(|_| HandleError::Stopped)?
     }
 
-    /// Decides which shared entries stay, after a partition that lasted longer than
-    /// tombstones are kept. Returns how many entries this node has kept or given
-    /// up. [`Peer::recover_shared`] describes the choice for each side.
+    /// Decides which shared entries stay, after a partition that lasted longer than the
+    /// lifetime of tombstones. Returns how many entries this node has kept or discarded.
+    /// [`Peer::recover_shared`] describes the choice for each side.
     ///
     /// # Errors
     /// [`HandleError::NotParted`], [`HandleError::NotKept`],
@@ -323,9 +321,9 @@ impl Handle {
         outcome.await.map_err(|_| HandleError::Stopped)
     }
 
-    /// All events from now on. With `after`, all events after this number. If some
-    /// of them are no longer kept (the node keeps the last 16,384), `Reset` comes
-    /// first.
+    /// Subscribes to all events from now on. If `after` is set, starts with the event after
+    /// this sequence number. If some of them are no longer kept (the node keeps the last
+    /// 16,384), `Reset` comes first.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].

@@ -1,11 +1,11 @@
-//! History: stores the events of this run, so that readers can begin late or
-//! continue after a break.
+//! History: stores the events since the node started, so that readers can begin late or
+//! resume after an interruption.
 //!
-//! All readers share one buffer, whose number of events and bytes is limited. A
-//! reader stores only the number of its last event. It may ask for events that are
-//! no longer kept, or that never existed. Then the node tells it to read the
-//! current state again, and the reader continues from there. A reader that needs
-//! only some kinds of events is not woken for the others.
+//! All readers share one buffer, which is limited both in events and in bytes. A reader
+//! stores only the number of its last event. It may ask for events that are no longer kept,
+//! or that never existed. Then the node tells it to read the current state again, and the
+//! reader continues from there. A reader that needs only some kinds of events is not woken
+//! for the others.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{pending, poll_fn};
@@ -21,13 +21,13 @@ use futures_core::Stream;
 
 use crate::clock;
 
-/// An event with its number. Clients of Server-Sent Events use this number to
-/// continue after a break.
+/// An event with its number. Clients of Server-Sent Events use this number to resume after
+/// an interruption.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sequenced {
-    /// The number of the event. Events of a run count from 1, without gaps. A
-    /// [`NodeEvent::Reset`] has the number of the newest event that the current
-    /// state includes.
+    /// The number of the event. After each start of the node, the numbers begin at 1 and
+    /// have no gaps. A [`NodeEvent::Reset`] has the number of the newest event that the
+    /// current state includes.
     pub sequence: u64,
     /// When the event happened, by this node's wall clock, in ms since the Unix
     /// epoch.
@@ -51,8 +51,8 @@ pub enum NodeEvent {
     Reset,
 }
 
-/// How many events are kept. A busy writer causes that many in some seconds.
-/// Readers need them to continue after a broken connection.
+/// How many events are kept. A busy writer causes that many in a few seconds. Readers need
+/// them to continue after a broken connection.
 const EVENTS_MAX: usize = 16_384;
 
 /// How many bytes of user events and entries are kept. A user event has up to 8
@@ -62,7 +62,7 @@ const PAYLOAD_BYTES_MAX: usize = 8 << 20;
 /// Whether a reader needs an event.
 type Wants = fn(&NodeEvent) -> bool;
 
-/// The events of this run.
+/// The events since the node started.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     ring: Mutex<Ring>,
@@ -119,8 +119,8 @@ impl History {
         self.lock().newest
     }
 
-    /// Creates a reader for all events from now on. With `after`, for all events
-    /// after this number.
+    /// Creates a reader for all events from now on. If `after` is set, the reader starts
+    /// with the event after this number.
     pub(crate) fn subscribe(self: &Arc<Self>, after: Option<u64>) -> EventStream {
         let mut ring = self.lock();
         ring.readers += 1;
@@ -132,7 +132,7 @@ impl History {
         }
     }
 
-    /// Creates a reader for all events from now on that `wants` selects.
+    /// Creates a reader for future events. It returns only the events that `wants` selects.
     pub(crate) fn subscribe_to(self: &Arc<Self>, wants: Wants) -> EventStream {
         let mut stream = self.subscribe(None);
         stream.wants = wants;

@@ -1,8 +1,8 @@
 //! Holder: finds the process that uses a port.
 //!
-//! `/proc/net` lists the sockets of our network namespace with their inodes. The
-//! directory `fd` of each process lists the inodes that the process uses. Without
-//! the right to read these lists, the process is not found.
+//! `/proc/net` lists the sockets of our network namespace with their inodes. The directory
+//! `fd` of each process lists the inodes that the process uses. Without permission to read
+//! these lists, the process is not found.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -69,8 +69,7 @@ fn process(address: SocketAddr) -> Option<u32> {
     processes.into_iter().find(|pid| holds(*pid, &inodes))
 }
 
-/// The inodes of all sockets because of which no other socket can listen at
-/// `address`.
+/// The inodes of all sockets that prevent a new socket from listening at `address`.
 fn inodes(address: SocketAddr) -> Vec<String> {
     let mut found = Vec::new();
     for table in ["tcp", "tcp6", "udp", "udp6"] {
@@ -89,8 +88,8 @@ fn inode(line: &str, table: &str, address: SocketAddr) -> Option<String> {
     let (ip, port) = local.split_once(':')?;
     let listens = table.starts_with("udp") || *state == LISTENS;
     let everywhere = ip.bytes().all(|digit| digit == b'0');
-    // A socket at another address of this host does not block the port. All others
-    // do.
+    // A socket blocks the port, unless it is bound to a different IPv4 address of this
+    // host.
     let here = everywhere || table.ends_with('6') || Some(ip) == hex(address).as_deref();
     let same_port = u16::from_str_radix(port, 16) == Ok(address.port());
     (listens && here && same_port).then(|| format!("socket:[{inode}]"))

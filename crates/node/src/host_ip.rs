@@ -1,11 +1,11 @@
 //! Host IP: an address of this machine, with its interface.
 //!
-//! A link-local address such as `fe80::1` can exist on each interface of a host. So
-//! a socket with such an address also needs the number of the interface (the zone
-//! of RFC 4007). This number has no meaning on other hosts, so packets and member
-//! lists do not contain it. A node uses only one interface, and reaches all
-//! link-local peers through it. So the number is added when an address is passed to
-//! a socket, and removed when a socket returns an address.
+//! A link-local address such as `fe80::1` can exist on each interface of a host. So a
+//! socket with such an address also needs the index of the interface (the zone of RFC
+//! 4007). This index has no meaning on other hosts, so packets and member lists do not
+//! contain it. A node uses only one interface, and reaches all link-local peers through it.
+//! So the index is added when an address is passed to a socket, and removed when a socket
+//! returns an address.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
@@ -14,7 +14,7 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 #[derive(Clone, Copy, Debug)]
 pub struct HostIp {
     ip: IpAddr,
-    /// The number of the interface. 0 if it is unknown and not needed.
+    /// The index of the interface. 0 if it is unknown and not needed.
     interface: u32,
 }
 
@@ -23,7 +23,7 @@ impl HostIp {
         Self { ip, interface }
     }
 
-    /// The address without its interface, as other nodes get it.
+    /// The address without its interface, as it is advertised to other nodes.
     pub fn ip(self) -> IpAddr {
         self.ip
     }
@@ -48,8 +48,8 @@ impl HostIp {
     }
 }
 
-/// The sender of a packet or a connection, without the number of the interface.
-/// Member lists have such addresses.
+/// The sender of a packet or a connection, without the index of the interface. Member lists
+/// have such addresses.
 pub(crate) fn without_zone(from: SocketAddr) -> SocketAddr {
     SocketAddr::new(from.ip(), from.port())
 }
@@ -78,7 +78,7 @@ impl From<SocketAddr> for HostIp {
     }
 }
 
-/// Writes `10.0.0.7`, or `fe80::1%2` with the number of the interface.
+/// Writes `10.0.0.7`, or `fe80::1%2` with the index of the interface.
 impl fmt::Display for HostIp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.at(0) {

@@ -1,4 +1,4 @@
-//! Interfaces: the addresses of this host, and notices about their changes.
+//! Interfaces: the addresses of this host, and notifications when they change.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,7 +23,7 @@ const GROUPS: u32 = 0x1 | 0x10 | 0x100;
 /// A network interface that has an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Interface {
-    /// The number of the interface in the kernel.
+    /// The kernel's index for the interface.
     pub(crate) index: u32,
     /// The broadcast address of the interface's IPv4 network. `None` on loopback.
     pub(crate) broadcast: Option<Ipv4Addr>,
@@ -87,8 +87,7 @@ pub(crate) fn own_addresses() -> BTreeSet<IpAddr> {
     entries.filter_map(address).collect()
 }
 
-/// The link-local IPv6 address of an interface, which is given by its name or its
-/// number.
+/// The link-local IPv6 address of an interface. `interface` is its name or its index.
 pub(crate) fn link_local_on(interface: &str) -> Option<HostIp> {
     getifaddrs().ok()?.find_map(|entry| {
         let ip = entry.address?.as_sockaddr_in6()?.ip();
@@ -105,7 +104,7 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Begins to listen for notices of the kernel.
+    /// Begins to listen for notifications from the kernel.
     ///
     /// # Errors
     /// If the kernel provides no such socket.

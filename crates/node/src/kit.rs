@@ -1,11 +1,11 @@
-//! Kit: the options of a node that an examination of the network needs.
+//! Kit: the node options that are needed for network diagnosis (`dui doctor`).
 
 use std::path::PathBuf;
 
 use crate::free_space::FreeSpace;
 use crate::options::{Options, Provider};
 
-/// The options of a node that an examination of the network needs.
+/// The node options that are needed for network diagnosis.
 #[derive(Debug)]
 pub(crate) struct Kit {
     pub(crate) options: Options,

@@ -6,14 +6,13 @@ use tokio::sync::oneshot;
 /// The result when a node leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaveOutcome {
-    /// How many peers have confirmed that the node left. 0 if the timeout ended
-    /// first.
+    /// How many peers have confirmed that the node left. 0 if the timeout expired first.
     pub acked: usize,
     /// How many peers the node has asked to confirm.
     pub wanted: usize,
 }
 
-/// How far a node is with leaving.
+/// The progress of a node that leaves its cluster.
 #[derive(Debug, Default)]
 pub(crate) enum Leave {
     /// The node is not leaving.
@@ -55,7 +54,7 @@ impl Leave {
         }
     }
 
-    /// Ends the waiting with this result. Only the first result counts.
+    /// Sends this result to all waiting callers. Only the first result counts.
     pub(crate) fn finish(&mut self, outcome: LeaveOutcome) {
         if matches!(self, Leave::Done(_)) {
             return;

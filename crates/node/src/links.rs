@@ -20,13 +20,12 @@ pub(crate) struct Link {
     pub(crate) altnames: Vec<String>,
     /// The kind of the interface, such as `bridge` or `veth`. Empty for hardware.
     pub(crate) kind: String,
-    /// The number of the bridge or bond that the interface belongs to; 0 if there
-    /// is none.
+    /// The index of the bridge or bond that the interface belongs to; 0 if there is none.
     pub(crate) master: u32,
 }
 
 impl Link {
-    /// Whether `name` is one of the interface's names, or its number.
+    /// Whether `name` is one of the interface's names, or its index.
     pub(crate) fn is_called(&self, name: &str) -> bool {
         self.name == name
             || self.altnames.iter().any(|other| other == name)
@@ -58,8 +57,8 @@ pub(crate) fn links() -> io::Result<Vec<Link>> {
     }
 }
 
-/// The numbers of all bridges to which no interface belongs. They are not connected
-/// to anything yet.
+/// The indices of all bridges without member interfaces. Such bridges are not connected to
+/// anything yet.
 pub(crate) fn empty_bridges(links: &[Link]) -> BTreeSet<u32> {
     let masters: BTreeSet<u32> = links.iter().map(|link| link.master).collect();
     let bridges = links.iter().filter(|link| link.kind == "bridge");
@@ -139,8 +138,8 @@ fn link(body: &[u8]) -> Option<Link> {
     Some(link)
 }
 
-/// Reads attributes. Each has its length and its type, with two bytes each, and
-/// then its value. The value is filled up to a multiple of four bytes.
+/// Reads attributes. Each has its length and its type, with two bytes each, and then its
+/// value. The value is padded to a multiple of four bytes.
 fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let length = usize::from(u16_at(bytes, 0)?);
@@ -151,7 +150,7 @@ fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     })
 }
 
-/// The text before the zero that ends it.
+/// Reads a NUL-terminated string.
 fn text(value: &[u8]) -> String {
     let text = value.split(|byte| *byte == 0).next().unwrap_or_default();
     String::from_utf8_lossy(text).into_owned()

@@ -1,10 +1,10 @@
 //! Moving: opens the peer sockets again at the node's new address.
 //!
-//! First, the new sockets are opened. Then all packets in the old sockets are read,
-//! and the old sockets are closed. Then the core gets the new address, and tells
-//! the other nodes. Packets that are sent before the node has its new address are
-//! lost. If another program uses the port at the new address, the node keeps its
-//! old sockets and tries again.
+//! First, the new sockets are opened. Then all packets in the old sockets are read, and the
+//! old sockets are closed. Then the core gets the new address, and announces it to the
+//! other nodes. Packets that are sent before the node has its new address are lost. If
+//! another program uses the port at the new address, the node keeps its old sockets and
+//! tries again.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ use crate::shell::Shell;
 use crate::streams::Listener;
 use crate::udp::{Look, PeerSocket};
 
-/// Time until a failed move is tried again: first, and after many failures.
+/// The first delay before a failed move is retried. The delay doubles up to `RETRY_MAX`.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
@@ -61,7 +61,7 @@ impl Home {
         self.bound.subscribe()
     }
 
-    /// The address that other nodes get.
+    /// The address that is advertised to other nodes.
     pub(crate) fn advertised(&self) -> SocketAddr {
         let port = self.bound.borrow().port();
         SocketAddr::new(self.location.advertise(), port)
@@ -75,7 +75,7 @@ impl Home {
     ) -> Result<(), StartError> {
         let from = self.advertised();
         if to.bind() != self.location.bind() {
-            // Other nodes know the number of the port, so it must not change.
+            // Other nodes know the port number, so it must not change.
             let port = Port {
                 number: from.port(),
                 asked: true,

@@ -1,9 +1,8 @@
 //! Names: chooses the default name of a node.
 //!
-//! The name consists of the name of a computer pioneer and the first four hex
-//! digits of the node's id. It is easy to pronounce, and two nodes of one cluster
-//! rarely have the same one. That would do no harm, because ids identify nodes, and
-//! names do not.
+//! The name consists of the name of a computer pioneer and the first four hex digits of the
+//! node's id. It is easy to pronounce, and two nodes of one cluster rarely have the same
+//! one. Equal names do no harm, because nodes are identified by their ids.
 
 use dui_core::{NodeId, NodeName};
 

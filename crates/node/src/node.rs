@@ -338,9 +338,8 @@ fn watch_network() -> Option<Watch> {
     watch.ok()
 }
 
-/// Reads the id of this node from the data directory, or creates a new id. Each
-/// start gets a higher incarnation. It is durable before any other node learns of
-/// it.
+/// Reads the id of this node from the data directory, or creates a new id. Each start gets
+/// a higher incarnation. The incarnation is durable before any other node learns of it.
 fn remember(
     dir: Option<&Path>,
     manager: bool,
@@ -383,8 +382,8 @@ fn remember(
     Ok((state, store, written))
 }
 
-/// Writes the state. If the disk is full, the reason may be a large file that the last
-/// process could not finish before it was killed. Then this removes the file.
+/// Writes the state. If the disk is full, the cause may be a large temporary file that a
+/// killed process left behind. So this function then removes such files, and tries again.
 fn save(store: &Store, state: &State, written: &Written) -> Result<(), StorageError> {
     let saved = store.save_at_start(state);
     let Err(StorageError::Full { .. }) = saved else {
@@ -405,8 +404,8 @@ fn fresh_id() -> Result<NodeId, StartError> {
     Ok(NodeId(clock::fresh_u128().map_err(StartError::Entropy)?))
 }
 
-/// Reads what this manager has promised. If a part of the directory is missing or
-/// belongs to another node, the promises are unknown. Then this becomes a new node.
+/// Reads what this manager has promised. If a part of the directory is missing or belongs
+/// to another node, the promises are unknown. Then the node gets a new id.
 fn promises(store: &Store, state: &mut State) -> Result<Written, StartError> {
     let dir = store.dir();
     let failed = |source| StorageError::of(dir, source);
@@ -439,7 +438,7 @@ fn promises(store: &Store, state: &mut State) -> Result<Written, StartError> {
     Ok(written)
 }
 
-/// Reads the entries of the data directory, and starts the writer for further ones.
+/// Reads the entries of the data directory, and starts the writer for new entries.
 async fn load(store: &Arc<Store>) -> Result<(entries::Writer, Vec<Entry>), StartError> {
     let shared = store.clone();
     off_thread(store.dir(), move |dir| {

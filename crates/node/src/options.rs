@@ -21,30 +21,29 @@ pub struct Port {
     pub asked: bool,
 }
 
-/// A way to find the addresses of other nodes. All chosen providers work at the
-/// same time, as long as the node runs.
+/// A discovery method, which finds the addresses of other nodes. All chosen providers work
+/// at the same time, as long as the node runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Provider {
-    /// Sends beacons to the group 239.255.77.91. With an IPv6 address, it is
-    /// ff12::7791.
+    /// Sends beacons to the group 239.255.77.91. If the node has an IPv6 address, the group
+    /// is ff12::7791.
     Multicast,
     /// Sends beacons to the IPv4 broadcast address. Not used on loopback, where
     /// multicast reaches all nodes.
     Broadcast,
-    /// Tries fixed addresses, at the start and again and again after that. If a
-    /// name is given, it is looked up again each time.
+    /// Tries fixed addresses, at the start and then periodically. If a name is given, it is
+    /// looked up again each time.
     Static(Vec<PeerPlace>),
-    /// Uses all addresses that a name leads to. The name is looked up every second
-    /// while the node knows no other nodes, and every ten seconds after that. The
-    /// time to live of the answers is ignored.
+    /// Uses all addresses that a DNS name resolves to. The name is looked up every second
+    /// while the node knows no other nodes, and every ten seconds after that. The time to
+    /// live of the answers is ignored.
     Dns(PeerPlace),
-    /// Reads addresses from a file, one in each line. Lines with `#` are comments.
-    /// The file is read again when it changes. It may have at most 1 MiB and 1,024
-    /// addresses.
+    /// Reads addresses from a file, one in each line. A `#` starts a comment. The file is
+    /// read again when it changes. It may have at most 1 MiB and 1,024 addresses.
     File(PathBuf),
 }
 
-/// The place of another node: `HOST[:PORT]`. The default port is 7781.
+/// The address of another node: `HOST[:PORT]`. The default port is 7781.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerPlace {
     /// The host of the node.
@@ -58,8 +57,8 @@ pub struct PeerPlace {
 pub enum Host {
     /// An IP address.
     Address(IpAddr),
-    /// A link-local address, and the interface of this machine that leads to it.
-    /// This must be the interface that the node uses.
+    /// A link-local address, and the local interface through which it is reached. This must
+    /// be the interface that the node uses.
     LinkLocal {
         /// The address, from fe80::/10.
         address: Ipv6Addr,
@@ -77,7 +76,7 @@ const PEER_PORT: u16 = 7781;
 const NAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
-/// The text does not describe a [`PeerPlace`].
+/// The string is not a valid [`PeerPlace`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "'{0}' is no place of a peer: give HOST or HOST:PORT, such as 10.0.0.7, [fd00::7]:7781 or seed.example"
@@ -183,8 +182,8 @@ pub struct Options {
     /// The address of all sockets. Default 127.0.0.1. With an interface or `Auto`,
     /// the node follows changes of the address. With a fixed address, it does not.
     pub bind: Place,
-    /// The address that other nodes get, in place of the bound one. The node
-    /// follows its changes as for `bind`.
+    /// The address that is advertised to other nodes, in place of the bound one. The node
+    /// follows changes of this address in the same way as for `bind`.
     pub advertise: Option<Place>,
     /// The address of this node according to an orchestrator. In Kubernetes, this
     /// is status.podIP. It is used if `bind` and `advertise` do not decide, and if
@@ -194,14 +193,14 @@ pub struct Options {
     pub peer_port: Port,
     /// The UDP port for beacons. All nodes of a host share it. Default 7791.
     pub discovery_port: Port,
-    /// The ways to find other nodes. Default: multicast and broadcast.
+    /// The discovery methods. Default: multicast and broadcast.
     pub discovery: Vec<Provider>,
     /// The directory for the id, the incarnation, the known peers, the shared
     /// entries, and the managers' log. `None`: keep these data only in memory.
     pub data_dir: Option<PathBuf>,
     /// The cluster keys. Default: none, so the node can only use loopback.
     pub keys: Keyring,
-    /// Allows an address beyond loopback without a key.
+    /// Allows a non-loopback address without a key.
     pub insecure: bool,
     /// The longest time for leaving the cluster. Default 8 s, because Docker kills
     /// a container after 10 s.
@@ -219,32 +218,31 @@ pub struct Options {
     /// How long tombstones are kept. Default 30 days. After a longer partition, two
     /// nodes exchange no entries until an operator decides which ones stay.
     pub tombstone_life: Duration,
-    /// How far this node's clock may be ahead of the median of its peers' clocks.
-    /// Above this limit, the node refuses to write shared entries and to publish
-    /// events. A wrong clock can also make an entry expire earlier by this time.
-    /// Default 60 s, at least 1 s.
+    /// How far this node's clock may be ahead of the median of its peers' clocks. Above
+    /// this limit, the node refuses to write shared entries and to publish events. A wrong
+    /// clock can also make an entry expire too early, by up to this duration. Default 60 s,
+    /// at least 1 s.
     pub clock_ahead_max: Duration,
     /// The memory limit for request bodies and unread answers of clients and other
     /// nodes, in bytes. Default 64 MiB. Above this limit, requests are refused, and
     /// calls between nodes wait. A single request is always accepted.
     pub request_bytes_max: u64,
     /// How many managers create the cluster together, including this manager: 1 to 15,
-    /// preferably an odd number. Default `None`: on loopback, the first manager
-    /// creates the cluster alone, and elsewhere no manager creates one.
+    /// preferably an odd number. Default `None`. Then, on loopback, the first manager
+    /// creates the cluster alone. On other addresses, no manager creates a cluster.
     pub expect: Option<u32>,
-    /// Allows managers without a data directory to create a cluster with others
-    /// beyond loopback. If all of them fail at once, everything that they have
+    /// Allows managers without a data directory to create a cluster together on
+    /// non-loopback addresses. If all of them fail at once, everything that they have
     /// agreed on is lost.
     pub ephemeral: bool,
     /// The highest number of managers that vote. The others stand by. Default 5.
     pub voters_max: usize,
-    /// The memory limit for the consistent entries with their history, in bytes.
-    /// Default 2 GiB. Above this limit, only deletions and compactions are
-    /// accepted. The leader's value counts for this option and the next two. So use
-    /// the same values on all managers.
+    /// The memory limit for the consistent entries with their history, in bytes. Default 2
+    /// GiB. Above this limit, only deletions and compactions are accepted. For this option
+    /// and the next two, the leader's values apply. So use the same values on all managers.
     pub quota_bytes: u64,
-    /// Whether the alarm for a full quota stays until a client ends it. Default
-    /// `false`: the alarm ends when there is space again.
+    /// Whether the alarm for a full quota stays until a client clears it. Default `false`:
+    /// the alarm is cleared when there is space again.
     pub manual_alarm: bool,
     /// Whether the leader removes old history of the consistent entries by itself.
     /// Default `true`.
@@ -253,7 +251,8 @@ pub struct Options {
     pub probe_interval: Duration,
 }
 
-/// The lowest allowed value. Even correct clocks may differ by almost this much.
+/// The lowest allowed value of `clock_ahead_max`. Even correct clocks may differ by almost
+/// this much.
 pub(crate) const CLOCK_AHEAD_MAX_MIN: Duration = Duration::from_secs(1);
 
 impl Default for Options {

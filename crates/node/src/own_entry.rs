@@ -1,9 +1,9 @@
 //! Own entry: a shared entry in which a node publishes data about itself.
 //!
-//! The key of the entry ends with the node's id. As for every shared entry, the
-//! value spreads to all nodes, is durable, and may be larger than a packet. The
-//! entry expires after a day, and the node renews it while it runs. So if an id
-//! never comes back, its entry disappears by itself.
+//! The key of the entry ends with the node's id. As for every shared entry, the value
+//! spreads to all nodes, is durable, and may be larger than a packet. The entry expires
+//! after a day, and the node renews it while it runs. So if a node never comes back with
+//! the same id, its entry disappears by itself.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use crate::handle::Handle;
 use crate::shared::{SharedWrite, WriteFailure};
 
 const LIFE: Duration = Duration::from_secs(24 * 3_600);
-/// The entry is renewed when it has less than this time left. If a machine has
-/// slept longer than that, it soon writes the entry again.
+/// The entry is renewed when it has less than this time left. If a machine was suspended
+/// for longer than that, the node writes the entry again soon after it wakes up.
 const RENEW_BELOW: Duration = Duration::from_secs(16 * 3_600);
 /// Time between two checks whether the entry must be renewed.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(60);
@@ -27,7 +27,7 @@ const RETRY: Duration = Duration::from_secs(5);
 pub(crate) struct Kind {
     /// The beginning of the key. The node's id follows.
     pub(crate) prefix: &'static str,
-    /// The name of the log event if the entry cannot be written.
+    /// The name of the event that is logged if the entry cannot be written.
     pub(crate) not_stored: &'static str,
     /// The consequence of that event, and what to do.
     pub(crate) remedy: &'static str,
@@ -80,7 +80,7 @@ impl<'a> OwnEntry<'a> {
         }))
     }
 
-    /// Writes the entry. Its value is a JSON text.
+    /// Writes the entry. Its value is JSON.
     pub(crate) async fn put(&self, value: Vec<u8>) -> Result<(), HandleError> {
         self.store(SharedWrite::Put {
             key: self.key.clone(),

@@ -1,13 +1,13 @@
 //! Own keys: replaces the cluster keys of a running node, and publishes their
 //! fingerprints.
 //!
-//! If all members have one key, and it never changes, nothing is published, because
-//! a node with another key could not reach them. After a node gets several keys, or
-//! a new one, every node publishes the fingerprints of its keys. For this, each
-//! node has an [own entry](crate::own_entry) with the key `dui/keys/ID`. Its value
-//! is a JSON object, such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is
-//! the one that encrypts. So each node knows which step of a change of the keys is
-//! safe: see [`dui_core::rotation`]. The keys themselves are never sent.
+//! Nothing is published while all members have a single key that never changes. They must
+//! all have the same key then, because a node with another key could not reach them. After
+//! a node gets several keys, or a new one, every node publishes the fingerprints of its
+//! keys. For this, each node has an [own entry](crate::own_entry) with the key
+//! `dui/keys/ID`. Its value is a JSON object, such as `{"keys":["41aa07c2","9f2c11d0"]}`.
+//! The first key is the one that encrypts. So each node knows which step of a key rotation
+//! is safe: see [`dui_core::rotation`]. The keys themselves are never sent.
 
 use std::time::Duration;
 
@@ -42,9 +42,9 @@ impl Handle {
         self.security.keys() == *keys
     }
 
-    /// Replaces the cluster keys. The first key encrypts, and all keys decrypt.
-    /// Streams that a removed key has secured are closed. Returns the live members
-    /// that lose contact with this node, as far as it knows their keys. Contact is
+    /// Replaces the cluster keys. The first key encrypts, and all keys decrypt. If a key is
+    /// removed, the streams that were opened with it are closed. Returns the live members
+    /// that lose contact with this node, as far as this node knows their keys. Contact is
     /// lost if one of the two nodes does not have the key with which the other one
     /// encrypts.
     ///
@@ -140,8 +140,8 @@ fn format(keys: &[KeyFingerprint]) -> Vec<u8> {
     serde_json::to_vec(&Told { keys }).expect("texts are JSON")
 }
 
-/// Reads the keys from the value of an entry. Any client can write such an entry,
-/// so `None` if the value is not valid.
+/// Reads the keys from the value of an entry. Returns `None` if the value is invalid. That
+/// can happen, because any client can write such an entry.
 fn parse(value: &[u8]) -> Option<Vec<KeyFingerprint>> {
     let told: Told = serde_json::from_slice(value).ok()?;
     if !(1..=KEYS_MAX).contains(&told.keys.len()) {

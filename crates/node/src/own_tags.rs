@@ -1,8 +1,8 @@
 //! Own tags: publishes the tags of a node in a shared entry.
 //!
-//! Each node with tags has an [own entry](crate::own_entry) with the key
-//! `dui/tags/ID`. Its value is a JSON object with texts. Any client can change the
-//! entry, and so the tags. When the node starts again, it writes its own tags.
+//! Each node with tags has an [own entry](crate::own_entry) with the key `dui/tags/ID`. Its
+//! value is a JSON object with string values. Any client can change the tags by writing
+//! this entry. When the node starts again, it writes its own tags.
 
 use dui_core::NodeId;
 use tokio::time::sleep;

@@ -1,9 +1,9 @@
-//! Pace: the lowest speed that a connection may have.
+//! Pace: enforces a minimum speed for a transfer.
 //!
-//! A time limit for a whole transfer would stop large transfers. A time limit for
-//! each byte would be useless: with one byte a minute, a client could use memory
-//! for days. So one mebibyte must be transferred within each interval, or the rest
-//! if that is less.
+//! A time limit for a whole transfer would stop large transfers. A time limit for each byte
+//! would be useless: with one byte a minute, a client could use memory for days. So at
+//! least 1 MiB must be transferred within each interval. If less than that remains, the
+//! transfer must finish within the interval.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ impl Pace {
         }
     }
 
-    /// When the transfer will be too slow.
+    /// The end of the current interval. If this time passes, the transfer is too slow.
     pub fn deadline(&self) -> Instant {
         self.ends
     }

@@ -1,4 +1,4 @@
-//! Place: the ways in which people can write a node's address.
+//! Place: the forms in which an operator can specify a node's address.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
@@ -11,8 +11,8 @@ use crate::host_ip::HostIp;
 /// The longest allowed name (RFC 1035, section 2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 
-/// The longest name of an interface: ALTIFNAMSIZ of `linux/if.h` without the final
-/// zero.
+/// The longest name of an interface: ALTIFNAMSIZ of `linux/if.h` without the terminating
+/// NUL.
 const INTERFACE_BYTES_MAX: usize = 127;
 
 /// An address, or something from which the node can find its address.
@@ -32,15 +32,15 @@ pub enum Place {
     /// The node follows changes of the address.
     Subnet(Network),
     /// The address of the interface with this name. The node follows changes of the
-    /// address. For `--advertise`, this can also be a host name. The node looks it
-    /// up again and again.
+    /// address. For `--advertise`, this can also be a host name. The node resolves this
+    /// name periodically.
     Named(String),
     /// The address that the rules of [`Options::locate`](crate::Options::locate)
     /// select. The node follows changes of the result.
     Auto,
 }
 
-/// The text does not describe a [`Place`].
+/// The string is not a valid [`Place`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "'{0}' is no place: give an IP address, a subnet such as 10.77.0.0/24, an interface name, a \

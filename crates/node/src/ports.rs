@@ -1,9 +1,9 @@
 //! Ports: opens the sockets of a node, and chooses another port if one is in use.
 //!
-//! This happens only on loopback, for ports that no operator has set. Then the node
-//! takes the next free port, so several nodes can run on one host without flags. In
-//! all other cases, a port that is in use is an error, because other nodes and
-//! clients expect the node at its port.
+//! The node changes a port only on loopback, and only if no operator has set the port. Then
+//! it takes the next free port, so several nodes can run on one host without flags. In all
+//! other cases, a port that is in use is an error, because other nodes and clients expect
+//! the node at its port.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -64,7 +64,7 @@ fn bind_moving<T>(
     let taken = |error: &io::Error| error.kind() == io::ErrorKind::AddrInUse;
     let first = port.number;
     if first == 0 {
-        // The kernel has chosen a free UDP port, but its number may be in use for
+        // The kernel chooses a free UDP port, but the same port number may be in use for
         // TCP. Then try again.
         let address = ip.at(0);
         for _ in 1..DRAWS_MAX {
@@ -107,8 +107,8 @@ fn listen(address: SocketAddr, spare: &mut Option<Socket>) -> io::Result<TcpList
 fn bind_udp(address: SocketAddr, spare: &mut Option<Socket>) -> io::Result<UdpSocket> {
     let socket = bound(address, spare, || {
         let socket = socket(address, Type::DGRAM, Protocol::UDP)?;
-        // The kernel may use a smaller buffer without an error. Then that must be
-        // enough.
+        // The kernel may use a smaller buffer without an error. The node then works with
+        // the smaller buffer.
         let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
         Ok(socket)
     })?;
@@ -137,8 +137,8 @@ fn socket(address: SocketAddr, kind: Type, protocol: Protocol) -> io::Result<Soc
     let socket = Socket::new(Domain::for_address(address), kind, Some(protocol))?;
     socket.set_nonblocking(true)?;
     if address.is_ipv6() {
-        // IPv4 and IPv6 are separate. With this option, no peer appears with an
-        // IPv4 address inside of an IPv6 address.
+        // IPv4 and IPv6 are separate. With this option, no peer appears with an IPv4-mapped
+        // IPv6 address.
         socket.set_only_v6(true)?;
     }
     Ok(socket)

@@ -25,7 +25,7 @@ const RETRY: Duration = Duration::from_millis(10);
 pub(crate) struct Readiness {
     socket: Arc<PeerSocket>,
     wakes: Wakes,
-    /// Whether the node has read the socket to its end.
+    /// Whether the node has read the socket until it was empty.
     is_drained: bool,
 }
 
@@ -86,8 +86,8 @@ impl Readiness {
         Ok(queues)
     }
 
-    /// Handles that the node has read all packets and reports. `pause_end`: until when
-    /// further ones may wait.
+    /// Called when the node has read all packets and error reports. If `pause_end` is set,
+    /// new ones may wait in the socket until that time.
     pub(crate) fn drained(&mut self, pause_end: Option<Mono>) {
         self.is_drained = true;
         if let Some(end) = pause_end {

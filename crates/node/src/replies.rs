@@ -1,12 +1,12 @@
 //! Replies: sends results to the tasks that wait for them.
 //!
-//! To wake a task of another thread takes a system call. But many results are ready
-//! at the same time. So all results for one runtime are sent to a single task
-//! there. That task passes them on without further system calls.
+//! Waking a task on another thread takes a system call. But many results are ready at the
+//! same time. So all results for one runtime are sent to a single task there. That task
+//! passes them on without further system calls.
 //!
-//! To free the memory of another thread, or to count the users of something that
-//! another thread also counts, takes longer than usual. So the task that waits allocates
-//! a slot for its result, and its own thread frees the slot.
+//! It is slow to free memory that another thread has allocated, or to update a reference
+//! count that another thread also updates. So the task that waits allocates a slot for its
+//! result, and its own thread frees the slot.
 
 use std::fmt;
 
@@ -103,7 +103,7 @@ impl Replies {
         for (runtime, replies) in self.by_runtime.drain(..) {
             let at_once = here == Some(runtime.id()) || replies.len() == 1;
             let send = move || replies.into_iter().for_each(|reply| reply.deliver());
-            // If there is only one result, a task for it would save nothing.
+            // If there is only one result, a separate task would save no system call.
             if at_once {
                 send();
             } else {

@@ -1,4 +1,4 @@
-//! Shared: writes of shared entries that wait for their results, and the parts of a
+//! Shared: tracks pending writes of shared entries, and splits the entries into parts for a
 //! checkpoint.
 //!
 //! When the core accepts a write, it returns a ticket. The result comes later, when
@@ -90,7 +90,7 @@ pub(crate) struct WriteRequest {
 
 /// The results of a request, and its writes. The caller has allocated the writes, and
 /// another thread would take longer to free them. So they go back to the caller. If the
-/// request waits for other members, there are no writes.
+/// request waits for other members, the list of writes is empty.
 type Answer = (Vec<WriteResult>, Vec<SharedWrite>);
 
 /// Requests that wait for results of the core. The key is the ticket of a request's
@@ -153,8 +153,8 @@ impl Writes {
                 });
             }
             if acks != Acks::Here {
-                // Other members may take a minute, and the caller may stop waiting. Then
-                // this memory would not count in any budget.
+                // Free the writes now. Other members may take a minute, and the caller may
+                // stop waiting. After that, no budget would count the memory of the writes.
                 writes = Vec::new();
             }
             let waiting = Waiting {
@@ -186,8 +186,8 @@ impl Writes {
         self.settle(ticket, result.map_err(WriteFailure::Lost))
     }
 
-    /// Handles that the time for a write is over. Returns the reply if all writes
-    /// of the request have a result now.
+    /// Called when a write has timed out. Returns the reply if all writes of the request
+    /// have a result now.
     pub(crate) fn over(&mut self, ticket: Ticket, acked: usize) -> Option<Reply> {
         self.settle(ticket, Err(WriteFailure::Timeout { acked }))
     }

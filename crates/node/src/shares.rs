@@ -18,10 +18,10 @@ const SHARE: usize = 15;
 /// A client or a host that has its own share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Consumer {
-    /// A host whose clients have not proved a name. An IPv6 host can have any
-    /// number of addresses, so all addresses of a 64-bit network count as one host.
+    /// A host whose clients have not authenticated. An IPv6 host can have any number of
+    /// addresses, so all addresses of a /64 network count as one host.
     Host(IpAddr),
-    /// A client that has proved this name.
+    /// A client that has authenticated with this name.
     Named(Arc<str>),
 }
 
@@ -37,9 +37,9 @@ impl Consumer {
     }
 }
 
-/// Whether a client can take `more`. It has `own` already, and `free` is still
-/// free. It can have `share` times as much as remains free. Its first amount is
-/// always allowed if there is enough.
+/// Whether a client can take `more` units. The client already has `own` units, and `free`
+/// units are unused. It can have at most `share` times as much as remains free. A client
+/// that has nothing yet can take any amount that is free.
 pub(crate) fn may_take(own: usize, more: usize, free: usize, share: usize) -> bool {
     let rest = free.checked_sub(more);
     rest.is_some_and(|rest| own == 0 || own + more <= rest.saturating_mul(share))
@@ -105,7 +105,7 @@ impl Shares {
         }
     }
 
-    /// Returns a part of what this client uses, or all of it.
+    /// Releases `amount` units that this client has taken.
     pub fn give_back(&mut self, consumer: Option<&Consumer>, amount: usize) {
         self.used -= amount;
         let Some(consumer) = consumer else { return };

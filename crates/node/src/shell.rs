@@ -41,7 +41,8 @@ pub(crate) struct DataDir {
 /// The core, and everything that carries out its outputs.
 #[derive(Debug)]
 pub(crate) struct Shell {
-    /// The core has 7 KiB. Without the box, each move of the shell would copy them.
+    /// The size of the core is 7 KiB. Without the box, each move of the shell would copy
+    /// the core.
     peer: Box<Peer>,
     udp: Arc<PeerSocket>,
     pub(crate) streams: Streams,
@@ -65,8 +66,8 @@ pub(crate) struct Shell {
     /// Streams that have ended while an output was carried out. The core is told
     /// afterwards.
     ended: Vec<(StreamId, EndOfStream)>,
-    /// The last batch of entries for which there is a result. The core is told
-    /// afterwards.
+    /// The last batch of entries that counts as stored because there is no data directory.
+    /// The core is told afterwards.
     stored: Option<u64>,
     /// Addresses to which the firewall of this host blocks packets. The core is
     /// told afterwards.
@@ -128,7 +129,8 @@ impl Shell {
         self.wake_at.into_iter().chain(give_up_at).min()
     }
 
-    /// The peer socket is empty. Returns until when packets and timers may wait now.
+    /// Called when the peer socket is empty. Returns the time until which packets and
+    /// timers may be delayed, or `None` if there is no pause.
     pub(crate) fn pause(&mut self) -> Option<Mono> {
         let now = clock::mono();
         self.peer.pause(now).map(|pause| now + pause)
@@ -183,15 +185,15 @@ impl Shell {
         }
     }
 
-    /// Removes a member for good. The removal is written to disk first. If that
-    /// fails, nothing is changed, and no other node learns of it.
+    /// Removes a member permanently. The removal is written to disk first. If that fails,
+    /// nothing is changed, and no other node learns of it.
     async fn forget(&mut self, id: NodeId, force: bool) -> Result<Option<Member>, HandleError> {
         let record = self.peer.may_forget(id, force)?;
         if let Some(dir) = &mut self.data_dir
             && let Err(reason) = dir.state.write(record).await
         {
-            // The disk may accept a failed record later. So replace it with one
-            // that has no removal.
+            // The writer retries a failed record later. So replace the record with one that
+            // does not contain the removal.
             let _ = dir.state.write(self.peer.to_keep(false)).await;
             return Err(HandleError::NotKept { reason });
         }
@@ -210,8 +212,8 @@ impl Shell {
         Ok(recovered)
     }
 
-    /// Calls the core if its timer is due. Ends the waiting of a leaving node if
-    /// its time is over.
+    /// Calls the core if its timer is due. If the node is leaving and its timeout has
+    /// expired, stops waiting for the peers.
     pub(crate) async fn take_due_timers(&mut self) {
         let now = clock::mono();
         if self.wake_at.is_some_and(|at| at <= now) {
@@ -245,8 +247,8 @@ impl Shell {
         }
     }
 
-    /// Passes a result of the disk to the core, and gives the disk the data that it
-    /// needs next.
+    /// Passes the result of a disk write to the core, or sends the next part of a
+    /// checkpoint to the writer.
     pub(crate) async fn take_outcome(&mut self, outcome: Outcome) {
         match outcome {
             Outcome::Stored { batch } => self.tell(Input::Stored { batch }).await,
@@ -291,9 +293,9 @@ impl Shell {
         self.fatal.take()
     }
 
-    /// The time for the next input. If the process was suspended, the core is told
-    /// first. `None` if the system returns no random bytes. Without them, the node
-    /// might use a nonce twice, so it must not send anything.
+    /// Returns the current time, to pass to the core with the next input. If the process
+    /// was suspended, the core is told first. `None` if the system returns no random bytes.
+    /// Without them, the node might use a nonce twice, so it must not send anything.
     fn wake_up(&mut self) -> Option<Now> {
         let now = clock::now();
         if self.peer.slept(now) {
@@ -389,8 +391,8 @@ impl Shell {
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        // The driver has ended, perhaps because of a panic. There will be no more
-        // events, so no reader must wait for them.
+        // The driver has ended, perhaps because of a panic. There will be no more events,
+        // so end the streams of all readers.
         self.history.close();
     }
 }

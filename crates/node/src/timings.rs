@@ -1,21 +1,21 @@
-//! Timings: a histogram to which several threads can add times.
+//! Timings: a histogram to which several threads can add durations.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use dui_core::Histogram;
 
-/// A [`Histogram`] of times. Clones share it.
+/// A [`Histogram`] of durations. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Timings(Arc<Mutex<Histogram>>);
 
 impl Timings {
-    /// Adds a time.
+    /// Adds a duration.
     pub fn note(&self, took: Duration) {
         self.lock().note(took);
     }
 
-    /// All times that were added so far.
+    /// All durations that were added so far.
     pub fn read(&self) -> Histogram {
         *self.lock()
     }

@@ -1,16 +1,15 @@
 //! Peer socket: sends and receives packets, and reads error reports about them.
 //!
-//! If the send buffer is full, the packet is dropped. The protocol allows that any
-//! packet is lost. A node that waited until the socket is writable would wake up after
-//! each sent packet.
+//! If the send buffer is full, the packet is dropped. The protocol tolerates the loss of
+//! any packet. A node that waited until the socket is writable would wake up after each
+//! sent packet.
 //!
-//! With `IP_RECVERR`, the kernel stores the ICMP errors for a socket. The error
-//! *port unreachable* can show that no process uses the port any more, if the host
-//! to which we sent the packet reports it. All other errors are ignored, because
-//! they concern the route: for example, a router or a firewall reports them. The
-//! sender of an ICMP message may be false. But the message quotes a part of our
-//! packet, and this part is passed on with it. So the core can check whether it has
-//! sent this packet.
+//! With `IP_RECVERR`, the kernel stores the ICMP errors for a socket. The error *port
+//! unreachable* can show that no process uses the port any more. It counts only if it comes
+//! from the host to which we sent the packet. All other errors are ignored, because they
+//! concern the route: for example, a router or a firewall reports them. The sender address
+//! of an ICMP message may be forged. But the message quotes a part of our packet, and this
+//! part is passed to the core. So the core can check whether it has sent this packet.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -27,12 +26,12 @@ use crate::host_ip::{HostIp, without_zone};
 /// The longest packet that is read. Nodes never send longer ones.
 pub(crate) const PACKET_BYTES_MAX: usize = 1_500;
 
-/// How many bytes of a quoted packet are read. The header that is needed has at
-/// most 24.
+/// How many bytes of a quoted packet are read. Only the header is needed, which has at most
+/// 24 bytes.
 const QUOTED_BYTES_MAX: usize = 64;
 
-/// How often a packet is tried. A send can report the error of an earlier packet,
-/// and then the packet itself was not sent.
+/// The maximum number of attempts to send a packet. A send can report the error of an
+/// earlier packet, and then the packet itself was not sent.
 const SENDS_MAX: usize = 8;
 
 /// A buffer for [`PeerSocket::receive`]. It has one byte more than the longest
@@ -58,8 +57,8 @@ pub(crate) fn watched<T: AsRawFd>(socket: T, interest: Interest) -> io::Result<A
 #[derive(Debug)]
 pub(crate) enum Look<T> {
     Found(T),
-    /// A useless item was removed from the queue. The caller must count it as well.
-    /// Otherwise, it might read useless items for ever.
+    /// A useless item was removed from the queue. The caller must count it toward its batch
+    /// limit. Otherwise, it might read useless items for ever.
     Useless,
     Empty,
 }
@@ -129,8 +128,9 @@ impl PeerSocket {
         true
     }
 
-    /// The length and the sender of the next packet. Packets that are too long are
-    /// useless. Errors are useless as well, because they belong to sent packets.
+    /// The length and the sender of the next packet. Returns `Useless` for a packet that is
+    /// too long. Also returns `Useless` for an error, because errors concern packets that
+    /// were sent earlier.
     pub(crate) fn receive(&self, buffer: &mut [u8]) -> Look<(usize, SocketAddr)> {
         match self.socket.recv_from(buffer) {
             Ok((length, from)) if length <= PACKET_BYTES_MAX => {

@@ -1,7 +1,7 @@
-//! Bugs: mistakes made on purpose, to show that the simulation finds them.
+//! Bugs: deliberate mistakes that show that the simulation can find such mistakes.
 //!
-//! The code of each mistake is next to the correct code. Without the feature
-//! `simulation`, [`Bug::is_made`] is always `false`, and no code of them remains.
+//! The code of each mistake is next to the correct code. Without the feature `simulation`,
+//! [`Bug::is_made`] is always `false`, and the compiler removes the mistakes.
 
 #[cfg(feature = "simulation")]
 use std::cell::Cell;
@@ -16,7 +16,7 @@ thread_local! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(feature = "simulation"), allow(unreachable_pub))]
 pub enum Bug {
-    /// A leader does not ask the others before a read whether it still leads.
+    /// Before a read, a leader does not ask the other voters whether it still leads.
     SkippedReadIndex,
     /// A leader that was restarted continues in its own term.
     LeaderRestore,
@@ -25,7 +25,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// From now on, the groups of this thread make this mistake, or none.
+    /// From now on, the groups of this thread make this mistake. `None` turns mistakes off.
     #[cfg(feature = "simulation")]
     pub fn make(bug: Option<Self>) {
         MADE.set(bug);

@@ -1,10 +1,10 @@
-//! Codec: encodes the records of the managers' log, and the data that the library stores
-//! with them.
+//! Codec: encodes the records of the managers' log, and the data that the Raft
+//! library stores with them.
 //!
-//! The encoding is Protocol Buffers. A record is one message: some of its fields
-//! are defined here, and those of a [`Command`] in `dui-managers`. An unknown
-//! field is skipped. The decoder refuses a record without a known command.
-//! Otherwise, managers of different versions could have different states.
+//! The encoding is Protocol Buffers. A record is one message. Some of its fields
+//! are defined here, and the fields of a [`Command`] are defined in `dui-managers`.
+//! An unknown field is skipped. The decoder refuses a record without a known
+//! command. Otherwise, managers of different versions could have different states.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use prost::Message;
 
 use crate::types::{Entry, LogId, Membership, RaftId, StoredMembership, Vote};
 
-/// The fields of a record. A field number never gets another meaning.
+/// The fields of a record. A field number is never reused for another meaning.
 pub(crate) mod proto {
     use prost::Message;
 
@@ -41,14 +41,14 @@ pub(crate) mod proto {
         pub(crate) index: u64,
     }
 
-    /// The numbers between 2 and 15 are those of commands.
+    /// The field numbers between 2 and 15 (exclusive) are reserved for commands.
     #[derive(Clone, PartialEq, Message)]
     pub(crate) struct Entry {
         #[prost(message, optional, tag = "1")]
         pub(crate) id: Option<LogId>,
         #[prost(message, optional, tag = "2")]
         pub(crate) membership: Option<Membership>,
-        /// Marks a record without a command as blank on purpose.
+        /// Set if the record intentionally has no command.
         #[prost(bool, tag = "15")]
         pub(crate) blank: bool,
     }
@@ -72,7 +72,7 @@ pub(crate) mod proto {
         pub(crate) membership: Option<Membership>,
     }
 
-    /// The ids one after the other, 16 bytes each.
+    /// The concatenated ids, 16 bytes each.
     #[derive(Clone, PartialEq, Message)]
     pub(crate) struct Ids {
         #[prost(bytes = "vec", tag = "1")]

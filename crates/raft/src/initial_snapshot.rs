@@ -1,10 +1,10 @@
 //! Initial snapshot: a group that begins with a state instead of an empty log.
 //!
-//! After the loss of a cluster one manager creates a new one, alone, from its
-//! own copy of the agreed state or from a backup. The state is written as a
-//! snapshot, and the log begins after it. Later members get the snapshot in the
-//! usual way. All of it is synced before the manager writes that it belongs to
-//! the new cluster. Until then no node uses the data.
+//! After a cluster is lost, a single manager creates a new cluster from its own
+//! copy of the agreed state, or from a backup. The state is written as a snapshot,
+//! and the log begins after the snapshot. Later members get the snapshot in the
+//! usual way. All this data is synced before the manager records that it belongs to
+//! the new cluster. Until then, no node uses the data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -164,7 +164,8 @@ mod tests {
         }
     }
 
-    /// What a group with an initial snapshot does, from its start on.
+    /// Checks that a group with an initial snapshot works after a start. Returns a
+    /// new fencing token.
     async fn goes_on(group: &Group, term: u64) -> u64 {
         leads(group).await;
         group.confirm().await.unwrap();
@@ -210,7 +211,7 @@ mod tests {
             last = token;
             group.stop().await;
         }
-        // Without its snapshot the log is the end of an unknown history.
+        // Without the snapshot, the records before the start of the log are unknown.
         std::fs::remove_file(dir.path().join("snapshot")).unwrap();
         let place = Some(Directory::new(dir.path()));
         let transport = Arc::new(NoPeers);

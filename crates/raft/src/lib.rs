@@ -1,9 +1,9 @@
 //! The Raft group of the managers, run by the library openraft.
 //!
-//! [`group`] is one manager's part in it, [`store`] its log on disk, and
-//! [`initial_snapshot`] the beginning of a group that continues another one. No
-//! other crate names the library. `dui-managers` defines the state that the group
-//! agrees on, and the decisions of its managers.
+//! [`group`] is one manager's part in the group. [`store`] is the manager's log on
+//! disk. [`initial_snapshot`] writes the first state of a group that continues an
+//! earlier group. No other crate uses openraft directly. `dui-managers` defines the
+//! state that the group agrees on, and the decisions of its managers.
 //!
 //! With the feature `simulation`, which only `dui-groups` turns on, a seed decides
 //! everything that happens to a group.

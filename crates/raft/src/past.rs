@@ -1,9 +1,9 @@
-//! Past: what a manager knows about its part in a group when it starts the
-//! group.
+//! Past: what a manager knows about its earlier runs of a group, at the time when
+//! it starts this group.
 //!
-//! A manager that forgets its vote can vote twice. So a log that once existed
-//! must still exist. If a group stops within a process and its files are
-//! missing, it continues from its memory.
+//! A manager that forgets its vote can vote twice. So a log that once existed must
+//! still exist. If a group is restarted in the same process and its files are
+//! missing, the group continues from the data in memory.
 
 use dui_disk::Directory;
 use tokio::sync::watch;
@@ -14,9 +14,9 @@ use crate::store::{self, LogStore, Opened, StoreError};
 /// See the [module](self).
 #[derive(Clone, Debug)]
 pub enum Past {
-    /// Nothing: the group may begin with this start.
+    /// The manager knows of no earlier run, so this start may create the group.
     Unknown,
-    /// It has a log, which must exist.
+    /// The group has written a log before, so this log must exist.
     Written,
     /// The group has stopped in this process.
     Stopped(StoppedGroup),

@@ -1,8 +1,8 @@
 //! Runtime: runs the tasks of the Raft library, and the work that waits for a disk.
 //!
-//! In simulations, `simulation` replaces it.
+//! In simulations, the module `simulation` replaces this module.
 
-// A crate that is not used here has a newer name for this.
+// This name is deprecated, but its replacement is in a crate that is not used here.
 #[allow(deprecated)]
 pub(crate) use openraft::impls::TokioRuntime as Runtime;
 pub(crate) use tokio::task::spawn_blocking;

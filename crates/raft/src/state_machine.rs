@@ -6,9 +6,9 @@
 //! There can be thousands of records a second for the consistent entries. So these records
 //! wake only a [`KvObserver`].
 //!
-//! A state can have a million entries, and it takes up to a second to read, write or free
-//! them. Other threads do this, so the node does not have to wait. After a start, a manager
-//! votes and accepts records while it still reads its state.
+//! A state can have a million entries, and it takes up to a second to read, write
+//! or free them. Other threads do this, so the node does not have to wait. After a
+//! start, a manager votes and accepts records while it is still reading its state.
 
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
@@ -32,7 +32,7 @@ use crate::runtime::spawn_blocking;
 use crate::store::{LogStore, Pieces, Snapshots, StoreError};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
 
-/// After a batch with more records than this, other tasks get their turn.
+/// After a batch with more records than this, the task yields to other tasks.
 const BATCH_MAX: usize = 64;
 
 /// The agreed state, and the last record in it.
@@ -100,7 +100,8 @@ impl Agreed {
     }
 }
 
-/// Learns of each batch of records for the consistent entries. The node provides it.
+/// An observer that is notified of each batch of records for the consistent
+/// entries. The node provides it.
 pub trait KvObserver: Debug + Send + Sync + 'static {
     /// Reports that the commands up to this agreed time are applied. `is_visible` is
     /// `false` if they have only renewed leases.
@@ -179,8 +180,8 @@ pub(crate) struct Loading {
 }
 
 impl Loading {
-    /// Reads the state. With a million entries, this takes about a second. Then it calls
-    /// `begin`. Only after that, the tasks continue that wait for the state.
+    /// Reads the state, and then calls `begin`. With a million entries, reading takes about
+    /// a second. Tasks that wait for the state continue only after `begin` has returned.
     pub(crate) fn run(self, begin: impl FnOnce()) {
         let (agreed, loaded) = (self.agreed.clone(), self.loaded.clone());
         let read = self.read().map(|state| {
@@ -209,9 +210,9 @@ impl Loading {
 }
 
 impl StateMachine {
-    /// Opens the state machine. It knows its last record and its voters at once. It has
-    /// its state only after [`Loading::run`]. A new manager has no state, so it gets no
-    /// [`Loading`].
+    /// Opens the state machine. Its last record and its voters are available at
+    /// once. Its state is available only after [`Loading::run`]. A new manager has
+    /// no state to read, so it gets no [`Loading`].
     ///
     /// # Errors
     /// [`StoreError`], if the snapshot cannot be read, or if there are missing records
@@ -272,7 +273,7 @@ impl StateMachine {
     }
 }
 
-/// Saves a snapshot. It has the state of the time when this value was created.
+/// Saves a snapshot of the state as it was when this builder was created.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     /// `None` if the state could not be read, or if it was already saved.
@@ -353,8 +354,8 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     /// While the state is still being read, the library only needs the last record and the
-    /// voters in the snapshot on the disk. Later, it needs a snapshot that it can send to
-    /// another manager. Then this returns the newest state.
+    /// voters of the snapshot on the disk. Later, the library needs a snapshot that it can
+    /// send to another manager. Then this method returns the newest state.
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<Types, Snapshot>>, io::Error> {

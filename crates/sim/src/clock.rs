@@ -20,7 +20,7 @@ const MILLION: i128 = 1_000_000;
 pub struct Clock {
     /// How far the wall clock is ahead of the true time, in ms.
     wall_ahead_ms: i64,
-    /// How much faster than the true time both clocks run, in millionths.
+    /// How much faster than the true time both clocks run, in parts per million.
     drift_ppm: i32,
     /// The true time at which this rate began. `mono` is the monotonic time at that moment.
     since: Ns,
@@ -38,7 +38,7 @@ impl Clock {
         self.wall_ahead_ms
     }
 
-    /// From `now` on, both clocks run faster than the true time by this many millionths.
+    /// From `now` on, both clocks run faster than the true time by `ppm` parts per million.
     pub(crate) fn set_drift(&mut self, now: Ns, ppm: i32) {
         self.mono = self.mono_ns(now);
         self.since = now;

@@ -1,4 +1,4 @@
-//! Dice: the random numbers of a simulation, all from one seed.
+//! Dice: the pseudo-random number generator of a simulation. One seed determines all numbers.
 //!
 //! Source: SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
 
@@ -14,7 +14,7 @@ impl Dice {
         Self(seed)
     }
 
-    /// A second sequence. It does not depend on how many numbers are drawn from this one later.
+    /// Creates an independent generator. Later draws from `self` do not affect it.
     pub fn fork(&mut self) -> Self {
         Self(self.draw())
     }
@@ -33,7 +33,7 @@ impl Dice {
         if bound == 0 { 0 } else { self.draw() % bound }
     }
 
-    /// Returns `true` with this probability, in millionths.
+    /// Returns `true` with this probability, in parts per million.
     pub fn chance(&mut self, ppm: u32) -> bool {
         ppm > 0 && self.draw() % 1_000_000 < u64::from(ppm)
     }
@@ -55,7 +55,8 @@ impl Dice {
         (-2.0 * u.ln()).sqrt() * (TAU * v).cos()
     }
 
-    /// 32 random bytes, in place of those that an operating system gives a process.
+    /// 32 random bytes. They replace the entropy that a real process gets from
+    /// the operating system.
     pub fn entropy(&mut self) -> [u8; 32] {
         let mut bytes = [0; 32];
         for chunk in bytes.chunks_mut(8) {

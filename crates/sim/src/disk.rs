@@ -1,9 +1,9 @@
-//! Disk: the data that survives a process.
+//! Disk: the simulated data directory of a host. Its data survives a restart of the process.
 //!
-//! It is written in the same way as by the node's shell. An urgent record is
-//! durable before the core decides anything else. Other records are written at
-//! most once in five seconds. After a failed write, the node continues, and
-//! tries again after ten seconds.
+//! The simulator writes records by the same rules as the shell of a real node.
+//! An urgent record is durable before the core decides anything else. Other
+//! records are written at most once in five seconds. After a failed write, the
+//! node continues, and tries again after ten seconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const LAZY_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const SYNC: Duration = Duration::from_millis(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The data directory of one host. It can be missing.
+/// The data directory of one host. A host can also have no data directory.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
     /// Whether there is a data directory.
@@ -89,7 +89,7 @@ impl Disk {
         true
     }
 
-    /// Makes entries durable. Returns `false` if none of them is durable.
+    /// Makes entries durable. If the disk is full, stores nothing and returns `false`.
     pub(crate) fn store(&mut self, entries: Vec<Entry>, removed: &[Entry]) -> bool {
         if self.full && self.kept {
             return false;
@@ -106,7 +106,7 @@ impl Disk {
         true
     }
 
-    /// Ends the process. A waiting record is written only if the process ended in order.
+    /// Called when the process exits. A pending record is written only after a graceful exit.
     pub(crate) fn close(&mut self, now: Ns, in_order: bool) {
         if in_order {
             self.retry(now);

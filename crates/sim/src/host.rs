@@ -1,9 +1,9 @@
-//! Host: one machine: an address, clocks, a disk, and at most one process.
+//! Host: one simulated machine. It has an address, clocks, a disk, and at most one process.
 //!
-//! Packets for a process that does not run wait in its sockets, until the
-//! sockets are full. A process reads its input before it checks its timer.
-//! After each batch of input, it checks the timer again. The node's driver does
-//! the same.
+//! While a process is stopped or busy, its packets wait in its sockets, until
+//! the sockets are full. A process reads its input before it checks its timer.
+//! After each batch of input, it checks the timer again. The driver of a real
+//! node works in the same order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::queue::Ns;
 
-/// The number of a host. Hosts are numbered in the order in which they were built.
+/// The index of a host. Hosts are numbered in the order in which they were built.
 pub type Place = usize;
 
 /// The largest number of bytes that wait in a socket (Linux: rmem_default).
@@ -40,7 +40,7 @@ pub enum Pause {
 /// One machine.
 #[derive(Debug)]
 pub struct Host {
-    /// A name for people.
+    /// A human-readable name.
     pub name: String,
     /// The id of the node. Without a data directory, each start creates a new id.
     pub id: NodeId,
@@ -57,9 +57,10 @@ pub struct Host {
     pub clock: Clock,
     /// The data that survives the process.
     pub disk: Disk,
-    /// Addresses that the node joins at each start.
+    /// Addresses through which the node joins the cluster at each start.
     pub joins: Vec<SocketAddr>,
-    /// Whether the next process only examines the cluster, and does not become a member.
+    /// Whether the next process only diagnoses the cluster (as in
+    /// `dui doctor`), and does not become a member.
     pub examiner: bool,
     /// The node's settings for shared entries.
     pub shared: SharedConfig,
@@ -69,7 +70,7 @@ pub struct Host {
     pub merge_cost: Duration,
     /// Whether the host has power.
     pub(crate) on: bool,
-    /// How many processes have started here. This is also the number of the present process.
+    /// How many processes have started here. This count also identifies the current process.
     pub(crate) life: u32,
     pub(crate) process: Option<Process>,
 }
@@ -100,7 +101,7 @@ impl Host {
         self.process.as_ref().is_some_and(|process| process.leaving)
     }
 
-    /// How many processes have started here. This is also the number of the present process.
+    /// How many processes have started here. This count also identifies the current process.
     pub fn life(&self) -> u32 {
         self.life
     }
@@ -167,20 +168,20 @@ pub(crate) struct Process {
     pub(crate) peer: Box<Peer>,
     pub(crate) pause: Pause,
     pub(crate) leaving: bool,
-    /// The time of the next call that the core has requested, and the reason.
-    /// The host's clock measures this time.
+    /// When the core wants to be called next, and why. The time is on the host's own clock.
     pub(crate) wake: Option<(Mono, Timer)>,
-    /// The time of the valid wake-up. The queue can also hold older wake-ups, which do nothing.
+    /// The time of the scheduled wake-up. The queue can also hold outdated
+    /// wake-ups, which do nothing.
     pub(crate) armed: Option<Ns>,
-    /// The process computes until this time.
+    /// The process is busy until this time.
     pub(crate) busy_until: Ns,
-    /// CPU time that the process has used, but that no core has counted yet.
+    /// CPU time that the process has used, but that is not yet charged to a shared CPU core.
     pub(crate) computed: Ns,
     /// Whether a `GoOn` event for this process is in the queue.
     pub(crate) goes_on: bool,
     pub(crate) inbox: VecDeque<Arrival>,
     inbox_bytes: usize,
-    /// The open streams: the number of the wire, and which of its ends belongs to this process.
+    /// The open streams. Each value has the id of the wire, and the index of this process's end.
     pub(crate) streams: BTreeMap<StreamId, (u64, usize)>,
     pub(crate) next_accepted: u64,
 }

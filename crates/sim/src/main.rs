@@ -1,9 +1,10 @@
-//! dui-sim: runs chaos and trials from the command line.
+//! dui-sim: a command that runs chaos tests (random faults) and trials (one long fault).
 //!
-//! stdout only has results: a line for each thousand seeds, and a line with the
-//! sums. If a rule is broken, stdout has this rule and the command that repeats
-//! the run. Progress goes to stderr if that is a terminal. Exit code 1 means
-//! that a rule was broken. Exit code 2 means that the arguments are wrong.
+//! The command prints only results to stdout: one line per thousand seeds, and
+//! one line with the totals. If a rule is broken, it prints this rule and the
+//! command that repeats the run. It shows progress on stderr, if stderr is a
+//! terminal. Exit code 1 means that a rule was broken. Exit code 2 means that
+//! the arguments are wrong.
 
 use std::io::{IsTerminal, Write};
 use std::ops::Range;

@@ -1,10 +1,10 @@
 //! Network: decides whether a packet arrives, and when.
 //!
-//! First come the partitions: hosts in different groups cannot reach each
-//! other. Next come the links: a cut works in one direction. Then the packet
-//! must fit the path. At last, chance decides whether the packet is lost, late
-//! or repeated. Streams use the same network. Where a packet would be lost, a
-//! frame is sent again.
+//! Each packet passes four checks. The first is the partition: hosts in
+//! different groups cannot reach each other. The second is the link: a cut
+//! blocks one direction. The third is the size limit of the path. Finally,
+//! random numbers decide whether the packet is lost, delayed or duplicated.
+//! Streams use the same network, but a lost frame is retransmitted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const RETRANSMITS_MAX: u32 = 8;
 pub enum Latency {
     /// Always the same.
     Constant(Duration),
-    /// Any value between the two. All values are equally likely.
+    /// Any value between `min` and `max`. All values are equally likely.
     Uniform {
         /// Shortest.
         min: Duration,
@@ -117,7 +117,7 @@ pub struct Network {
     pub loss_ppm: u32,
     /// Packets that arrive twice, per million.
     pub duplication_ppm: u32,
-    /// How many of a million packets are delayed, so that later packets overtake them.
+    /// How many packets per million are delayed, so that later packets overtake them.
     pub reorder_ppm: u32,
     /// The longest additional delay of such packets.
     pub reorder_by: Duration,
@@ -125,8 +125,8 @@ pub struct Network {
     pub packet_bytes_max: usize,
     /// Whether beacons reach the other hosts of their domain.
     pub multicast: bool,
-    /// Whether a sender notices that a receiver is missing. Then a closed port
-    /// answers with ICMP or a reset, and the end of a process ends its streams.
+    /// Whether a sender notices that a receiver is missing. If `true`, a closed
+    /// port answers with ICMP or a reset, and the exit of a process closes its streams.
     pub evidence: bool,
     nics: Vec<Nic>,
     links: BTreeMap<(Place, Place), Link>,
@@ -155,7 +155,7 @@ impl Network {
         self.nics.get(place).unwrap_or(&PLAIN)
     }
 
-    /// The same settings, for changes.
+    /// Mutable access to the settings of a host's network interface.
     pub fn nic_mut(&mut self, place: Place) -> &mut Nic {
         if self.nics.len() <= place {
             self.nics.resize(place + 1, PLAIN);
@@ -163,7 +163,7 @@ impl Network {
         &mut self.nics[place]
     }
 
-    /// The settings of the direction from one host to another, for changes.
+    /// Mutable access to the settings of the direction from one host to another.
     pub fn link_mut(&mut self, from: Place, to: Place) -> &mut Link {
         self.links.entry((from, to)).or_default()
     }
@@ -238,7 +238,7 @@ impl Network {
     }
 
     /// Whether a segment and its answer both arrive at the first attempt. If
-    /// one of them is lost, TCP repeats it too late.
+    /// one of them is lost, TCP's retransmission comes after the connection timeout.
     pub(crate) fn both_ways(&self, from: Place, to: Place, dice: &mut Dice) -> bool {
         !self.is_lost(from, to, dice) && !self.is_lost(to, from, dice)
     }

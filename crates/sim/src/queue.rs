@@ -1,7 +1,8 @@
 //! Queue: future events, in the order of their times.
 //!
 //! If two events have the same time, the one that was added first comes first.
-//! The heap only moves small keys. The events themselves stay in the slab.
+//! The heap contains only small keys, which are cheap to move. The events
+//! themselves stay in the slab.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

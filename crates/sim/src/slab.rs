@@ -1,10 +1,10 @@
-//! Slab: stores values for a short time, and finds each by its number in constant time.
+//! Slab: stores values for a short time, and finds each value by its id in constant time.
 //!
-//! A number consists of a slot and a generation. The generation of a slot
-//! changes when its value is removed. So the number of a removed value never
-//! finds the next value in the same slot.
+//! An id consists of a slot index and a generation. The generation of a slot
+//! changes when its value is removed. So the id of a removed value never refers
+//! to a later value in the same slot.
 
-/// A collection that gives each value a number.
+/// A collection that gives each value an id.
 #[derive(Debug)]
 pub(crate) struct Slab<T> {
     slots: Vec<(u32, Option<T>)>,

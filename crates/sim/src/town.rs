@@ -1,4 +1,4 @@
-//! Town: a small world whose hosts have names, for readable tests.
+//! Town: a small simulated cluster for tests, in which a test refers to each host by its name.
 //!
 //! The nodes form the cluster `town`. They receive beacons and have data
 //! directories. A town also stores the events that each node reported since its
@@ -32,7 +32,7 @@ impl Town {
         }
     }
 
-    /// Starts a node for each name, and waits until all nodes see one another.
+    /// Starts a node for each name, runs for 3 s, and asserts that all nodes see one another.
     pub fn of<const N: usize>(seed: u64, names: [&str; N]) -> Self {
         let mut town = Self::new(seed);
         for name in names {
@@ -54,7 +54,7 @@ impl Town {
         town
     }
 
-    /// The same as [`Town::of`], but all nodes run on one machine and have addresses of loopback.
+    /// The same as [`Town::of`], but all nodes run on one machine and have loopback addresses.
     pub fn on_loopback<const N: usize>(seed: u64, names: [&str; N]) -> Self {
         let mut town = Self::new(seed);
         for (name, last) in names.into_iter().zip(1..) {
@@ -132,7 +132,7 @@ impl Town {
         self
     }
 
-    /// Starts a node that only examines the cluster.
+    /// Starts a node that only diagnoses the cluster, as in `dui doctor`.
     pub fn start_examiner(&mut self, name: &str) -> &mut Self {
         let place = self.place(name);
         self.world.host_mut(place).examiner = true;
@@ -180,8 +180,8 @@ impl Town {
         self
     }
 
-    /// Exchanges the addresses of two hosts. If a process does not run, its
-    /// next start uses the new address.
+    /// Exchanges the addresses of two hosts. If a host has no process, its next
+    /// process uses the new address.
     pub fn swap(&mut self, one: &str, other: &str) -> &mut Self {
         let (a, b) = (self.address(one), self.address(other));
         self.readdress(one, b).readdress(other, a)
@@ -208,7 +208,7 @@ impl Town {
         self.cut_one_way(a, b).cut_one_way(b, a)
     }
 
-    /// Cuts each of these hosts from all others.
+    /// Cuts all links between these hosts and the remaining hosts.
     pub fn partition(&mut self, side: &[&str]) -> &mut Self {
         let hosts = self.world.hosts().iter();
         let names: Vec<String> = hosts.map(|host| host.name.clone()).collect();
@@ -250,14 +250,14 @@ impl Town {
         told.unwrap_or_else(|| panic!("{name} does not run"))
     }
 
-    /// Gives a node news of the managers.
+    /// Gives a node leader news, as if it came from the managers.
     pub fn tell_leader(&mut self, name: &str, news: LeaderNews) -> &mut Self {
         self.with(name, |peer, now| peer.tell_leader(now, news));
         self
     }
 
-    /// Removes a node from the town, and returns it with its present time. From
-    /// then on, the test calls the node directly.
+    /// Removes a node from the town, and returns it with the current time of
+    /// its clocks. From then on, the test calls the node directly.
     pub fn take_out(&mut self, name: &str) -> (Peer, Now) {
         let place = self.place(name);
         let taken = self.world.take_out(place);
@@ -367,8 +367,7 @@ impl Town {
         self
     }
 
-    /// Runs until the condition holds. Returns the time until then, or `None`
-    /// if the limit has passed.
+    /// Runs until the condition holds. Returns the elapsed time, or `None` if the limit has passed.
     pub fn until(
         &mut self,
         limit: Duration,
@@ -388,7 +387,7 @@ impl Town {
 
     // --- helpers ---
 
-    /// The place of the host with this name.
+    /// The index of the host with this name.
     pub fn place(&self, name: &str) -> Place {
         let place = self.world.hosts().iter().position(|host| host.name == name);
         place.unwrap_or_else(|| panic!("nobody is called {name}"))

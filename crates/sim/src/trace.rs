@@ -36,8 +36,7 @@ impl Trace {
     }
 
     /// Records a fingerprint of the inputs only. This takes half the time. The
-    /// outputs follow from the inputs, so two different runs still have
-    /// different fingerprints.
+    /// inputs determine the outputs, so two different runs still have different fingerprints.
     pub fn inputs() -> Self {
         Self {
             outputs: false,
@@ -53,7 +52,7 @@ impl Trace {
         }
     }
 
-    /// The fingerprint until now, in hexadecimal digits.
+    /// The fingerprint of everything recorded so far, in hexadecimal.
     pub fn fingerprint(&self) -> Option<String> {
         let hasher = self.hasher.as_ref()?;
         Some(hasher.finalize().to_hex().to_string())

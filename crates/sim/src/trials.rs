@@ -1,4 +1,4 @@
-//! Trials: faults that last for hours in a large cluster.
+//! Trials: simulations of a large cluster in which one fault lasts for hours.
 //!
 //! Examples are a partition, links that only work in one direction, and a host
 //! that loses most of its packets. During the fault, the views must stop
@@ -35,7 +35,7 @@ pub struct Minute {
     pub suspected: u64,
     /// Number of reports that a member failed.
     pub failed: u64,
-    /// The same number, without the reports from or about the first host. That host has the fault.
+    /// Like `failed`, but without the reports from or about the first host, which has the fault.
     pub wronged: u64,
     /// Number of reports that a member is alive.
     pub alive: u64,
@@ -51,7 +51,8 @@ pub struct Outcome {
     pub settled_after: Option<Duration>,
     /// The events of each minute of the trial.
     pub minutes: Vec<Minute>,
-    /// For each number of live members: how many nodes saw this number at the end of the fault.
+    /// A histogram of the views at the end of the fault. The key is a count of
+    /// live members. The value is how many nodes saw this count.
     pub alive: BTreeMap<usize, usize>,
     /// Time from the end of the fault until all nodes agreed. `None` if it took
     /// more than two minutes.

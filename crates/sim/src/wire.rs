@@ -1,9 +1,9 @@
-//! Wire: one stream between two processes, as TCP transports it.
+//! Wire: a simulated TCP connection, which carries one stream between two processes.
 //!
 //! Frames arrive complete and in order. During a cut they wait. The kernel
 //! sends them again at growing intervals, until it gives up. So a frame that
-//! was sent just before a cut arrives after the cut. A side can only end after
-//! its last frame.
+//! was sent just before a cut arrives after the cut. If one side closes the
+//! stream, the other side sees the close only after the last frame.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -43,7 +43,7 @@ pub(crate) struct End {
     pub(crate) stream: StreamId,
     /// The address of this side when the stream was opened. It never changes.
     pub(crate) address: SocketAddr,
-    /// Whether the process has closed this side, or has ended.
+    /// Whether the process has closed this side, or has exited.
     pub(crate) gone: bool,
     /// Whether a frame from this side has arrived.
     pub(crate) spoke: bool,

@@ -1,4 +1,4 @@
-//! Arrivals: what it costs the other nodes when one more node joins the cluster.
+//! Arrivals: measures the work that a joining node causes for the other nodes.
 
 mod crowd;
 
@@ -24,7 +24,7 @@ fn an_arrival_costs_each_node_the_same_at_every_size() {
     }
 }
 
-/// In such a wave, all views differ all the time. Reconciliations would not change that.
+/// While so many nodes join, the views always differ. Reconciliations would not change that.
 #[test]
 fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     let (packets, complete) = arrive(World::new(1), 400, ms(20), QUICK);
@@ -49,7 +49,8 @@ fn all_see(world: &World, members: usize) -> bool {
     peers.all(|peer| peer.live() == members)
 }
 
-/// Each node makes its first contacts once, so they count most in a small cluster.
+/// The first contacts are a fixed cost for each node. So their share of the
+/// packets is largest in a small cluster.
 #[test]
 fn fifty_nodes_that_start_within_a_tenth_of_a_second_need_few_packets() {
     let runs = (1..=8).map(|seed| arrive(World::new(seed), 50, ms(2), QUICK));
@@ -67,7 +68,8 @@ fn nodes_pause_only_while_many_nodes_start() {
         world.run(secs(2));
         let before = world.traffic().pauses;
         assert_eq!(before > 0, pauses, "{gap} ms between two starts");
-        // One more node causes as many packets at once, but it starts alone.
+        // One more node causes an equally large burst of packets. But it starts
+        // alone, so no node pauses.
         world.build(Habitat::named("late"));
         world.start(30);
         world.run(secs(5));
@@ -95,7 +97,7 @@ fn pauses_hide_no_crash_and_cause_no_suspicion_of_a_live_node() {
         };
         let took = world.until_every(ms(10), secs(10), old_ones_know);
         assert!(took.is_some_and(|took| took < ms(500)), "{seed}: {took:?}");
-        // A newcomer may have missed the rumor. Then it waits for the end of a suspicion.
+        // A newcomer may have missed the rumor. Then it must wait until its suspicion times out.
         world.run(secs(8));
         assert!(all_see(&world, 49), "seed {seed}");
         for peer in world.hosts().iter().filter_map(|host| host.peer()) {
@@ -130,15 +132,15 @@ fn nodes_that_run_late_send_no_more_than_others() {
     }
 }
 
-/// If both nodes compared, they would send each other the same members.
+/// If both nodes started a reconciliation, they would send each other the same members.
 #[test]
 fn a_node_that_knows_far_more_members_lets_the_newcomer_that_it_greets_compare() {
     for (members, compares) in [(6, 1), (7, 0), (40, 0)] {
         let mut town = Town::of_size(1, members);
         let (newcomer, from) = (town.id("n1"), town.address("n1"));
         let (mut peer, now) = town.take_out("n0");
-        // After `Thawed`, a node compares until three members agree with it. A
-        // start has the same effect.
+        // After `Thawed`, a node compares its view with other members until
+        // three of them agree. A node that has just started does the same.
         peer.handle(now, Input::Thawed { seed: [7; 32] });
         let before = peer.counters().reconciliations;
         let mut welcome = Packet::new(newcomer);

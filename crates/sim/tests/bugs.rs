@@ -1,8 +1,8 @@
-//! Bugs: proves that each checker finds a deliberate mistake, and that chaos
-//! finds it soon.
+//! Bugs: proves that each checker finds a deliberately injected bug, and that
+//! the chaos test needs few seeds to trigger it.
 //!
-//! These tests need `--features bugs`. In each test, all nodes make one
-//! mistake. The checker of the broken rule must notice it.
+//! These tests need `--features bugs`. In each test, all nodes have the same
+//! bug. The checker of the broken rule must notice it.
 
 #![allow(clippy::unwrap_used)]
 
@@ -17,10 +17,10 @@ use dui_sim::chaos::{Case, shrink};
 use dui_sim::check::Violation;
 use dui_sim::{Town, key, secs};
 
-/// Chaos must find each mistake within this number of seeds.
+/// The chaos test must find each bug within this number of seeds.
 const SEEDS: u64 = 200;
 
-/// Finds the first seed with which a mistake breaks one of these rules. The clusters are small.
+/// Finds the first seed with which `bug` breaks one of these rules. The clusters are small.
 fn first(bug: Bug, rules: &[&str]) -> (Case, Violation) {
     let found = (0..SEEDS).find_map(|seed| {
         let case = Case {
@@ -37,7 +37,7 @@ fn first(bug: Bug, rules: &[&str]) -> (Case, Violation) {
 
 fn is_caught_by(bug: Bug, rules: &[&str]) {
     let (case, _) = first(bug, rules);
-    // Without the mistake, the same plan breaks no rule.
+    // Without the bug, the same plan breaks no rule.
     let innocent = Case { bug: None, ..case };
     assert_eq!(innocent.play().err(), None, "{innocent}");
 }
@@ -54,7 +54,8 @@ fn a_duplicate_window_without_the_run_swallows_news() {
 
 #[test]
 fn a_suspicion_that_outlives_its_refutation_never_rests() {
-    // The failed member still runs, so it refutes. Then it is wrongly declared failed again.
+    // The member was declared failed but still runs, so it refutes the failure.
+    // Then it is wrongly declared failed again.
     is_caught_by(Bug::StaleSuspicion, &["answering", "agreement", "bounds"]);
 }
 
@@ -110,7 +111,8 @@ fn older_leader_news_that_replace_newer_ones_are_noticed() {
 
 /// Runs four nodes. One of them advertises the address of a host that refuses
 /// packets. Returns how many events `ann` reported about this node in a minute.
-/// Also returns whether `ann` accepted a refusal that quotes none of its own packets.
+/// Also returns whether `ann` accepted a forged ICMP error, which quotes no
+/// packet that `ann` has sent.
 fn refused(bug: Option<Bug>) -> (usize, bool) {
     let mut town = Town::new(1);
     town.world.bug = bug;
@@ -126,7 +128,8 @@ fn refused(bug: Option<Bug>) -> (usize, bool) {
         });
         town.run(Duration::from_micros(100));
     }
-    // "cy" answers, so it never fails. Its story shows whether a refusal counted.
+    // "cy" answers, so it never fails. Its history (`story`) shows whether
+    // "ann" accepted an ICMP error.
     let why = town.peer("ann").why(town.id("cy")).unwrap();
     let forged = why.story.iter().any(|line| line.what == "refused");
     town.reserve("nobody", "town", Keyring::default());
@@ -155,7 +158,7 @@ fn a_refusal_that_stands_alone_beyond_loopback_is_noticed() {
     for bug in [None, Some(Bug::LoneRefusal)] {
         let mut town = Town::of(1, ["ann", "bo", "cy"]);
         town.world.bug = bug;
-        // Only nodes that start later make the mistake.
+        // Only nodes that start later have the bug.
         town.kill("ann").start("ann").run(secs(5));
         town.kill("bo").kill("cy").run(Duration::from_millis(1_500));
         let proven = town.peer("ann").member(town.id("bo")).unwrap().crashed;

@@ -1,5 +1,5 @@
-//! Chaos: random faults in random clusters, then a time without faults in which
-//! all nodes must agree.
+//! Chaos: injects random faults into random clusters, and checks that all nodes
+//! agree after the faults have ended.
 //!
 //! The seed decides everything. A failure prints the command that repeats the
 //! run. `DUI_SEEDS=A..B` selects other seeds. `dui-sim chaos` can run any
@@ -45,8 +45,8 @@ fn play_share(share: u64) {
     }
 }
 
-/// Seeds that once found an error in a node or in a checker. They can find the
-/// same error again only while the simulator draws the same random numbers.
+/// Each of these seeds has revealed a bug in a node or in a checker. It can
+/// reveal the same bug again only as long as the simulator draws the same random numbers.
 #[test]
 fn what_was_found_once_is_not_there_again() {
     for seed in [44, 107, 775, 2768, 2850, 3857] {

@@ -1,4 +1,5 @@
-//! Clear: clusters without a key. There, any host can send packets with a false sender.
+//! Clear: tests clusters without a key, whose packets are cleartext. In such a
+//! cluster, any host can forge the sender of a packet.
 
 #![allow(clippy::unwrap_used)]
 

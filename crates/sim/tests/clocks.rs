@@ -37,14 +37,16 @@ fn clear(packet: &Packet) -> Vec<u8> {
     bytes
 }
 
-/// Sends an unencrypted packet from any address. If the node asks for a cookie, the packet has it.
+/// Sends an unencrypted packet from any address. If the node requires a cookie,
+/// adds the cookie to the packet.
 fn say(town: &mut Town, to: &str, from: SocketAddr, packet: &Packet) {
     let mut packet = packet.clone();
     packet.echo = cookie(town, to, from, packet.from);
     town.inject(to, from, &clear(&packet));
 }
 
-/// The cookie that a node wants back from an address. `None` if the address is already proven.
+/// Returns the cookie that a sender at `from` must echo to the node. Returns
+/// `None` if the node has already verified this address.
 fn cookie(town: &mut Town, of: &str, from: SocketAddr, id: NodeId) -> Option<u64> {
     let asks = clear(&Packet::new(id));
     let bytes = &asks[..];
@@ -253,7 +255,8 @@ fn clocks_that_jump_together_take_no_entry_away() {
 
 #[test]
 fn a_restart_while_the_clock_is_ahead_takes_no_entry_away() {
-    // "ann" is killed after 1 s or after 30 s. It records the time in between.
+    // After 1 s, "ann" has not yet saved its current time to disk. After 30 s,
+    // it has saved the time. The test kills "ann" in both states.
     for (seed, before, names) in [
         (9, secs(1), &["ann", "bo", "cy"][..]),
         (10, secs(30), &["ann", "bo", "cy"]),

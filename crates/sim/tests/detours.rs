@@ -1,4 +1,4 @@
-//! Detours: networks that drop packets but let streams pass.
+//! Detours: tests that nodes fall back to a TCP stream (a detour) if the network drops UDP packets.
 
 #![allow(clippy::unwrap_used)]
 
@@ -174,7 +174,8 @@ fn mere_loss_makes_no_detour_for_long() {
     assert_eq!(doubts(&town, before), 0);
 }
 
-/// Streams alone do not prove the address of the new node. An answer by packet must prove it.
+/// A stream does not verify the address of the new node. Only a UDP answer from
+/// this address verifies it.
 #[test]
 fn a_newcomer_at_a_reused_address_is_believed_once_packets_get_through() {
     let mut town = Town::new(9);
@@ -202,7 +203,7 @@ fn a_newcomer_at_a_reused_address_is_believed_once_packets_get_through() {
 
 /// After the cut, a stream waits for its next retransmission. In this time,
 /// "ann" must not suspect "bo", even if no other node can probe "bo" for "ann".
-/// The detour must end.
+/// Finally, "ann" must switch back to UDP.
 #[test]
 fn a_detour_whose_stream_was_cut_is_left_once_packets_get_through() {
     for (seed, cut) in (0..10).flat_map(|seed| [8, 14, 20, 26].map(|cut| (seed, cut))) {

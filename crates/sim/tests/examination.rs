@@ -1,4 +1,5 @@
-//! Examination: a node tests the paths to its peers and back.
+//! Examination: tests the network diagnosis of `dui doctor`. In an examination,
+//! a node checks the paths to its peers in both directions.
 
 #![allow(clippy::unwrap_used)]
 
@@ -211,9 +212,9 @@ fn an_examiner_finds_everybody_and_nobody_lists_it() {
     }
 }
 
-/// A node also tries to reach a lost peer by stream. The port of the stream
-/// closes when the stream ends. So the examiner must test the address in the
-/// hello, and not the source address of the stream.
+/// A node also tries to reach a lost peer by stream. The source port of this
+/// stream is temporary. So the examiner must test the address in the hello, and
+/// not the source address of the stream.
 #[test]
 fn who_greets_an_examiner_by_stream_is_examined_where_it_listens() {
     let mut town = town(11, &["ann"], &Keyring::default());
@@ -330,7 +331,7 @@ fn behind_a_wrong_key_of_ones_own_every_other_trouble_shows() {
     );
 }
 
-/// A stranger's clock counts only if no member sends the time.
+/// The clock of a node with another key is used only if no member reports its time.
 #[test]
 fn a_strangers_wrong_clock_makes_nobody_elses_wrong() {
     let mut town = town(24, &["ann", "bo"], &key(7));

@@ -1,4 +1,5 @@
-//! Hardships: several faults at the same time. Limits must hold, and the cluster must recover.
+//! Hardships: tests with several faults at the same time. Limits must hold, and
+//! the cluster must recover.
 
 #![allow(clippy::unwrap_used)]
 
@@ -120,7 +121,7 @@ fn nobody_spins_while_it_holds_its_judgement_after_a_sleep() {
     town.until(secs(5), |town| {
         town.belief("ann", "bo") == Some(MemberState::Suspect)
     });
-    // "ann" sleeps just before the suspicion of "bo" ends.
+    // "ann" sleeps just before its suspicion of "bo" times out.
     town.run(ms(3_100)).stop("ann").run(secs(10));
     let (mut peer, mut now) = town.take_out("ann");
     peer.handle(now, Input::Thawed { seed: [7; 32] });
@@ -301,8 +302,9 @@ fn who_asks_for_a_thousand_relays_blinds_nobody() {
     assert!(doubted(&town), "ann does not see that bo is silent");
 }
 
-/// While a probe of "bo" runs, a refusal already proves that "bo" is dead. The
-/// failed probe must not change the awareness of "ann", nor the reported reason.
+/// An ICMP error proves that "bo" is dead while a probe of "bo" is still
+/// pending. When this probe fails, it must not change the awareness score of
+/// "ann" or the reported reason.
 #[test]
 fn a_death_that_is_settled_is_the_end_of_the_story() {
     for seed in 0..20 {
@@ -334,7 +336,8 @@ fn most_of_a_town_dies_in_silence_and_the_rest_agrees() {
     assert!(agreed.is_some(), "the survivors do not agree");
 }
 
-/// A packet takes longer than a probe waits. So only late acks can show the round-trip time.
+/// The network delay is longer than the probe timeout. So only late acks can
+/// show the round-trip time.
 #[test]
 fn members_far_apart_learn_how_far_and_stop_doubting_each_other() {
     for one_way in [80, 300, 600] {

@@ -1,4 +1,4 @@
-//! Leading: all nodes must get the newest news of the leader.
+//! Leading: tests that the latest leader news reaches all nodes.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn all_hold(town: &Town, news: &LeaderNews) -> bool {
     peers.all(|peer| peer.leader_news() == Some(news))
 }
 
-/// The time until all nodes have these news.
+/// The time until all nodes have this news.
 fn until_all_hold(town: &mut Town, news: &LeaderNews, limit: Duration) -> Option<Duration> {
     town.until(limit, |town| all_hold(town, news))
 }
@@ -54,7 +54,7 @@ fn reconciliations(town: &Town) -> u64 {
     peers.map(|peer| peer.counters().reconciliations).sum()
 }
 
-// --- how news spread ---
+// --- how news spreads ---
 
 #[test]
 fn what_one_of_thirty_is_told_all_know_at_once() {
@@ -233,8 +233,8 @@ fn beside_the_longest_names_there_may_be_they_fit_their_packets() {
         }
         town.run(secs(3));
     };
-    // Names and views have every size up to the limit. Some news need one
-    // packet, and others need two.
+    // Names and views have every size up to the limit. So the news sometimes
+    // needs one packet, and sometimes two.
     move_in(&mut town, 0..20);
     for place in 20..40 {
         let largest = LeaderNews {
@@ -275,15 +275,16 @@ fn a_late_rumor_of_older_news_ends_with_whoever_knows_better() {
             let peers = town.world.hosts().iter().filter_map(|host| host.peer());
             peers.map(|peer| peer.counters().rumors_sent).sum()
         };
-        // The cut is shorter than a suspicion. It ends between two repairs of
-        // the rumor that "n0" missed.
+        // The cut is shorter than a suspicion. It ends between two repair
+        // messages for the rumor that "n0" missed.
         town.partition(&["n0"])
             .tell_leader("n1", news(2))
             .run(ms(340));
         let before = sent(&town);
         town.heal().tell_leader("n0", news(1)).run(ms(50));
         let sent = sent(&town) - before;
-        // The old news reach six neighbours, and nodes that pulled them after a repair.
+        // The old news reaches six neighbours. It also reaches each node that
+        // pulls it after a repair message.
         assert!((6..=10).contains(&sent), "{sent}, seed {seed}");
         let took = until_all_hold(&mut town, &news(2), secs(3));
         assert!(took.is_some(), "seed {seed}");

@@ -1,4 +1,4 @@
-//! Lies: one false packet from a member must not damage the cluster.
+//! Lies: tests that one forged packet with the id of a member does not damage the cluster.
 
 #![allow(clippy::unwrap_used)]
 
@@ -6,7 +6,7 @@ use dui_core::wire::{Body, Packet, Rumor, RumorId, Subject};
 use dui_core::{Event, LeaderNews, MessageCounter, NodeId, Refusal, RunId};
 use dui_sim::{Town, ms, secs};
 
-/// True news of the leader.
+/// Genuine leader news.
 fn news(revision: u64) -> LeaderNews {
     LeaderNews {
         cluster_id: 1,
@@ -65,7 +65,7 @@ fn was_ever_told(town: &Town, news: &LeaderNews) -> Option<String> {
     names(town).into_iter().find(tells)
 }
 
-/// False leader news. If a node believed them, it would refuse the true news.
+/// Forged leader news. If a node accepted one of these messages, it would reject the genuine news.
 fn lies() -> Vec<LeaderNews> {
     let next = news(21);
     let stranger = LeaderNews {
@@ -133,7 +133,7 @@ fn a_voter_takes_no_rumors_word_that_it_votes_no_more() {
     town.partition(&["n2"]);
     lie(&mut town, "n2", &without);
     assert_eq!(town.leader_news("n2"), Some(&with_me));
-    // A manager confirms the news, so they are true.
+    // Now a manager confirms the news, so it is genuine.
     town.heal().tell_leader("n3", without.clone()).run(secs(6));
     assert_eq!(town.leader_news("n2"), Some(&without));
 }
@@ -266,7 +266,7 @@ fn a_rumor_in_anothers_name_with_a_counter_out_of_reach_silences_nobody() {
     town.run(ms(100));
     town.with("n1", |peer, now| peer.publish(now, "still", b"here"))
         .unwrap();
-    // The event must arrive as a rumor. A comparison would only find it seconds later.
+    // The event must arrive as a rumor. A reconciliation would deliver it only seconds later.
     town.run(ms(100));
     for name in names(&town) {
         let events = town.peer(&name).events();
@@ -274,7 +274,7 @@ fn a_rumor_in_anothers_name_with_a_counter_out_of_reach_silences_nobody() {
     }
 }
 
-// --- the end of a node ---
+// --- when a forgotten node exits ---
 
 fn has_ended(town: &Town, name: &str) -> bool {
     let mut events = town.events(name).iter();
@@ -298,7 +298,7 @@ fn a_packet_that_says_that_a_node_is_forgotten_ends_nobody() {
             town.inject("n1", from, &clear(&packet));
             town.run(ms(300));
         }
-        // The false packet is a rumor. It reaches only the node that it is about.
+        // Now the forged message is a rumor. It reaches only the victim.
         town.partition(&["n1"]);
         let incarnation = town.peer("n1").this().member.incarnation;
         let subject = Subject {

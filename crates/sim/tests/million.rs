@@ -8,7 +8,7 @@ use dui_core::{Acks, Entry, NodeId, Timestamp, Version, Write};
 use dui_sim::{EPOCH_MS, Town, secs};
 use shelf::{equal, host, key, put, shared};
 
-/// Entries as a disk may have them, with keys of 32 bytes and values of 64 bytes.
+/// Generates entries to preload a disk, with keys of 32 bytes and values of 64 bytes.
 fn entries(n: std::ops::Range<u64>) -> impl Iterator<Item = (String, Entry)> {
     n.map(|n| {
         let key = format!("key/{n:028}");
@@ -63,7 +63,8 @@ fn two_stores_of_a_million_that_differ_in_ten_exchange_some_kilobytes() {
     println!("equal after {took:?} and {spent} bytes");
     assert!(spent <= 64 << 10, "{spent} bytes");
 
-    // Equal nodes learn from their probes that they are equal. They must send nothing else.
+    // The probes show that both nodes have the same entries. So the nodes must
+    // send nothing but probes.
     town.run(secs(5));
     let (before, probes) = (bytes(&town), town.sent());
     town.run(secs(20));

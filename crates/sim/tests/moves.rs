@@ -12,7 +12,7 @@ fn elsewhere(n: u8) -> SocketAddr {
     SocketAddr::from(([127, 9, 9, n], 7781))
 }
 
-/// The time until each of these nodes sees all of them alive at their present addresses.
+/// Returns the time until these nodes all list one another as alive, at their current addresses.
 fn agreed(town: &mut Town, names: &[&str], limit: Duration) -> Duration {
     let took = town.until(limit, |town| {
         names.iter().all(|viewer| {
@@ -170,8 +170,8 @@ fn two_nodes_that_swap_their_addresses_are_the_two_they_were() {
             town.run(secs(2));
             town.world.network.multicast = multicast;
             let (ann, bo) = (town.address("ann"), town.address("bo"));
-            // Each node changes its address by a command of its own. So "ann"
-            // needs another address in between.
+            // The two addresses change one after the other. So "ann" needs a
+            // temporary address in between.
             town.readdress("ann", elsewhere(1)).run(ms(seed));
             town.readdress("bo", ann).run(ms(seed / 2));
             town.readdress("ann", bo);
@@ -230,8 +230,8 @@ fn who_takes_over_the_address_of_a_failed_member_leaves_no_ghost() {
             });
             assert!(superseded, "{viewer}");
         }
-        // "eve" starts again at another address. The others had only superseded
-        // "eve", not forgotten it.
+        // "eve" starts again at another address. The other nodes accept it,
+        // because they had only marked "eve" as superseded, and not as permanently forgotten.
         town.start("eve");
         town.world.network.multicast = true;
         agreed(&mut town, &NAMES, secs(5));
@@ -314,7 +314,7 @@ fn who_is_met_by_stream_is_not_seen_at_the_streams_own_port() {
 }
 
 /// "new" now has the address of "cy", and answers with its own id. It may also
-/// send packets that ask for "cy". Neither kind of packet proves that "cy" is alive.
+/// send packets to look for "cy". Neither kind of packet proves that "cy" is alive.
 #[test]
 fn who_is_gone_is_not_kept_alive_by_who_lives_at_its_address_now() {
     for seed in 0..10 {

@@ -1,8 +1,8 @@
 //! Papers: tests the claims of SWIM and Lifeguard. Each test quotes its section.
 //!
 //! SWIM: Das, Gupta, Motivala, DSN 2002. Lifeguard: Dadgar, Phillips, Currey,
-//! arXiv:1707.00788. In most of these towns, no host refuses a packet and no
-//! stream ends. So only probes show which members are alive.
+//! arXiv:1707.00788. In most of these tests, hosts send no ICMP errors, and a
+//! crash closes no stream. So only probes show which members are alive.
 
 #![allow(clippy::unwrap_used)]
 
@@ -79,8 +79,8 @@ fn swim_every_crash_is_known_to_every_member_that_lives() {
 }
 
 /// Section 3.1: a node sends indirect probes "via K members". So it does not
-/// suspect a member that only the node itself cannot reach. A relay passes the
-/// ack on.
+/// suspect a member that the other nodes can still reach. One of the K members
+/// forwards the ack.
 #[test]
 fn swim_who_answers_others_is_not_doubted_by_one() {
     let mut town = silent_town(3, 6);
@@ -101,7 +101,7 @@ fn swim_who_answers_others_is_not_doubted_by_one() {
 /// Section 4.2: "Alive overrides Suspect of a lower incarnation, Suspect
 /// overrides Alive of its own or a lower one, Confirm overrides both". Each
 /// line of the table has the known state, the news, and the new state. In dui,
-/// Confirm only ends one incarnation. So a member can return with a higher one.
+/// Confirm applies to only one incarnation. So a member can return with a higher one.
 #[test]
 fn swim_incarnations_decide_which_news_win() {
     use MemberState::{Alive, Failed, Left, Suspect};
@@ -193,9 +193,9 @@ fn rumor_of(
     packet
 }
 
-/// Section 4.2: a suspect learns of its suspicion, and refutes it with a higher
-/// incarnation. Only the suspect may raise its incarnation. All members then
-/// end the suspicion.
+/// Section 4.2: a member learns that it is suspected, and refutes the suspicion
+/// with a higher incarnation. Only the suspect may raise its incarnation. All
+/// members then cancel the suspicion.
 #[test]
 fn swim_a_suspicion_is_refuted_by_a_higher_incarnation_and_by_nobody_else() {
     let mut town = Town::of(2, ["ann", "bo", "cy", "dee"]);
@@ -326,7 +326,7 @@ fn lifeguard_who_hears_nobody_doubts_itself_and_gives_others_more_time() {
     }
 }
 
-/// Section IV-A: with score s, a node waits 1 + s times as long until a probe has failed.
+/// Section IV-A: with score s, a node waits 1 + s times as long before it considers a probe failed.
 #[test]
 fn lifeguard_a_sick_observer_accuses_later_than_a_well_one() {
     let verdict = |sick: bool| -> Duration {
@@ -385,7 +385,8 @@ fn wait_with_accusers(accusers: u128) -> Duration {
         town.stop(name);
     }
     let (n0, n5, since) = (town.id("n0"), town.id("n5"), town.now());
-    // The first accuser is "n0" itself. It accuses anyway, and counts once.
+    // The first accuser is "n0" itself. "n0" would also accuse "n5" after its
+    // own probe, but it counts only once.
     for accuser in 0..accusers {
         let accuser = if accuser == 0 {
             n0
@@ -410,7 +411,7 @@ fn lifeguard_a_suspect_learns_of_it_from_the_next_ping() {
         let mut town = silent_town(seed, 3);
         let n1 = town.id("n1");
         let before = town.peer("n1").this().member.incarnation;
-        // "n1" misses the rumor and all its repairs (10 + 20 + … + 320 ms).
+        // "n1" misses the rumor and all its repair messages (10 + 20 + … + 320 ms).
         town.cut("n0", "n1").cut("n2", "n1");
         let since = town.now();
         accuse(&mut town, NodeId(77), "n1", "n2", "n0");

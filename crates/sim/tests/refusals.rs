@@ -1,4 +1,5 @@
-//! Refusals: hosts send ICMP errors for members that are alive.
+//! Refusals: tests ICMP errors about members that are alive. In this file, a
+//! refusal is an ICMP "port unreachable" error.
 
 #![allow(clippy::unwrap_used)]
 
@@ -12,7 +13,7 @@ const NAMES: [&str; 10] = [
     "ann", "bo", "cy", "dee", "eve", "fay", "gus", "hal", "ida", "joe",
 ];
 
-/// The events about members that `viewer` reported, by their names.
+/// Returns the kind of each member event that `viewer` reported, such as "alive".
 fn told(town: &Town, viewer: &str) -> Vec<&'static str> {
     let name = |event: &Event| match event {
         Event::MemberAlive(_) => Some("alive"),
@@ -250,8 +251,9 @@ fn what_was_quoted_once_is_no_evidence_again() {
     assert_eq!(town.anybody_failed(), None);
 }
 
-/// Whether forged refusals make a member fail that reads no packet for as long as a pause.
-/// This happens `after` many nodes have started.
+/// Stops a member for 18 ms, the length of a read pause, and forges refusals in
+/// this time. Returns whether any node reported a failure. `after` is the delay
+/// between the start of many nodes and this stop.
 fn fails_by_a_pause(seed: u64, after: Duration) -> bool {
     let mut town = Town::new(seed);
     for name in NAMES {

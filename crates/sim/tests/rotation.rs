@@ -68,7 +68,8 @@ fn nodes_change_their_key_in_any_safe_order_and_doubt_no_member() {
         }
         town.run(secs(10));
         assert_eq!(doubts(&town), [], "seed {seed}");
-        // The neighbours have streams to "cy" again. So the end of these streams proves a crash.
+        // The neighbours have streams to "cy" again. So they detect the crash
+        // when these streams close.
         town.kill("cy");
         let failed = |town: &Town| town.belief("ann", "cy") == Some(MemberState::Failed);
         let took = town.until(secs(2), failed);

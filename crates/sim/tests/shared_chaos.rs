@@ -1,5 +1,5 @@
-//! Chaos with shared entries: after all faults, the nodes have equal entries
-//! and every acknowledged write.
+//! Chaos with shared entries: after all faults, all nodes must have the same
+//! entries, including every acknowledged write.
 //!
 //! The seed decides everything. A failure prints its seed. `DUI_SEEDS=A..B`
 //! selects other seeds than the default 0..40.
@@ -14,7 +14,7 @@ use dui_core::{Acks, Change, Event, Keyring, Kind, Mono, Ticket, Version, Write,
 use dui_sim::{Dice, Place, Town, ms, secs};
 use shelf::{equal, host, key};
 
-/// After all faults, the nodes must be equal within this number of seconds.
+/// After all faults, the nodes must have the same entries within this number of seconds.
 const EQUAL_WITHIN: u64 = 60;
 
 /// A write that a node tried.
@@ -75,7 +75,7 @@ struct Story {
     deeds: Vec<Deed>,
     /// The host that lost its disk. At most one host in a run loses its disk.
     wiped: Option<Place>,
-    /// Number of deletes that had no room.
+    /// Number of deletes that were refused because the tombstone memory was full.
     refused: usize,
     seed: u64,
 }
@@ -86,7 +86,7 @@ impl Story {
     }
 
     /// Creates the nodes. If `cramped` is set, each node has room for only a
-    /// few tombstones. The limits differ.
+    /// few tombstones. Each node gets a random limit.
     fn begin_with(seed: u64, cramped: bool) -> Self {
         let mut dice = Dice::new(seed ^ 0xe27);
         let mut town = Town::new(seed);
@@ -207,7 +207,7 @@ impl Story {
             if deletes {
                 peer.delete(now, &entry_key, acks)
             } else {
-                // This write always has room, even if the tombstones are full.
+                // A put is accepted even if the tombstone memory is full.
                 let write = Write::put(&entry_key, &value);
                 Ok(Some(peer.write(now, write, acks).unwrap()))
             }
@@ -245,7 +245,7 @@ impl Story {
         }
     }
 
-    /// Ends all faults and starts all nodes. Then waits until they are equal.
+    /// Ends all faults and starts all nodes. Then waits until they have the same entries.
     fn end(&mut self) {
         self.town.heal().lose_percent(0);
         let living = self.living();

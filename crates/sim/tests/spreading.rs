@@ -217,7 +217,8 @@ fn what_a_wrong_clock_stamped_alone_is_stamped_anew_once_it_is_right() {
     town.move_in("ann").move_in("bo").run(secs(5));
     put(&mut town, "colour", "ann", "blue");
     town.run(secs(5));
-    // The other nodes refuse the write and report its node. They do not change their clocks.
+    // The other nodes reject the writes of "cy", and report "cy" as their
+    // origin. They do not change their clocks.
     assert_eq!(get(&mut town, "colour", "bo").as_deref(), Some("blue"));
     assert_eq!(get(&mut town, "only", "bo"), None);
     let (told, cy) = (town.events("ann").iter(), town.id("cy"));
@@ -257,7 +258,7 @@ fn two_sides_out_of_contact_for_longer_than_tombstones_live_exchange_nothing() {
         put(&mut town, "here", "ann", "v");
         put(&mut town, "there", "cy", "v");
         town.run(secs(200));
-        // A new node on that side also learns which members that side has lost.
+        // "eve" joins the side of "cy" and "dee", and learns which members this side has lost.
         town.reserve("eve", "town", dui_core::Keyring::default());
         host(&mut town, "eve").shared.tombstone_life = secs(120);
         for name in ["ann", "bo"] {
@@ -273,7 +274,7 @@ fn two_sides_out_of_contact_for_longer_than_tombstones_live_exchange_nothing() {
         assert!(!shared(&town, "cy").parted.is_empty());
         let parted = |(_, event): &(_, Event)| matches!(event, Event::SharedParted(_));
         assert!(town.events("dee").iter().any(parted));
-        // `Keep` goes to one node. `Discard` must go to each node of one side.
+        // The operator runs `Keep` on one node, but must run `Discard` on each node of one side.
         let told: &[&str] = match choice {
             Keep => &["dee"],
             Discard => &["cy", "dee", "eve"],
@@ -297,7 +298,8 @@ fn two_sides_out_of_contact_for_longer_than_tombstones_live_exchange_nothing() {
     }
 }
 
-/// Clients write without a pause to three nodes. Each node is killed once, and there is a cut.
+/// Clients write continuously to three nodes. Each node is killed twice, and
+/// there are three short partitions.
 #[test]
 fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
     let mut town = Town::of(11, ["n0", "n1", "n2"]);
@@ -358,8 +360,8 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
     assert!(spent / 10 < 1_000, "{spent} bytes");
 }
 
-/// With seed 2, the new node has the lowest id. It once took every complete
-/// answer for a request that had crossed its own request, and waited for ever.
+/// With seed 2, the new node has the lowest id. Regression test: this node
+/// mistook every complete answer for a concurrent request from its peer. So it waited forever.
 #[test]
 fn a_newcomer_that_heard_a_few_rumors_gets_the_rest() {
     for seed in 0..4 {

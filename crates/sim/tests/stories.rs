@@ -148,7 +148,7 @@ fn is_proven_dead(town: &Town, viewer: &str, member: &str) -> bool {
     member.is_some_and(|member| member.crashed)
 }
 
-/// Whether the viewer's first event about a failure has the proof of a crash.
+/// Whether the first `MemberFailed` event of `viewer` is marked as a proven crash.
 fn is_told_of_a_crash(town: &Town, viewer: &str) -> Option<bool> {
     let mut events = town.events(viewer).iter();
     events.find_map(|(_, event)| match event {
@@ -157,7 +157,8 @@ fn is_told_of_a_crash(town: &Town, viewer: &str) -> Option<bool> {
     })
 }
 
-/// Managers need this difference to decide whether a voter without a disk can return.
+/// Managers must distinguish a crash from silence, to decide whether a voter
+/// without a disk can return.
 #[test]
 fn a_crash_is_told_apart_from_silence() {
     for seed in 0..20 {
@@ -185,14 +186,14 @@ fn a_crash_is_told_apart_from_silence() {
     }
 }
 
-/// Two of three nodes die at the same time. So no other node can confirm the refusal.
+/// Two of three nodes die at the same time. So no other node can confirm the ICMP error.
 #[test]
 fn a_refusal_that_nobody_can_confirm_is_proof_on_loopback_alone() {
     for seed in 0..20 {
         let names = ["ann", "bo", "cy"];
         for mut town in [Town::on_loopback(seed, names), Town::of(seed, names)] {
             let loopback = town.address("ann").ip().is_loopback();
-            // This time is too short for a suspicion to end.
+            // In this short time, no suspicion can time out.
             town.kill("bo").kill("cy").run(ms(1_500));
             for dead in ["bo", "cy"] {
                 let proven = is_proven_dead(&town, "ann", dead);
@@ -270,8 +271,8 @@ fn a_node_stopped_for_three_seconds_fails_nobody_and_is_not_failed() {
     }
 }
 
-/// If a node did not run for some time, it must not count this time against its
-/// suspects. The refutation of a suspect may wait in the node's socket.
+/// If a node did not run for some time, this time must not count towards its
+/// suspicion timeouts. A refutation might still be waiting in the node's socket.
 #[test]
 fn a_starved_node_gives_its_suspects_the_time_that_it_missed() {
     let mut town = Town::of(5, ["ann", "bo"]);

@@ -1,5 +1,5 @@
-//! Strangers: packets of other clusters, packets with other keys, and repeated
-//! packets of the own cluster.
+//! Strangers: tests packets from other clusters, packets with other keys, and
+//! replayed packets from the same cluster.
 
 #![allow(clippy::unwrap_used)]
 

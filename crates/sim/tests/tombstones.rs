@@ -1,5 +1,5 @@
-//! Tombstones: they have a budget of their own, and nodes become equal even if
-//! it is full.
+//! Tombstones: tests the separate memory limit for tombstones. Nodes must
+//! converge even if they have reached this limit.
 //!
 //! `shared_chaos.rs` also runs random faults with very little room for tombstones.
 
@@ -11,12 +11,12 @@ use dui_core::{Acks, EntryKey, Event, Keyring, SharedInfo, Write, WriteError};
 use dui_sim::{Dice, Town, ms, secs};
 use shelf::{delete, equal, get, host, key, put, shared};
 
-/// Size of a tombstone with a key of four bytes. Each node that wrote some
-/// needs `ORIGIN` bytes more.
+/// Size of a tombstone with a key of four bytes. Each node that has written
+/// tombstones adds `ORIGIN` bytes.
 const TOMBSTONE: u64 = 84;
 const ORIGIN: u64 = 96;
 
-/// Starts nodes. Each host has room for its own number of tombstones.
+/// Starts nodes. `rooms` has the name of each node, and how many tombstones it can store.
 fn town(seed: u64, rooms: &[(&str, u64)]) -> Town {
     let mut town = Town::new(seed);
     for (name, tombstones) in rooms {
@@ -76,7 +76,7 @@ fn put_for(town: &mut Town, on: &str, name: &EntryKey, secs_left: u64) -> Result
     done
 }
 
-/// How often a node reported that its tombstones are full.
+/// How often a node reported that its tombstone memory is full.
 fn told_full(town: &Town, on: &str) -> usize {
     let events = town.events(on).iter();
     events
@@ -93,12 +93,13 @@ fn a_full_budget_refuses_deletes_and_no_values() {
     let full = matches!(refused, Some(WriteError::TombstonesFull { bytes, max }) if bytes <= max);
     assert!(full, "{refused:?}");
     assert_eq!(told_full(&town, "ann"), 1, "once, not ten times");
-    // If a delete was refused, the entry can still get an empty value or another one.
+    // If a delete was refused, a client can still overwrite the entry, for
+    // example with an empty value.
     assert_eq!(get(&mut town, "0015", "ann").as_deref(), Some("v"));
     put(&mut town, "0015", "ann", "");
     put_some(&mut town, "ann", 100..200);
     assert_eq!(shared(&town, "ann").entries, 110);
-    // If a new value replaces a tombstone, another delete has room.
+    // If a new value replaces a tombstone, there is room for one more delete.
     put_some(&mut town, "ann", 3..4);
     assert!(delete(&mut town, "0016", "ann").is_some());
 }
@@ -177,7 +178,7 @@ fn two_sides_that_have_filled_their_budgets_meet_and_hold_the_same() {
 
 /// The other nodes have far more room. This node stores as many tombstones as
 /// fit, and reports its limit. It still accepts every delete of a value that it
-/// has. When it gets more room, it becomes equal to the others.
+/// has. When it gets more room, it catches up with the other nodes.
 #[test]
 fn a_node_with_too_little_room_shows_no_deleted_value_and_catches_up() {
     for seed in 0..20 {

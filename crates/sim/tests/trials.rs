@@ -1,4 +1,4 @@
-//! Trials: short versions of the trials that the show `partition-24h` runs for hours.
+//! Trials: tests with one long fault. The benchmark `partition-24h` runs the same tests for hours.
 
 #![allow(clippy::unwrap_used)]
 

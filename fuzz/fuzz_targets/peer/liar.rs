@@ -1,5 +1,5 @@
-//! Liar: a host that sends valid packets with false content. If the cluster has a key,
-//! this host knows it.
+//! Liar: a malicious host that sends well-formed packets with forged content. If the
+//! cluster has a key, this host knows it.
 
 use std::net::SocketAddr;
 

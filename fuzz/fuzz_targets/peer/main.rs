@@ -1,9 +1,9 @@
-//! Peer: tests a node with false packets, random bytes and failures.
+//! Peer: tests a node with forged packets, random bytes and failures.
 //!
-//! The input is a list of steps. The packets in it are random bytes, random
-//! bytes after a valid beginning, or valid packets with false content. Their
-//! sender has the key, and echoes the cookie. After every step, the node must
-//! keep its limits, and must still consider itself alive.
+//! The input is a list of steps. A packet in these steps is one of three kinds: random
+//! bytes, a valid prefix followed by random bytes, or a well-formed packet with forged
+//! content. The sender has the cluster key, and echoes the node's cookie. After every step,
+//! the node must stay within its limits, and must still consider itself alive.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Sharer: valid packets with false content about shared entries.
+//! Sharer: builds well-formed packets with forged content about shared entries.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Story: applies one step after another to a node, and checks the node after each step.
+//! Story: applies a sequence of fuzzed steps to a node, and checks the node after each step.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ enum Step {
     Wait {
         ms: u16,
     },
-    /// Time passes, but the node is not called. The machine could be asleep.
+    /// Time passes, but the node is not called. This simulates a suspended machine.
     Sleep {
         ms: u32,
         noticed: bool,
@@ -98,7 +98,7 @@ enum Step {
 #[derive(Arbitrary, Debug)]
 enum Bytes {
     Noise(Vec<u8>),
-    /// A valid beginning of a packet, followed by random bytes. The packet is encrypted.
+    /// A valid packet prefix, followed by random bytes. The packet is encrypted.
     Garbled {
         from: Id,
         noise: Vec<u8>,
@@ -125,7 +125,7 @@ struct Stage {
     over: bool,
 }
 
-/// A long name. The packets of the node must still be small enough.
+/// A long cluster name. Even with this name, the node's packets must stay within the size limit.
 pub(crate) fn cluster() -> ClusterName {
     "green".repeat(12).parse().expect("60 letters are a name")
 }
@@ -214,7 +214,8 @@ impl Stage {
             }
             Step::Unreachable(place) => {
                 let peer = place.address();
-                // The refusal quotes the last packet to this address, if there was one.
+                // The "unreachable" error quotes the last packet that was sent to this
+                // address, if there was one.
                 let quoted = self.sent.get(&peer).cloned().unwrap_or_default();
                 self.hand_in(Input::Unreachable {
                     peer,
@@ -304,7 +305,7 @@ impl Stage {
         }
     }
 
-    /// Creates the bytes of a packet. Without a channel, the bytes of a frame.
+    /// Creates the bytes of a packet. If `channel` is `None`, creates the bytes of a stream frame.
     fn make(&mut self, channel: Option<Channel>, body: Bytes) -> Vec<u8> {
         match body {
             Bytes::Noise(bytes) => bytes,

@@ -14,8 +14,8 @@ use dui_client::Code;
 use crate::log_limit::LogLimit;
 use crate::refusal::Refusal;
 
-/// The code for a certificate that is not valid. Such a connection ends before it
-/// has sent a request, so no answer has this code.
+/// The failure code for an invalid certificate. Such a connection is closed before its
+/// first request, so no response has this code.
 const BAD_CERTIFICATE: &str = "bad_certificate";
 
 /// The codes of the failures that are counted.
@@ -44,8 +44,8 @@ impl Failures {
         self.count(&refusal.problem().code, client, None);
     }
 
-    /// Counts a login to etcd's API with a wrong token, or with the token of another
-    /// name. Logs only some of them.
+    /// Counts a failed login to etcd's API: the token is wrong, or belongs to another name.
+    /// Logs only some of these failures.
     pub(crate) fn note_login(&self, client: Option<IpAddr>) {
         self.count(Code::WrongToken.as_str(), client, None);
     }

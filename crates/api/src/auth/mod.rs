@@ -1,8 +1,9 @@
-//! Auth: finds out which client has sent a request, and what it may do.
+//! Auth: authentication and authorization of requests.
 //!
-//! `tokens` has what a node stores about the tokens of its clients. `policy` finds
-//! the client of a request, and refuses requests that are not allowed. `role`
-//! defines what clients may do. None of these modules uses a socket or a file.
+//! The module `tokens` defines what a node stores about the tokens of its clients.
+//! `policy` identifies the client of a request, and refuses requests that are not
+//! allowed. `role` defines what clients may do. None of these modules uses a socket or
+//! a file.
 
 mod failures;
 mod policy;

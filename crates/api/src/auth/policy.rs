@@ -15,7 +15,7 @@ pub(crate) enum Policy {
     OwnHost,
     /// All clients, without a token. `--api-insecure` sets this.
     Everybody,
-    /// No clients. There is a token file, but it was not valid so far.
+    /// No clients. A token file is configured, but the node has not read a valid one yet.
     Nobody,
     /// Clients on any host that have one of these tokens.
     Tokens(Arc<Tokens>),
@@ -27,7 +27,7 @@ pub(crate) enum Principal {
     /// An unknown client. The node uses no tokens, so this client may do
     /// everything.
     Anyone,
-    /// A client that has shown this token, or a certificate in its place.
+    /// A client that has authenticated with this token, or with a certificate.
     Token(Arc<Token>),
 }
 
@@ -75,9 +75,9 @@ impl Policy {
         }
     }
 
-    /// Finds the client of a request. `certificate` is the name in the client's
-    /// certificate. `token` is the token in the request. If there are both, the
-    /// token decides.
+    /// Identifies the client of a request. `certificate` is the name in the client's
+    /// certificate. `token` is the token in the request. If both are present, the token
+    /// takes precedence.
     pub(crate) fn authenticate(
         &self,
         is_local: bool,
@@ -126,8 +126,8 @@ impl Policy {
     }
 }
 
-/// The text is short, because any user of this host can read it. The log has the
-/// details.
+/// The refusal while the token file is not valid. The message is short, because any
+/// user of this host can read it. The log has the details.
 fn tokens_not_read() -> Refusal {
     let detail = "this node's token file is missing or has a mistake, so it serves nobody: the node's log says what to mend";
     Refusal::new(Code::TokensNotRead, detail)

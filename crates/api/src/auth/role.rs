@@ -11,7 +11,7 @@ pub enum Role {
     Read,
     /// Change entries, and publish events.
     Write,
-    /// Give the commands of an operator, and read backups.
+    /// Run operator commands, and read backups.
     Admin,
 }
 

@@ -6,9 +6,9 @@
 //! bits, so nobody can guess it. Therefore the hash needs no salt, and need not be
 //! slow.
 //!
-//! A line such as `read:grafana:cert` is for clients whose certificate has this
-//! name. So one file decides about all clients, and its changes take effect at
-//! once.
+//! A line such as `read:grafana:cert` is for clients whose certificate has this name.
+//! So one file controls the access of all clients, and changes to the file take effect
+//! at once.
 
 use std::fmt;
 use std::str::FromStr;
@@ -28,8 +28,8 @@ const NAME_BYTES_MAX: usize = 64;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tokens(Vec<Arc<Token>>);
 
-/// What a node stores about a token, or about a certificate that replaces one.
-/// Written as text, it is a line of a token file.
+/// What a node stores about a token, or about a certificate that is used instead of a
+/// token. Its string form is one line of a token file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
     role: Role,
@@ -37,12 +37,12 @@ pub struct Token {
     proof: Proof,
 }
 
-/// What the client has to show.
+/// The credential that the client must present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Proof {
-    /// A token whose SHA-256 is this.
+    /// A token with this SHA-256 hash.
     Hash([u8; 32]),
-    /// A certificate with the name in this line.
+    /// A client certificate whose name is the name in this line of the token file.
     Certificate,
 }
 
@@ -59,8 +59,8 @@ pub struct BadLine {
     pub why: BadToken,
 }
 
-/// What is wrong with a line. The text never quotes the line, because a user may
-/// have written a token there by mistake.
+/// What is wrong with a line. The error message never quotes the line, because a user
+/// may have written a token there by mistake.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadToken {
     /// The line does not have three parts.
@@ -136,7 +136,7 @@ impl Tokens {
         self.0.len()
     }
 
-    /// Finds the token with this text.
+    /// Finds the token with this secret.
     pub(super) fn find(&self, secret: &str) -> Option<Arc<Token>> {
         let hash = sha256(secret);
         let mut found = None;
@@ -158,7 +158,7 @@ impl Tokens {
         certificates.find(|line| line.name() == name).cloned()
     }
 
-    /// Whether clients can show a certificate in place of a token.
+    /// Whether clients can present a certificate instead of a token.
     pub(super) fn take_certificates(&self) -> bool {
         self.certificates().next().is_some()
     }
@@ -175,7 +175,7 @@ impl Tokens {
 }
 
 impl Token {
-    /// Creates a token from its text `secret`. Only the hash of the text is stored.
+    /// Creates a token from `secret`. Only the hash of the secret is stored.
     ///
     /// # Errors
     /// [`BadToken::Name`].
@@ -205,7 +205,7 @@ impl Token {
         &self.name
     }
 
-    /// The name as a shared pointer. The limits of the node store the same pointer.
+    /// The name as an `Arc`. The node's per-client limits store clones of this `Arc`.
     pub(crate) fn shared_name(&self) -> &Arc<str> {
         &self.name
     }
@@ -272,7 +272,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// The example with one block in FIPS 180-4.
+    /// The hash of "abc", which is the one-block example in FIPS 180-4.
     const ABC: &str = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
 
     fn problem(text: &str) -> (usize, BadToken) {

@@ -19,8 +19,8 @@ pub(super) const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 pub(super) const LEASES: &str = "/etcdserverpb.Lease/LeaseLeases";
 
-/// The errors of the store, each with the code and the advice for clients of this
-/// API.
+/// The errors of the store, each with the code and the advice that clients of this API
+/// get.
 const REFUSED: &[(Error, Code, &str)] = &[
     (
         Error::Compacted,
@@ -68,7 +68,7 @@ const REFUSED: &[(Error, Code, &str)] = &[
         "a transaction writes no key twice",
     ),
 ];
-/// The text of etcd if a request has waited for a leader, but there was none.
+/// etcd's error message for a request that waited for a leader without success.
 const NO_LEADER: &str = "etcdserver: no leader";
 
 /// The id of a request. It allows the client to send the request again.
@@ -138,8 +138,8 @@ async fn exchange<T: Message + Default>(
     T::decode(answer).map_err(|why| Refusal::new(Code::Internal, why.to_string()))
 }
 
-/// Converts a status of gRPC to a refusal. If it is unknown whether the request was
-/// carried out, the refusal has the code `unanswered`.
+/// Converts a gRPC status to a refusal. If it is unknown whether the request was
+/// executed, the refusal gets the code from the parameter `unanswered`.
 pub(crate) fn refusal(status: &Status, unanswered: Code) -> Refusal {
     let message = status.message();
     let mut refused = REFUSED.iter();
@@ -151,7 +151,7 @@ pub(crate) fn refusal(status: &Status, unanswered: Code) -> Refusal {
             Code::NoLeader,
             ": GET /v1/leader says why; reads with stale=true need none",
         ),
-        // A text of dui already contains a remedy.
+        // dui's own error messages already contain a remedy.
         tonic::Code::ResourceExhausted if message.starts_with("dui: ") => (Code::Overloaded, ""),
         tonic::Code::ResourceExhausted => (Code::Overloaded, ": try again in a moment"),
         _ => (unanswered, ""),

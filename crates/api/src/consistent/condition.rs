@@ -1,5 +1,4 @@
-//! Conditions: what must be true before a write is done. The headers of the request
-//! define this.
+//! Conditions: reads the preconditions of a write from the request headers.
 //!
 //! Source: RFC 9110, section 13.1. The etag of an entry is its revision.
 
@@ -56,7 +55,7 @@ enum Tag {
     Revision(i64),
 }
 
-/// The tag in a header. The header must not have several tags.
+/// The etag in a header. The header must not have several etags.
 fn tag(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Tag>, Refusal> {
     let mut all = headers.get_all(name).iter();
     let (first, more) = (all.next(), all.next());

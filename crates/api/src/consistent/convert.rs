@@ -7,7 +7,7 @@ use super::messages::KeyValue;
 use crate::refusal::Refusal;
 use crate::shared::entry_json::value_bytes;
 
-/// The size of all fields of an entry as JSON, without its key and its value.
+/// The JSON size of an entry, excluding its key and its value.
 const REST: usize = 256;
 
 pub(crate) fn entry(kv: KeyValue) -> ConsistentEntry {
@@ -26,7 +26,7 @@ pub(crate) fn json_bytes(kv: &KeyValue) -> usize {
     REST + value_bytes(&kv.key) + value_bytes(&kv.value)
 }
 
-/// Converts a revision, a version or a number of entries. The managers never use
+/// Converts a revision, a version or an entry count to `u64`. The managers never use
 /// negative numbers for these.
 pub(crate) fn number(number: i64) -> u64 {
     u64::try_from(number).unwrap_or_default()
@@ -37,8 +37,7 @@ pub(super) fn revision_in(header: Option<Header>) -> u64 {
     number(header.map_or(0, |header| header.revision))
 }
 
-/// Converts a revision to the type that messages use. Every revision of the
-/// managers is small enough.
+/// Converts a revision to `i64`, as etcd's messages require. Every real revision fits.
 pub(super) fn revision(revision: u64) -> i64 {
     i64::try_from(revision).unwrap_or(i64::MAX)
 }
@@ -66,8 +65,8 @@ pub(super) fn lease(id: &str) -> Result<i64, Refusal> {
     })
 }
 
-/// The range of all keys that begin with this text: the first possible key, and the
-/// first key after the range.
+/// The range of all keys with this prefix: the first possible key, and the first key
+/// after the range.
 pub(crate) fn keys(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     let first = prefix.as_bytes().to_vec();
     let mut end = first.clone();

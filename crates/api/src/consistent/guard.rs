@@ -1,9 +1,9 @@
-//! Guard: a write that is done only if its client has a lock.
+//! Guard: a condition that allows a write only while the client holds a lock.
 //!
-//! A client may be paused, and lose its lock in that time. Its later writes must
-//! not change anything. Each lock has a consistent entry, and the token of the lock
-//! is the revision that has created this entry. So one transaction checks the
-//! entry, and then writes.
+//! A client may be paused, and lose its lock during the pause. Its later writes must
+//! not change anything. Each lock has a consistent entry, and the token of the lock is
+//! the revision at which this entry was created. So a single transaction can check the
+//! entry, and then write.
 
 use dui_client::Code;
 use dui_kv::{Compare, CompareResult, CompareTarget, Operand, Operation, RequestOp};
@@ -39,8 +39,8 @@ impl<'a> Guard<'a> {
         compare(self.key, result, target, operand)
     }
 
-    /// An operation that is done if the write is not. Its result shows whether the
-    /// lock was the reason.
+    /// A read for the failure branch of the transaction. Its result shows whether the write
+    /// failed because the lock was lost.
     pub(super) fn question(&self) -> RequestOp {
         RequestOp {
             request: Some(Operation::Range(range(self.key, false))),

@@ -72,8 +72,8 @@ pub(crate) async fn keep_alive(
     Segment(id): Segment,
 ) -> Result<Json<Lease>, Refusal> {
     let request = LeaseId { id: lease(&id)? };
-    // A lease can be renewed twice without harm. So if the result is unknown, the
-    // client gets the same error as if the lease was not renewed.
+    // Renewing a lease twice is harmless. So if the result is unknown, the client gets the
+    // same error as for a failed renewal.
     let kept: LeaseTtl = read(&app, KEEP_ALIVE, &request).await?;
     if kept.ttl == 0 {
         let detail = "there is no such lease: it has ended, or there never was one; \

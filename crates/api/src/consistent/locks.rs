@@ -1,7 +1,7 @@
 //! Locks: only one client at a time has a lock.
 //!
-//! `etcdctl lock` and the clients of etcd use the same queues. So a client of one
-//! API also waits for locks of the other.
+//! `etcdctl lock` and etcd clients use the same queues. So a client of this API also
+//! waits for a lock that an etcd client holds, and vice versa.
 
 use axum::extract::State;
 use dui_client::{Code, HeldLock, LockList, LockQueue, Problem, Revision};

@@ -1,7 +1,7 @@
-//! Messages: the responses of etcd's API, as far as this API needs them.
+//! Messages: the responses of etcd's API, with only the fields that this API needs.
 //!
-//! The store writes the bytes of these messages itself (`dui_kv::Response`). So
-//! these types are only used for reading. Other fields are ignored.
+//! The store encodes these messages itself (`dui_kv::Response`). So these types are
+//! only used for decoding. Other fields are ignored.
 
 use dui_kv::Header;
 use prost::{Message, Oneof};
@@ -119,8 +119,8 @@ pub(crate) struct Watched {
     pub(crate) created: bool,
     #[prost(bool, tag = "4")]
     pub(crate) canceled: bool,
-    /// If the watch needs earlier revisions: the first revision that is still kept.
-    /// Otherwise 0.
+    /// If the watch needs revisions that were compacted: the oldest revision that is still
+    /// kept. Otherwise 0.
     #[prost(int64, tag = "5")]
     pub(crate) compact_revision: i64,
     #[prost(string, tag = "6")]

@@ -43,7 +43,7 @@ use call::{Once, OnceHeader, RANGE, TXN, read as ask, write};
 use guard::Guard;
 use messages::{Found, KeyValue, Outcome, TxnDone};
 
-/// The largest request in bytes. The key counts, too.
+/// The maximum size of a request in bytes, including the key.
 pub(crate) const VALUE_BYTES_MAX: usize = dui_kv::REQUEST_BYTES_MAX;
 
 type Answer = Result<Response, Refusal>;

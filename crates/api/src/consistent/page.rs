@@ -68,7 +68,7 @@ pub(super) async fn page(
         if bytes >= PAGE_BYTES || entries.len() == limit {
             break Some(range.key);
         }
-        // The zero byte makes this the next possible key after the last one.
+        // Appending a zero byte gives the smallest key after the last key that was read.
         range.key.push(0);
     };
     let revision = range.revision;

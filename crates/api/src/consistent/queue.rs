@@ -1,9 +1,9 @@
 //! Queue: the common part of locks and elections.
 //!
-//! For the managers, both are queues of clients. Each client has a place in the
-//! queue, and each place has a value. The value shows whether the queue is a lock
-//! or an election. The value of a lock begins with a zero byte. For clients of
-//! etcd, it is empty. The value of an election is the text that the candidate
+//! For the managers, both are queues of clients. Each client has a place in the queue,
+//! and each place has a value. The value shows whether the queue is a lock or an
+//! election. In a lock, the value begins with a zero byte, or is empty if an etcd
+//! client has written it. In an election, the value is the text that the candidate
 //! announces.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -27,15 +27,15 @@ use crate::refusal::{Refusal, short};
 
 /// The longest wait of one request. To wait longer, a client sends another request.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// How much longer than the client's wait a request may take. If the leader
-/// changes, the next leader begins the wait again. A node reports after 5 s that it
-/// has found no leader. The request must not end before that.
+/// How much longer than the client's wait a request may take. If the leader changes,
+/// the next leader restarts the wait. A node needs 5 s to report that it has found no
+/// leader. The request must not time out before that.
 const GRACE: Duration = Duration::from_secs(6);
 /// The highest number of bytes in the name of a lock or election.
 const NAME_BYTES_MAX: usize = 1_000;
 /// How many waiting clients are listed.
 const WAITING_MAX: usize = 100;
-/// How many clients can have a lock at the same time.
+/// The maximum number of clients that can hold a lock at the same time.
 pub(super) const SLOTS_MAX: u32 = 100;
 /// The size of a place as JSON, without its value.
 const PLACE_BYTES: usize = 512;
@@ -97,8 +97,8 @@ pub(super) async fn take(
     }))
 }
 
-/// Changes the value of a client's place if the condition is true. `None` if it is
-/// not.
+/// Runs an operation on a client's place in the queue if the condition is true. Returns
+/// `None` if the condition is false.
 pub(super) async fn change(
     app: &App,
     condition: Option<Compare>,
@@ -194,8 +194,8 @@ pub(super) async fn all(
     Ok(queues.collect())
 }
 
-/// The value of a lock's place: the number of slots, and a text that other clients
-/// can read.
+/// Encodes the value of a place in a lock's queue: the number of slots, and a
+/// description of the client that other clients can read.
 pub(super) fn value_of_lock(slots: u32, who: &[u8]) -> Result<Vec<u8>, Refusal> {
     if who.contains(&0) {
         let detail = "the body says who has the lock, as text without zero bytes";
@@ -207,8 +207,8 @@ pub(super) fn value_of_lock(slots: u32, who: &[u8]) -> Result<Vec<u8>, Refusal> 
     })
 }
 
-/// Reads the value of a lock's place: the number of slots, and the text of the
-/// client. `None` if the value belongs to an election.
+/// Decodes the value of a place in a lock's queue: the number of slots, and the
+/// description of the client. `None` if the value belongs to an election.
 fn of_lock(value: &[u8]) -> Option<(usize, &[u8])> {
     let Some(text) = value.strip_prefix(b"\0") else {
         return value.is_empty().then_some((1, value));

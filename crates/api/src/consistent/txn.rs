@@ -29,16 +29,15 @@ use crate::openapi::{AgreedWrites, Always};
 use crate::refusal::Refusal;
 use crate::target;
 
-/// The largest body of a transaction in bytes. The managers have a lower limit, but
-/// JSON takes more bytes than their messages.
+/// The maximum body size of a transaction in bytes. The managers have a lower limit,
+/// but JSON needs more bytes than their protobuf messages.
 pub(crate) const TXN_BYTES_MAX: usize = 4 << 20;
 /// The highest number of items in each list of a transaction.
 const OPERATIONS_MAX: usize = 128;
-/// The highest number of entries that one get of a transaction returns.
+/// The maximum number of entries that one `get` operation of a transaction returns.
 const ENTRIES_MAX: i64 = 1_000;
 
-/// A [`Txn`] that is being read. If it has too many operations, reading stops
-/// there.
+/// A [`Txn`] for deserialization. Parsing stops as soon as a list has too many items.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Sent {

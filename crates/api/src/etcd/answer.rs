@@ -1,9 +1,9 @@
-//! Answer: the body of an answer of etcd's API. It may be a stream.
+//! Answer: the body of a response from etcd's API. It may be a stream.
 //!
-//! Each message counts in the node's memory budget until the client has received
-//! it. A stream ends when the server ends, or when the client's token is removed.
-//! Then the client connects again. Either it finds another node, or it gets an
-//! error with the reason.
+//! Each message counts in the node's memory budget until the client has received it. A
+//! stream is closed when the server stops, or when the client's token is removed. Then
+//! the client connects again. Either it finds another node, or it gets an error with
+//! the reason.
 
 use std::mem;
 use std::pin::Pin;
@@ -30,19 +30,19 @@ pub(super) struct Answer {
     protocol: Protocol,
     in_flight: Option<InFlight>,
     is_stream: bool,
-    /// Checks whether the client's token is still valid. Only streams need this. If
-    /// a client reads slowly, the next frame is always ready. Then there is no
-    /// pause in which the stream could end.
+    /// Checks before each frame whether the client's token is still valid. Only streams
+    /// need this. If a client reads slowly, the next frame is always ready. Then the body
+    /// never waits, so the check in `Length::Stream` never runs.
     permit: Option<Permit>,
     length: Length,
     _slots: Slots,
 }
 
-/// How far an answer is.
+/// The state of a response body.
 enum Length {
-    /// The answer had no pause so far. Most answers end without one.
+    /// The body has never had to wait for a frame. Most responses finish without waiting.
     Short(Client),
-    /// The answer is a stream. It ends when this resolves.
+    /// The response is a stream. It is closed when this future resolves.
     Stream(End),
     /// The last frame was sent.
     Over,
@@ -59,7 +59,7 @@ pub(super) struct Client {
     pub(super) connection: Option<Connection>,
 }
 
-/// The limits in which an answer counts until it ends.
+/// The slots that a response occupies in the node's limits until it is finished.
 #[derive(Default)]
 pub(super) struct Slots {
     /// Counts as one of the node's open streams.
@@ -125,8 +125,8 @@ impl Client {
         Some(Permit::new(&self.app, principal))
     }
 
-    /// Resolves when this client's stream must end. If the client waits long for an
-    /// answer, that wait must end as well.
+    /// Resolves when this client's stream must be closed. The same future also cancels a
+    /// long wait for a response.
     pub(super) fn end(self) -> End {
         let permit = self.permit();
         let mut connection = self.connection;

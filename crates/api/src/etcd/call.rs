@@ -1,7 +1,7 @@
-//! Call: recognizes a request for etcd's API, and converts refusals to the form of
-//! etcd.
+//! Call: recognizes a request for etcd's API, and converts refusals to etcd's error
+//! format.
 //!
-//! Clients of etcd do not know the header for our tokens, or our JSON errors.
+//! etcd clients know neither our token header nor our JSON errors.
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -26,10 +26,10 @@ pub(crate) struct Call {
 /// The protocol of a client of etcd's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
-    /// gRPC, which needs HTTP/2. A web page cannot send such requests, so they may
-    /// name any host. Without TLS, browsers do not use HTTP/2. With TLS, a browser
-    /// first asks the node whether a page may send this type of content (CORS), and
-    /// the node never allows it.
+    /// gRPC, which needs HTTP/2. A web page cannot send such requests, so any host name is
+    /// allowed in them. Without TLS, browsers do not use HTTP/2. With TLS, a browser first
+    /// asks the node whether a page may send this content type (CORS), and the node never
+    /// allows it.
     Grpc,
     /// The JSON gateway.
     Json,

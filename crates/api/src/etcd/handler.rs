@@ -53,7 +53,8 @@ pub(crate) async fn handle(
     {
         slots.request = Some(turn(turns.clone()).await?);
     }
-    // Only long calls have watches, and only calls without a token can be logins.
+    // Only long calls can create watches, and only calls without a token can be logins.
+    // Other calls do not need to know their caller.
     let for_caller = (length != Length::Short || access == Access::Anyone).then(|| {
         app.etcd().for_caller(Caller {
             consumer: in_flight.clone().and_then(InFlight::into_client),
@@ -76,8 +77,8 @@ pub(crate) async fn handle(
         }
     };
     let response = match length {
-        // If the client disconnects, the request must end, so that it does not get
-        // a lock later.
+        // If the client disconnects, cancel the request. Otherwise it could still acquire a
+        // lock later.
         Length::Long => tokio::select! {
             response = answering => response,
             why = client.clone().end() => match protocol {
@@ -108,15 +109,15 @@ pub(crate) async fn handle(
     }))
 }
 
-/// If the client's role is too low for the method, reads the body. It may show that
-/// this request only reads. Then the role for reads is enough.
+/// Lowers the required role to `read` if the request only reads. This needs the body,
+/// which is read only if the client's role is too low for the method.
 async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
     let Some(needs) = needs(call.access) else {
         return Ok(request);
     };
     let is_allowed = client(request.extensions())?.role() >= needs.role();
-    // Only some methods have such requests. For these methods, an empty request is
-    // one of them.
+    // Only some methods have read-only requests. For these methods, an empty request is
+    // read-only, so an empty body identifies them.
     if is_allowed || !Etcd::only_reads(request.uri().path(), &Bytes::new()) {
         return Ok(request);
     }

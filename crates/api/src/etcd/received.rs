@@ -111,11 +111,11 @@ impl HttpBody for Received {
 /// Finds where each message of a body begins and ends.
 #[derive(Debug)]
 enum Messages {
-    /// Before each message there are a byte and four bytes with the length of the
+    /// Each message has a header: one flag byte, and four bytes with the length of the
     /// message.
     Grpc {
         head: [u8; 5],
-        /// How many bytes of the head have arrived.
+        /// How many bytes of the header have arrived.
         head_length: usize,
         /// How many bytes of the message have arrived, and how many are missing.
         length: usize,

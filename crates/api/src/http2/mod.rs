@@ -4,10 +4,10 @@
 //! how often a client can reset its requests, and how many small frames it can
 //! send.
 //!
-//! A client may send no request for a long time. If the node closed its connection,
-//! such a program would connect again at once. But the client must answer pings in
-//! time. So the connection is closed if the client has disappeared, or if it stops
-//! in the middle of a request's head.
+//! An idle connection stays open, because a client may send no request for a long time.
+//! If the node closed the connection, such a client would reconnect at once. But the
+//! client must answer pings in time. So the connection is closed if the client has
+//! disappeared, or if it stalls in the middle of a request's headers.
 
 mod socket;
 mod strangers;
@@ -79,8 +79,8 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         };
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(connection);
-        // The guard decides before the request gets a task. Otherwise a stranger could
-        // start any number of tasks before the first one is counted.
+        // The guard runs before a task is spawned for the request. Otherwise an unauthenticated
+        // client could start any number of tasks before the first one is counted.
         let checked = routes.clone().check(request);
         let stream = match checked.is_known().unwrap_or(!only_strangers) {
             true => opening.open(),
@@ -123,8 +123,8 @@ struct Requests(Weak<Mutex<JoinSet<()>>>);
 
 impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Requests {
     fn execute(&self, request: F) {
-        // The requests have copies of this value, so it only has a weak pointer to
-        // the set of requests. Otherwise, neither of them would ever be dropped.
+        // Each request has a clone of this executor, so the executor has only a weak pointer to
+        // the set of requests. A strong pointer would form a reference cycle.
         if let Some(requests) = self.0.upgrade() {
             let mut requests = requests.lock().unwrap_or_else(PoisonError::into_inner);
             while requests.try_join_next().is_some() {}

@@ -1,4 +1,4 @@
-//! Socket: an HTTP/2 connection, in the form that the library uses.
+//! Socket: wraps an HTTP/2 connection for hyper, the HTTP library.
 //!
 //! It first returns the bytes that were read before the protocol was known. If a
 //! client does not read, the connection is closed, as with HTTP/1.1.
@@ -18,16 +18,16 @@ use crate::patience::Patience;
 use crate::socket::{Stage, UNREAD_INTERVAL};
 use crate::tls::Stream;
 
-/// The length of the text that each client sends first (RFC 9113, section 3.4).
+/// The length of the preface that each client sends first (RFC 9113, section 3.4).
 const PREFACE_BYTES: usize = 24;
 
-/// The library stores all requests that it can read before it passes on the first
-/// one. A megabyte can contain 80,000 requests. So until a known client has sent a
-/// request, the socket pauses after this many bytes.
+/// The library buffers all requests that it can read before it passes on the first one.
+/// A megabyte can contain 80,000 requests. So until the guard has accepted a request on
+/// this connection, the socket pauses each time it has read this many bytes.
 const STRANGER_READ_BYTES: usize = 16 << 10;
 const STRANGER_PAUSE: Duration = Duration::from_millis(1);
 
-/// An HTTP/2 connection, in the form that the library uses.
+/// An HTTP/2 connection, wrapped for the library.
 pub(super) struct Socket {
     stream: Stream,
     /// Bytes that were read before the protocol was known. The library has not read
@@ -35,11 +35,11 @@ pub(super) struct Socket {
     begun: Bytes,
     streams: Arc<Streams>,
     stage: Arc<Stage>,
-    /// How long the node waits until the client reads.
+    /// The timeout for a client that does not read.
     patience: Patience,
     /// Whether the library has written since its last complete flush.
     has_written: bool,
-    /// How many bytes a stranger has sent since the last pause.
+    /// How many bytes an unauthenticated client has sent since the last pause.
     stranger_bytes: usize,
     pause: Option<Pin<Box<Sleep>>>,
 }
@@ -88,8 +88,9 @@ impl Socket {
         read
     }
 
-    /// Handles a complete flush. The library also flushes when its buffer is full and
-    /// more frames wait. Only a flush without a write shows that no frame waits.
+    /// Called after a complete flush. The library also flushes when its buffer is full and
+    /// more frames are pending. Only a flush with no write before it shows that no frame is
+    /// pending.
     fn flushed(&mut self, context: &mut Context<'_>) {
         if self.patience.end() {
             self.streams.go_on();

@@ -1,9 +1,9 @@
-//! Strangers: limits the requests of an HTTP/2 connection that have no principal,
-//! or that the guard has refused.
+//! Strangers: limits the open requests of *strangers* on an HTTP/2 connection. A
+//! request is from a stranger if it is unauthenticated, or if the guard has refused it.
 //!
-//! The library keeps each answer until the client reads it. A refusal is an answer,
-//! too. So the node cannot refuse the requests above this limit, and closes the
-//! connection instead.
+//! The library keeps each response in memory until the client reads it. A refusal is a
+//! response too, so refusing requests above this limit would not save memory. The node
+//! closes the connection instead.
 //!
 //! Each connection can have a few such requests. All further requests count in a
 //! small budget of the port, in which each host has a share.
@@ -26,7 +26,7 @@ pub(super) struct Strangers {
     host: Consumer,
     /// Each [`Slot`] has a clone. So the number of clones counts the requests.
     open: Arc<()>,
-    /// The requests whose answers have a head that the library might not have written.
+    /// The requests whose response headers the library might not have written yet.
     unsent: Mutex<Vec<Arc<Slot>>>,
     has_unsent: AtomicBool,
     is_exceeded: AtomicBool,
@@ -59,7 +59,7 @@ impl Strangers {
         }
     }
 
-    /// Whether the library may still have the head of an answer.
+    /// Whether the library may still hold unsent response headers.
     pub(super) fn has_unsent(&self) -> bool {
         self.has_unsent.load(Relaxed)
     }
@@ -77,15 +77,15 @@ impl Strangers {
         })
     }
 
-    /// Counts a request until [`Self::sent`]. Its answer may have no body that could
-    /// keep the slot.
+    /// Keeps counting a request until [`Self::sent`] is called. This is needed because a
+    /// response without a body has nothing that could hold the slot.
     pub(super) fn answered(&self, slot: Arc<Slot>) {
         let mut unsent = self.unsent();
         unsent.push(slot);
         self.has_unsent.store(true, Relaxed);
     }
 
-    /// Handles that the library has written the heads of all answers.
+    /// Called when the library has written the headers of all responses.
     pub(super) fn sent(&self) {
         let mut unsent = self.unsent();
         *unsent = Vec::new();
@@ -109,7 +109,7 @@ mod tests {
     fn a_host_that_has_used_its_share_leaves_room_for_others() {
         let budget = Budget::new(4 << 20);
         let flood = connection(&budget, 1);
-        // The requests have ended, but the client has not read the heads of their answers.
+        // The requests have finished, but the client has not read the response headers.
         for _ in 0..1_000 {
             flood.answered(flood.open());
         }

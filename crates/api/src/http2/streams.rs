@@ -1,17 +1,18 @@
 //! Streams: counts the open requests of one HTTP/2 connection.
 //!
-//! If no request of a known client is open, the connection counts as one that waits
-//! for its client. Then a new connection can replace it. So a stranger cannot keep a
-//! connection.
+//! A *known* client is one whose request the guard has accepted. If no request of a
+//! known client is open, the connection counts as idle. Then a new connection can
+//! replace it. So an unauthenticated client cannot hold on to a connection.
 //!
-//! A client can accept the packets of a connection, and still not read an answer.
-//! The library keeps such an answer in memory. So this module has a time limit for
-//! it. Answers of unknown length, such as event streams, have no limit, because
-//! their clients may pause for any time.
+//! A client can receive the packets of a connection, and still not read a response. The
+//! library keeps such a response in memory. So this module sets a time limit for
+//! reading it. Responses of unknown length, such as event streams, have no limit,
+//! because their clients may pause for any time.
 //!
-//! Until this time is over, the client can send further requests. Their answers wait
-//! in memory, too, so they count in the node's budget. An answer without a body has no
-//! bytes that could count there. So the number of such answers has a limit.
+//! Until this time limit expires, the client can send more requests. Their responses
+//! also wait in memory, so they count in the node's budget. A response without a body
+//! has no bytes that the budget could count. So the number of such responses is
+//! limited.
 
 use std::io;
 use std::pin::Pin;
@@ -33,22 +34,24 @@ const READ_BYTES_MIN: usize = 1 << 20;
 
 /// How many answers without a body can wait for a client that does not read.
 const UNSENT_HEADS_MAX: usize = 1_024;
-/// The size of the smallest head of an answer (RFC 9113, section 4.1).
+/// The minimum size of a response's HEADERS frame (RFC 9113, section 4.1).
 const HEAD_BYTES_MIN: usize = 10;
 
 /// The open requests of one connection.
 #[derive(Debug)]
 pub(super) struct Streams {
     place: Arc<Admitted>,
-    /// How many requests of known clients are open. If the connection has moved, its
-    /// requests run on two threads. So the port learns of changes under this lock.
+    /// How many requests of known clients are open. If the connection has moved to another
+    /// thread, its requests run on two threads. So this lock is held while a change is
+    /// reported to the port.
     open: Mutex<usize>,
     /// Whether a known client has sent a request.
     is_known: AtomicBool,
     pub(super) strangers: Strangers,
     /// Whether a write waits because the client does not read from the socket.
     is_blocked: AtomicBool,
-    /// An estimate of how many answers without a body wait for this write.
+    /// An estimate of how many responses without a body are queued behind the blocked
+    /// write.
     unsent_heads: AtomicUsize,
     /// How many parts of answers the client has not read yet.
     unread: AtomicUsize,
@@ -87,7 +90,7 @@ impl Streams {
     }
 
     fn count(&self) -> MutexGuard<'_, usize> {
-        // A panic cannot leave half of a number.
+        // A panic cannot leave the counter in an inconsistent state.
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -122,7 +125,7 @@ impl Streams {
         }
     }
 
-    /// Counts a request that has no principal, or that the guard has refused.
+    /// Counts a request that is unauthenticated, or that the guard has refused.
     pub(super) fn open_for_stranger(self: &Arc<Self>) -> OpenStream {
         OpenStream {
             streams: self.clone(),
@@ -133,19 +136,20 @@ impl Streams {
     /// Counts bytes that were written to the connection.
     pub(super) fn wrote(&self, bytes: usize) {
         self.written.fetch_add(bytes, Relaxed);
-        // Another thread may count an answer meanwhile. An estimate can miss it.
+        // Another thread may count a response meanwhile. That update can be lost, which is
+        // acceptable for an estimate.
         let unsent = self.unsent_heads.load(Relaxed);
         let unsent = unsent.saturating_sub(bytes / HEAD_BYTES_MIN);
         self.unsent_heads.store(unsent, Relaxed);
     }
 
-    /// Handles that the client has stopped reading.
+    /// Called when the client has stopped reading.
     pub(super) fn wait(&self) {
         self.is_blocked.store(true, Relaxed);
         self.place.waits();
     }
 
-    /// Handles that the client reads again.
+    /// Called when the client reads again.
     pub(super) fn go_on(&self) {
         self.is_blocked.store(false, Relaxed);
         let open = self.count();
@@ -197,7 +201,7 @@ impl Answer {
         } else if body.is_end_stream() && streams.is_blocked.load(Relaxed) {
             streams.unsent_heads.fetch_add(1, Relaxed);
         }
-        // No method for strangers has an endless answer.
+        // No method that unauthenticated clients can call returns an endless stream.
         let is_watched = stream.stranger.is_some() || body.size_hint().exact().is_some();
         Self {
             body,
@@ -277,7 +281,8 @@ mod tests {
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-    /// A port that accepts only one connection, and this connection.
+    /// Creates a port that accepts only one connection. Returns the port and that
+    /// connection.
     fn only() -> (Admission, Arc<Streams>) {
         let admission = Admission::new(Bounds {
             total: 1,

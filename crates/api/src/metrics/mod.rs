@@ -1,7 +1,7 @@
 //! Metrics: the data that a node provides for Prometheus.
 //!
-//! There is no registry of metrics. It would be global, although several nodes can
-//! run in one process. It would also store numbers that the core already counts.
+//! There is no metrics registry. A registry would be global, but several nodes can run
+//! in one process. It would also duplicate counters that the core already has.
 
 mod page;
 mod process;
@@ -37,8 +37,8 @@ pub(crate) struct Scraped {
     pub(crate) watchers: usize,
     /// How many requests were refused because of their token, for each reason.
     pub(crate) auth_failures: Vec<(&'static str, u64)>,
-    /// How many requests were answered, for each class of statuses. The next field
-    /// has how long they took.
+    /// How many requests were answered, for each HTTP status class. The next field has
+    /// their durations.
     pub(crate) requests: Vec<(&'static str, u64)>,
     pub(crate) request_times: [(&'static str, Histogram); 2],
     pub(crate) calls: u64,
@@ -244,7 +244,7 @@ impl Page {
         }
     }
 
-    /// Adds how long the disk takes to make records durable.
+    /// Adds the fsync durations.
     fn syncs(&mut self, scraped: &Scraped) {
         let raft = scraped.group.as_ref().map(|group| group.store.fsyncs);
         // If the log is only in memory, it has no syncs.

@@ -37,7 +37,7 @@ impl Page {
         let _ = writeln!(self.0, "{close} {value}");
     }
 
-    /// Adds the values of a histogram. Each bucket also counts the shorter times.
+    /// Adds the values of a histogram. The buckets are cumulative.
     pub(super) fn histogram(&mut self, name: &str, labels: &[(&str, &str)], times: &Histogram) {
         let bounded = times
             .up_to()

@@ -1,5 +1,5 @@
-//! Process: the system's data about this process. Prometheus uses the same names
-//! for every program.
+//! Process: the operating system's statistics about this process. These metrics have
+//! standard names in Prometheus.
 //!
 //! If several nodes run in one process, all of them show the same values.
 
@@ -7,8 +7,8 @@ use std::fs;
 
 use super::page::Page;
 
-/// How many units of CPU time a second has. This number is the same on all
-/// architectures on which dui runs.
+/// The number of clock ticks per second, in which `/proc` reports CPU time. It is the
+/// same on all architectures on which dui runs.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The system's data at one moment.
@@ -39,15 +39,15 @@ impl Process {
         )
     }
 
-    /// Reads the data from the texts of these files: `stat`, `status` and `limits`
-    /// of the process, and `stat` of the system.
+    /// Parses the contents of four files in `/proc`: `stat`, `status` and `limits` of the
+    /// process, and `stat` of the system.
     fn of(stat: &str, status: &str, limits: &str, system: &str, open_files: u64) -> Option<Self> {
         // The name of the program may contain any characters, including spaces and
         // brackets.
         let (_, stat) = stat.rsplit_once(") ")?;
         let stat: Vec<_> = stat.split_ascii_whitespace().collect();
-        // The numbers of the fields are those of `proc(5)`, which begin with 1. The
-        // first two fields are already removed.
+        // Fields are numbered as in `proc(5)`, starting at 1. The first two fields are already
+        // removed.
         let ticks = |field: usize| stat.get(field - 3)?.parse::<f64>().ok();
         let kib = |name| number_after(status, name).map(|kib| kib * 1024);
         Some(Self {

@@ -154,7 +154,7 @@ pub(crate) async fn answer(
     Err(Refusal::new(Code::UnknownQuery, detail))
 }
 
-/// The members that are alive, so that they can answer.
+/// The members that are alive or suspected. Only these can answer a query.
 pub(crate) async fn live(app: &App) -> Result<Vec<Member>, Refusal> {
     let mut members = ask(app.handle().members()).await?;
     members.retain(|it| matches!(it.state, MemberState::Alive | MemberState::Suspect));

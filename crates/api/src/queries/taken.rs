@@ -1,8 +1,8 @@
-//! Taken: queries that programs answer over HTTP.
+//! Taken: queries that programs fetch from this node and answer over HTTP.
 //!
-//! A program asks for the next query, works on it, and sends the answer. Between
-//! two requests of a program, the node keeps new queries for it, but only for a
-//! short time. If the program has ended, other nodes must not wait for it.
+//! A program asks for the next query, works on it, and sends the answer. Between two
+//! requests of a program, the node keeps new queries for it, but only for a short time.
+//! If the program has exited, other nodes must not wait for it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use crate::refusal::Refusal;
 
 /// How long queries are kept after the last request of a program.
 const KEPT: Duration = Duration::from_secs(30);
-/// For how many names queries are kept at the same time.
+/// The maximum number of query names for which queries are kept at the same time.
 const NAMES_MAX: usize = 1_024;
 
 /// The queries that programs answer over HTTP.
@@ -32,33 +32,34 @@ pub(crate) struct Taken {
     next: AtomicU64,
 }
 
-/// The queries of one name. Several programs can answer them in turn.
+/// The queue for queries with one name. Several programs can take queries from it in
+/// turn.
 #[derive(Debug)]
 struct Line {
     queries: Arc<tokio::sync::Mutex<Queries>>,
     /// How many [`Hold`]s the line has.
     holds: usize,
-    /// The task that has the hold of the request that has ended last.
+    /// The task that keeps the `Hold` of the most recently finished request.
     keeper: Option<AbortHandle>,
 }
 
-/// Keeps a line. The line ends when its last hold is dropped.
+/// Keeps a `Line` alive. The `Line` is removed when its last `Hold` is dropped.
 struct Hold {
     taken: Arc<Taken>,
     name: String,
 }
 
-/// A request that waits for a query. Its hold lasts for [`KEPT`] after the request
-/// has ended, even if the request was cancelled. When a later request ends, its hold
-/// replaces this one.
+/// A request that waits for a query. Its `Hold` is kept for [`KEPT`] after the request
+/// has finished, even if the request was cancelled. When a later request finishes, the
+/// `Hold` of that request replaces this one.
 struct Waiting {
     queries: Arc<tokio::sync::Mutex<Queries>>,
     hold: Option<Hold>,
 }
 
 impl Taken {
-    /// Waits for the next query of this name. `None` if none arrives in time. Refuses a
-    /// new name if there are too many.
+    /// Waits for the next query with this name. `None` if no query arrives in time. Refuses
+    /// a new name if there are already too many names.
     pub(super) async fn next(
         self: &Arc<Self>,
         handle: &Handle,
@@ -86,8 +87,8 @@ impl Taken {
         asked
     }
 
-    /// Answers a query. Returns `false` if its time is over, or if no program has
-    /// got it from this node.
+    /// Answers a query. Returns `false` if the query has timed out, or if no program has
+    /// fetched it from this node.
     pub(super) fn answer(&self, number: u64, payload: Vec<u8>) -> bool {
         let query = lock(&self.open).remove(&number);
         query.is_some_and(|query| query.answer(payload))
@@ -123,7 +124,7 @@ impl Drop for Waiting {
             return;
         };
         let (taken, name) = (hold.taken.clone(), hold.name.clone());
-        // If the runtime ends, it drops the task, and so the hold ends early.
+        // If the runtime shuts down, it drops the task, and so the `Hold` is released early.
         let keeper = runtime.spawn(async move {
             sleep(KEPT).await;
             drop(hold);

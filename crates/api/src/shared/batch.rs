@@ -31,8 +31,8 @@ const READ_BYTES_MAX: usize = 16 << 20;
 /// The highest number of bytes in the result of a write, without its key.
 const WRITTEN_BYTES: usize = 512;
 
-/// A [`Batch`] that is being read. If it has too many operations, reading stops
-/// there.
+/// A [`Batch`] for deserialization. Parsing stops as soon as there are too many
+/// operations.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Sent {
@@ -40,8 +40,8 @@ struct Sent {
     operations: Vec<Operation>,
 }
 
-/// The results in the form of [`BatchResults`]. Each entry is copied only when it
-/// is written.
+/// The results, in the JSON format of [`BatchResults`]. Each entry is copied only when
+/// it is serialized.
 #[derive(Serialize)]
 pub(crate) struct Answer {
     results: Vec<Outcome>,
@@ -170,8 +170,8 @@ fn parse(body: &[u8], options: &Options) -> Result<Vec<Operation>, Refusal> {
     Ok(operations)
 }
 
-/// The entry that a get has found. Returns a refusal if the batch reads too much.
-/// `bytes` counts the values so far.
+/// The entry that a `get` operation has found. Returns a refusal if the batch reads too
+/// much. `bytes` is the total size of the values read so far.
 fn within_limit(
     key: &EntryKey,
     found: Option<SharedEntry>,

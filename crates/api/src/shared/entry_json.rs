@@ -1,8 +1,8 @@
 //! Entry JSON: writes entries as JSON, and copies only one value at a time.
 //!
-//! The values of a batch or a page can have megabytes. So each value is copied only
-//! when it is written. The memory for all of them is taken from the budget before
-//! that.
+//! The values of a batch or a page can add up to megabytes. So each value is copied
+//! only when it is serialized. The memory for all values is reserved in the budget
+//! beforehand.
 
 use dui_node::core::Entry;
 use serde::{Serialize, Serializer};
@@ -30,12 +30,12 @@ pub(crate) fn json_bytes(entry: &Entry) -> usize {
 pub(crate) fn value_bytes(value: &[u8]) -> usize {
     match std::str::from_utf8(value) {
         Ok(text) => text_bytes(text),
-        // The value is no text, so it is written as base64.
+        // The value is not UTF-8, so it is encoded as base64.
         Err(_) => value.len().div_ceil(3) * 4,
     }
 }
 
-/// The size of a text as JSON, without quotes.
+/// The size of a string as JSON, without quotes.
 pub(crate) fn text_bytes(text: &str) -> usize {
     let escaped = text.bytes().map(|byte| match byte {
         b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,

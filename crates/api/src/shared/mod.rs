@@ -70,7 +70,7 @@ pub(crate) async fn read(
     read_one(&app, key, &parts.headers, &in_flight).await
 }
 
-/// A read has no parameters. So a misspelt parameter causes an error.
+/// A read has no parameters. This empty type makes a misspelt parameter an error.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ReadQuery {}

@@ -31,8 +31,8 @@ struct Cursor {
     after: String,
 }
 
-/// The page in the form of [`EntryList`](dui_client::EntryList). Each entry is
-/// copied only when it is written.
+/// The page, in the JSON format of [`EntryList`](dui_client::EntryList). Each entry is
+/// copied only when it is serialized.
 #[derive(Serialize)]
 struct Page<'a> {
     entries: Vec<EntryJson<'a>>,

@@ -22,8 +22,8 @@ use crate::refusal::Refusal;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait that a request can ask for.
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
-/// How much longer than that the API waits for the node. A node that takes longer
-/// does not react any more.
+/// The API waits for the node this much longer than the timeout of the request. A node
+/// that takes even longer counts as stalled.
 const MARGIN: Duration = Duration::from_secs(3);
 /// The longest time to live of a shared entry: 100 years.
 pub const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
@@ -118,7 +118,7 @@ pub(crate) async fn write(
 }
 
 /// Returns a refusal if the request has conditions. Shared entries do not support
-/// them, and to ignore a condition could do harm.
+/// conditions, and ignoring a condition could do harm.
 fn refuse_conditions(headers: &HeaderMap) -> Result<(), Refusal> {
     let conditions = [IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE];
     match conditions.iter().find(|name| headers.contains_key(*name)) {

@@ -34,8 +34,8 @@ pub struct Tls {
     expires_at: SystemTime,
 }
 
-/// Which file cannot be used for TLS, and why. The text never contains a part of a
-/// key.
+/// Which file cannot be used for TLS, and why. The error message never contains a part
+/// of a key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadTls {
     /// The file with the certificate of the node.
@@ -50,12 +50,12 @@ pub enum BadTls {
 }
 
 impl Tls {
-    /// Creates the settings from the texts of PEM files.
+    /// Creates the settings from the contents of PEM files.
     ///
-    /// - `certificate`: the certificate of the node, and after it those of the
-    ///   authorities between it and the root.
-    /// - `client_ca`: authorities that sign the certificates of clients. With it, a
-    ///   client can show a certificate in place of a token.
+    /// - `certificate`: the certificate of the node, followed by the intermediate
+    ///   certificates.
+    /// - `client_ca`: the CAs that sign client certificates. If this is set, a client can
+    ///   present a certificate instead of a token.
     ///
     /// # Errors
     /// [`BadTls`], for the first file that cannot be used. This is also the case if
@@ -117,8 +117,8 @@ impl Tls {
         self.config.clone()
     }
 
-    /// Whether a connection that has begun at this time can show these certificates: that
-    /// of a client, then those of the authorities between it and the root.
+    /// Whether this certificate chain is valid at `began`, the start of the connection.
+    /// `shown` has the client certificate first, and then the intermediate certificates.
     pub(crate) fn accepts(&self, shown: &[CertificateDer<'_>], began: UnixTime) -> bool {
         let (Some(verifier), Some((client, between))) = (&self.clients, shown.split_first()) else {
             return false;
@@ -147,8 +147,8 @@ fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     }
 }
 
-/// Creates the check for certificates of clients, from the authorities in a PEM
-/// text.
+/// Creates the verifier for client certificates, from the CA certificates in a PEM
+/// file.
 fn verifier(
     text: &[u8],
     provider: Arc<CryptoProvider>,
@@ -200,11 +200,12 @@ mod tests {
         format!("-----BEGIN {kind}-----\n{text}\n-----END {kind}-----\n").into()
     }
 
-    /// Otherwise, new files for the node would end the connections of such clients.
+    /// If expiry counted, reloading the node's TLS files would close the connections of
+    /// clients whose certificate has expired meanwhile.
     #[test]
     fn a_certificate_may_expire_during_its_connection() {
         let key = KeyPair::generate().unwrap();
-        // Each is its own authority.
+        // Each certificate is self-signed.
         let [node, client] = [3_000, 2_020].map(|year| {
             let mut params = CertificateParams::new(["ann".to_owned()]).unwrap();
             params.not_after = date_time_ymd(year, 1, 1);

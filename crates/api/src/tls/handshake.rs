@@ -25,14 +25,14 @@ pub(crate) const RECORD: u8 = 22;
 /// The longest wait for the client's first byte, and for the handshake after it.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a client has time to read why its certificate is refused.
+/// How long a client has to read the reason why its certificate was refused.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// What is known about a connection after the handshake.
 pub(crate) struct Begun {
     /// The connection. It is not encrypted if the client does not use TLS.
     pub(crate) stream: Stream,
-    /// The name in the client's certificate. `None` if the client has shown no
+    /// The name in the client's certificate. `None` if the client has presented no
     /// certificate. Empty if the certificate has no name.
     pub(crate) certificate: Option<Arc<str>>,
 }

@@ -1,9 +1,9 @@
 //! TLS: encrypts the client port, and checks the certificates of clients.
 //!
-//! `config` has the certificate of the node, and the authorities that sign the
-//! certificates of clients. `handshake` begins a connection. `name` reads the name
-//! in a client's certificate. `stream` is a connection that may be encrypted, so
-//! that other modules need not know whether it is.
+//! The module `config` has the certificate of the node, and the CAs that sign client
+//! certificates. `handshake` sets up a connection. The module `name` reads the name in
+//! a client's certificate. `stream` is a connection with or without TLS, and hides this
+//! difference from other modules.
 
 mod config;
 mod handshake;

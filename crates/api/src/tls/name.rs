@@ -11,7 +11,7 @@ use webpki::EndEntityCert;
 const OBJECT_ID: u8 = 0x06;
 const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
-/// The types of texts that are also valid UTF-8: UTF8String, PrintableString and
+/// The string types that are also valid UTF-8: UTF8String, PrintableString and
 /// IA5String.
 const TEXTS: [u8; 3] = [0x0c, 0x13, 0x16];
 
@@ -26,8 +26,8 @@ pub(super) fn name(certificate: &CertificateDer<'_>) -> Option<String> {
     name.map(str::to_owned)
 }
 
-/// Finds the common name in the contents of a `Name` (RFC 5280, section 4.1.2.4).
-/// They are sets of pairs. Each pair has an id and a value.
+/// Finds the common name in the contents of a `Name` (RFC 5280, section 4.1.2.4). The
+/// contents are sets of pairs. Each pair has an object id and a value.
 fn common_name(mut subject: &[u8]) -> Option<&str> {
     while !subject.is_empty() {
         let mut set = value(&mut subject, &[SET])?;

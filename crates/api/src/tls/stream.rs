@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
-/// The name of HTTP/2, for clients that choose a protocol.
+/// The ALPN protocol id of HTTP/2.
 pub(super) const HTTP2: &[u8] = b"h2";
 
 /// A connection that may be encrypted.
@@ -33,8 +33,9 @@ impl Stream {
         }
     }
 
-    /// The certificates that the client has shown. The first one is its own. They
-    /// were already checked. `None` if it has shown none.
+    /// The certificate chain that the client has presented. The client's own certificate
+    /// comes first. The chain is already verified. `None` if the client has presented no
+    /// certificate.
     pub(crate) fn certificates(&self) -> Option<&[CertificateDer<'static>]> {
         match self {
             Self::Plain(_) => None,
@@ -76,8 +77,7 @@ impl Stream {
                 let next = ready!(Pin::new(stream).poll_fill_buf(context));
                 Poll::Ready(match next {
                     Ok(bytes) => Ok(bytes.is_empty()),
-                    // The client has closed the connection without the last message
-                    // of TLS.
+                    // The client has closed the connection without a TLS `close_notify`.
                     Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(true),
                     Err(error) => Err(error),
                 })

@@ -1,9 +1,9 @@
 //! Consistent feed: sends the changes of consistent entries to a watch.
 //!
-//! A watch stores its *place*. It has two parts: a revision, and how many changes
-//! of this revision were sent. All nodes have the same revisions. So a client can
-//! continue from its place at any node, and misses nothing. Another cluster has other
-//! revisions, so a place also names its cluster.
+//! A watch stores its position, called its *place*. A place has a revision, and the
+//! number of changes of this revision that were already sent. All nodes have the same
+//! revisions. So a client can resume from its place at any node, and misses nothing.
+//! Another cluster has other revisions, so a place also contains the cluster id.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -81,8 +81,8 @@ pub(super) struct ConsistentFeed {
 }
 
 impl ConsistentFeed {
-    /// Begins to send the changes of keys with this prefix. They begin at this
-    /// place. `None`: send only changes from now on.
+    /// Opens a feed for the keys with this prefix. The feed starts at `place`. If `place`
+    /// is `None`, it sends only new changes.
     pub(super) async fn open(
         app: &App,
         consumer: Option<Consumer>,
@@ -129,8 +129,8 @@ impl ConsistentFeed {
             feed.place.cluster = header.cluster_id;
         }
         if feed.place.cluster != header.cluster_id {
-            // The client has no changes of this cluster. Its revisions may be lower, and
-            // then the watch would wait for a long time.
+            // The client's place belongs to another cluster, so report a compaction. The revisions
+            // of this cluster may be lower, and then the watch would wait for a long time.
             created.compact_revision = header.revision + 1;
         }
         if place.is_none() || created.compact_revision > 0 {
@@ -184,8 +184,8 @@ impl ConsistentFeed {
             return;
         }
         let through = header.revision;
-        // The client may have used another node before, and this node might not have
-        // all of its revisions yet.
+        // Never move the place back. The client may have used another node before, and this
+        // node might not have caught up with that node yet.
         let end = match through < self.place.revision {
             true => self.place,
             false => Place {

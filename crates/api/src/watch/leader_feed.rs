@@ -1,9 +1,9 @@
-//! Leader feed: sends the leader to a watch after each change.
+//! Leader feed: reports each change of the leader to a watch.
 //!
-//! The leader depends on news of the managers, on members that fail, and on
-//! timeouts of a manager. For timeouts there are no events. So a watch compares the
-//! present leader with the last one that it has sent. It does so after every event
-//! that may matter, and once a second.
+//! The current leader depends on news from the managers, on member failures, and on
+//! timeouts of a manager. Timeouts produce no events. So a watch compares the current
+//! leader with the last leader that it has sent. It compares after every event that may
+//! matter, and once a second.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(super) struct LeaderFeed {
 }
 
 impl LeaderFeed {
-    /// Begins for a new client. The client gets a `reset` first.
+    /// Creates the feed for a new client. The client gets a `reset` first.
     pub(super) fn fresh() -> Self {
         let mut checks = interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -43,8 +43,8 @@ impl LeaderFeed {
         }
     }
 
-    /// Begins for a client that continues an earlier watch. `fingerprint` belongs
-    /// to the leader that the client knows.
+    /// Creates the feed for a client that resumes an earlier watch. `fingerprint`
+    /// identifies the leader that the client knows.
     pub(super) fn resumed(fingerprint: Option<u64>) -> Self {
         Self {
             fingerprint,
@@ -65,8 +65,8 @@ impl LeaderFeed {
         self.due = true;
     }
 
-    /// The leader, if it has changed since it was sent last. `None` if the node
-    /// does not answer.
+    /// The leader, if it has changed since it was last sent. `Some(None)` if it has not
+    /// changed. `None` if the node does not answer.
     pub(super) async fn next(&mut self, app: &App) -> Option<Option<Leader>> {
         if !std::mem::take(&mut self.due) {
             return Some(None);

@@ -1,15 +1,16 @@
-//! Watch: sends events to a client as a stream. The client can continue the stream
-//! after a break.
+//! Watch: sends events to a client as a stream. The client can resume the stream after
+//! an interruption.
 //!
-//! Each event has an id. It has the form `RUN-SEQUENCE`. If the leader is watched,
-//! `-LEADER` follows, for the leader that the client knows. The sequence numbers
-//! belong to one run of the node. So if the client comes back to the same run, the
-//! stream continues exactly after its last event. Otherwise, or if too many events
-//! have happened in the meantime, the stream begins with the present state (`reset`).
+//! Each event has an id of the form `RUN-SEQUENCE`. If the leader is watched, the id
+//! also has the suffix `-LEADER`, which identifies the leader that the client knows.
+//! The sequence numbers belong to one run of the node. So if the client reconnects to
+//! the same run, the stream continues exactly after its last event. If the run differs,
+//! or if too many events have happened in the meantime, the stream begins with the
+//! current state (`reset`).
 //!
-//! If consistent entries are watched, `~CLUSTER@PLACE` follows. A place has the same
-//! meaning on all nodes of a cluster. So a client can continue with these changes at
-//! any node.
+//! If consistent entries are watched, the id ends with `~CLUSTER@PLACE`. A place is a
+//! position in the history of these entries, and has the same meaning on all nodes of a
+//! cluster. So a client can resume these changes at any node.
 
 mod consistent_feed;
 mod leader_feed;
@@ -46,8 +47,8 @@ use consistent_feed::{ConsistentFeed, News, Place, change};
 use leader_feed::LeaderFeed;
 use present::Present;
 
-/// After this time without an event, the node sends a comment. So both sides notice
-/// a broken connection, and no proxy closes an idle one.
+/// After this time without an event, the node sends an SSE comment. So both sides
+/// notice a broken connection, and no proxy closes an idle connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// The approximate size of a member in a `reset`.
@@ -202,13 +203,13 @@ pub(crate) fn too_many_watchers(full: Full) -> Refusal {
     Refusal::new(Code::TooManyWatchers, detail)
 }
 
-/// Reads the last id that the client has received. It has a part for the events of
-/// a node, and a place among the changes of consistent entries.
+/// Parses `Last-Event-ID`. The id has two parts: a position in the events of a node,
+/// and a position in the changes of consistent entries.
 fn seen(headers: &HeaderMap) -> Result<(Option<&str>, Option<Place>), Refusal> {
     let Some(last) = headers.get("last-event-id") else {
         return Ok((None, None));
     };
-    // Any other text is the id of another node.
+    // An unrecognized string is treated as an event id from another node.
     let last = last.to_str().unwrap_or_default();
     let Some((node, place)) = last.split_once('@') else {
         return Ok((Some(last), None));
@@ -217,7 +218,7 @@ fn seen(headers: &HeaderMap) -> Result<(Option<&str>, Option<Place>), Refusal> {
         let detail = "Last-Event-ID: its end is no place of consistent entries: send the id as it came, or none";
         Refusal::new(Code::BadParameter, detail)
     })?;
-    // Without a cluster, the id comes from an older node.
+    // If the id has no cluster part, it comes from an older node.
     let (node, cluster) = node.split_once('~').unwrap_or((node, ""));
     place.cluster = u64::from_str_radix(cluster, 16).unwrap_or_default();
     Ok(((!node.is_empty()).then_some(node), Some(place)))
@@ -259,7 +260,8 @@ impl Filter {
         })
     }
 
-    /// Whether the client wants events of which each node has its own sequence.
+    /// Whether the client wants events that each node numbers separately. These are all
+    /// events except changes of consistent entries.
     fn wants_node(&self) -> bool {
         self.members || self.leader || self.events || self.shared.is_some()
     }
@@ -310,10 +312,10 @@ impl Start {
         Some(Self::After { sequence, leader })
     }
 
-    /// The position after which the stream begins. For some clients, this is a
-    /// position that the node never keeps. So the node begins with a `reset`. A
-    /// client that needs the present state wants that. A client that cannot
-    /// continue needs it as well, to learn that events are missing.
+    /// The position after which the stream begins. To force a `reset`, this returns a
+    /// position that the node never keeps. Two kinds of client need a `reset`: a new client
+    /// that wants the current state, and a client that cannot resume and must learn that
+    /// events are missing.
     fn after(&self, filter: &Filter) -> Option<u64> {
         const NEVER_KEPT: u64 = u64::MAX;
         match self {
@@ -330,7 +332,7 @@ struct Feed {
     app: App,
     run: RunId,
     events: EventStream,
-    /// The present entries that must still be sent after a `reset`.
+    /// The existing entries that must still be sent after a `reset`.
     present: Option<Present>,
     /// Sends the leader. `None` if the leader is not watched.
     leader: Option<LeaderFeed>,
@@ -353,8 +355,8 @@ impl Feed {
         // The library only asks for another message after it has sent the last one.
         self.last_message = None;
         while !self.over {
-            // Check this for each message. While many present entries are sent,
-            // there is no wait that could end.
+            // Check this before each message. While many existing entries are sent, the `select!`
+            // below is not reached, so it cannot notice a removed token.
             if self.permit.is_revoked() {
                 return None;
             }
@@ -420,8 +422,8 @@ impl Feed {
         Some(message.map(|message| self.placed(message, sequence)))
     }
 
-    /// The message with the leader, if the leader has changed. Otherwise the same
-    /// as [`Self::next_present`].
+    /// The message with the leader, if the leader has changed. `Some(None)` and `None` have
+    /// the same meaning as in [`Self::next_present`].
     async fn next_leader(&mut self) -> Option<Option<Message>> {
         let Some(feed) = &mut self.leader else {
             return Some(None);
@@ -459,8 +461,8 @@ impl Feed {
         Some(Some(self.placed(complete, self.events.position())))
     }
 
-    /// Adds an id, with which the client can continue after a break. If the client
-    /// does not have the whole present state yet, no id is added.
+    /// Adds an id, with which the client can resume after an interruption. If the client
+    /// does not have the whole current state yet, no id is added.
     fn placed(&self, message: Message, sequence: u64) -> Message {
         if self.present.is_some() {
             return message;
@@ -499,17 +501,17 @@ impl Feed {
         }?;
         Some(match &self.present {
             _ if !self.filter.wants_node() => self.with_id(message, String::new()),
-            // If the client continues with this id, the node sends its present
-            // state again. The changes of consistent entries continue.
+            // If the client resumes with this id, the node sends its current state again. The
+            // changes of consistent entries continue without a gap.
             Some(_) => self.with_id(message, format!("{}-present", self.run)),
             None => self.placed(message, self.events.position()),
         })
     }
 
-    /// The message with the present state. It may be newer than its position in the
-    /// stream. Then later events contain changes that the client already has.
-    /// `None` if the node does not answer. Then the stream is closed, and the
-    /// client connects again.
+    /// Creates the `reset` message with the current state. This state may be newer than
+    /// `sequence`. In that case, later events repeat changes that the client already has.
+    /// `None` if the node does not answer. Then the stream is closed, and the client
+    /// connects again.
     async fn reset(&mut self, sequence: u64) -> Option<Message> {
         let members = ask(self.app.handle().members()).await.ok()?;
         self.make_room(members.len() * MEMBER_BYTES).await;
@@ -534,7 +536,7 @@ impl Feed {
             let account = budget.request(self.consumer.clone());
             tokio::select! {
                 () = account.wait(bytes) => self.last_message = Some(account),
-                // Stop waiting if the server ends.
+                // Stop waiting if the server shuts down.
                 () = end_of_server(&mut self.connection) => {}
             }
         }
@@ -568,7 +570,8 @@ async fn next_change(feed: &mut Option<ConsistentFeed>) -> Option<News> {
     }
 }
 
-/// Whether the event may change the leader, because it is about a manager.
+/// Whether the event may change the leader. This is true for leader news, and for every
+/// event about a member.
 fn may_change_the_leader(event: &Event) -> bool {
     matches!(event, Event::LeaderNews(_)) || member_of(event).is_some()
 }

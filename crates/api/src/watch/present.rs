@@ -1,10 +1,11 @@
-//! Present: sends all entries that exist when a watch begins.
+//! Present: sends the current state, that is, all shared entries that exist when a
+//! watch begins.
 //!
-//! There may be a million entries, and they do not fit into one event. Changes can
-//! happen while they are sent. So the entries are sent in pages. Before each page,
-//! all changes that it already contains are sent. So if the client applies all
-//! events in their order, it never replaces a value by an older one. At `complete`,
-//! it has the same entries as the node.
+//! There may be a million entries, and they do not fit into one event. So the entries
+//! are sent in pages, and entries can change between two pages. Before a page is sent,
+//! the watch sends all change events that the page already reflects. So if the client
+//! applies all events in order, it never replaces a value with an older one. At
+//! `complete`, the client has the same entries as the node.
 
 use std::collections::VecDeque;
 
@@ -26,7 +27,7 @@ pub(super) struct Present {
     /// When the page was read.
     pub(super) at_ms: u64,
     last: bool,
-    /// The newest event whose change is in the page.
+    /// The sequence number of the newest event that the page reflects.
     pub(super) sequence: u64,
 }
 

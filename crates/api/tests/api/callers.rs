@@ -1,4 +1,5 @@
-//! Callers: etcd's API knows the client of a request, for its limits and its log.
+//! Callers: tests that etcd's API identifies the client of a request, for limits and
+//! for logging.
 
 use std::fmt::{Debug, Write};
 use std::sync::{Arc, Mutex};
@@ -19,8 +20,8 @@ use crate::http2::Http2;
 use crate::nodes::{TestNode, answer_to, eventually};
 use crate::tokens::tokens;
 
-/// Opens a stream with one watch of a key of this length. `None` if the node refuses
-/// the watch.
+/// Opens a stream with one watch. The watched key has `key_bytes` bytes. `None` if the
+/// node refuses the watch.
 async fn watch(http2: &Http2, token: &str, key_bytes: usize) -> Option<Incoming> {
     let create = WatchCreateRequest {
         key: vec![b'k'; key_bytes],
@@ -56,14 +57,14 @@ async fn all_streams_of_a_client_have_one_share_of_the_watches_at_every_node() {
         .await;
         nodes.push(http2);
     }
-    // Each watch takes a little more than 2 MiB of 128 MiB.
+    // Each watch takes a little more than 2 MiB of the 128 MiB limit.
     let mut streams = Vec::new();
     while let Some(stream) = watch(&nodes[streams.len() % 2], "read", 1 << 20).await {
         streams.push(stream);
     }
     assert_eq!(streams.len(), 59);
     assert!(watch(&nodes[1], "write", 1 << 20).await.is_some());
-    // End only the streams that the worker has forwarded.
+    // Close only the streams that the worker has forwarded.
     let _at_manager: Vec<_> = streams.into_iter().step_by(2).collect();
     eventually("the share is free again", async || {
         watch(&nodes[1], "read", 1 << 20).await.is_some()

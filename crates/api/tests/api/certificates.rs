@@ -1,4 +1,4 @@
-//! Certificates: creates them for the tests, for nodes, clients and authorities.
+//! Certificates: creates test certificates for nodes, clients and CAs.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -15,7 +15,7 @@ pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// The PEM texts of a certificate and its key.
+/// A certificate and its key, in PEM format.
 #[derive(Clone)]
 pub(crate) struct Identity {
     pub(crate) certificate: String,
@@ -47,8 +47,8 @@ impl Authority {
         self.signed(params)
     }
 
-    /// Creates a certificate that is valid from ten minutes after now. It looks like
-    /// a new certificate from a host whose clock is ahead.
+    /// Creates a certificate that becomes valid in ten minutes. It looks like a new
+    /// certificate from a host whose clock is ahead.
     pub(crate) fn sign_early(&self, name: &str, hosts: &[&str]) -> Identity {
         let mut params = params(name, hosts);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();

@@ -26,14 +26,14 @@ const ELSEWHERE: &str = "10.0.0.9:50000";
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 
-/// A message of gRPC with one field, which contains this text.
+/// A gRPC message with one field, which contains these bytes.
 fn message(text: &[u8]) -> Vec<u8> {
     let length = u8::try_from(text.len()).unwrap();
     let head = [0, 0, 0, 0, length + 2, 0x0a, length];
     [&head[..], text].concat()
 }
 
-/// A gRPC request to a node that is given by its name.
+/// A gRPC request that addresses the node by a host name.
 pub(crate) fn call(path: &str, header: Option<(&str, &str)>, body: Body) -> Request<Body> {
     let request = Request::post(format!("http://dui.default.svc:2379{path}"));
     let request = request.header("content-type", "application/grpc");
@@ -310,7 +310,7 @@ async fn the_json_gateway_has_as_many_requests_open_as_one_connection() {
         let reader = reader.clone();
         async move { reader.send(range).await.status() }
     });
-    // The page with the version does not count as a request to the gateway.
+    // A request for `/version` does not count against the limit of the gateway.
     let version = Request::get("http://127.0.0.1/version").body(Body::empty());
     let version = reader.send(version.unwrap()).await;
     assert_eq!(version.status(), StatusCode::OK);

@@ -1,4 +1,5 @@
-//! Examples: they run without errors, so readers can copy their code.
+//! Examples: tests that the examples run without errors, so that readers can copy their
+//! code.
 
 use std::process::Command;
 

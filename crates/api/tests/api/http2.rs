@@ -1,5 +1,5 @@
-//! HTTP/2: a port serves it together with HTTP/1.1, even if clients send their
-//! first bytes slowly.
+//! HTTP/2: tests that one port serves both HTTP/2 and HTTP/1.1, even if clients send
+//! their first bytes slowly.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -125,7 +125,7 @@ async fn a_port_without_tls_speaks_both_versions() {
     assert_eq!(refused.status(), StatusCode::FORBIDDEN);
 }
 
-/// For the client, a body would be an error of the connection.
+/// The client would treat a body in the response to HEAD as a connection error.
 #[tokio::test]
 async fn a_refused_request_for_the_head_gets_no_body() {
     let ann = TestNode::start("ann", &[]).await;
@@ -187,7 +187,7 @@ async fn connections_end_when_the_authority_of_their_client_is_removed() {
     let ends = encrypted(address, &ours, Some(&cy)).await;
     let stream = ends.get("/v1/watch").await;
     assert_eq!(stream.status(), StatusCode::OK);
-    // The node has accepted these when it answers the next one.
+    // When the node answers a later connection, it has already accepted these connections.
     let mut begun = Vec::new();
     for _ in 0..20 {
         begun.push(TcpStream::connect(address).await.unwrap());
@@ -320,8 +320,7 @@ async fn a_client_that_names_the_port_with_its_scheme_is_served() {
         (":path", "/version"),
         (":authority", "http://localhost:2379"),
     ] {
-        // A field that is not added to the table of the connection (RFC 7541,
-        // section 6.2.2).
+        // A header field that is not added to the HPACK table (RFC 7541, section 6.2.2).
         head.push(0);
         for text in [name, value] {
             head.push(u8::try_from(text.len()).unwrap());

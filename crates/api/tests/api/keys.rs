@@ -1,4 +1,5 @@
-//! Keys: their fingerprints over HTTP, and which step of a change is safe.
+//! Keys: tests that the API reports the fingerprints of cluster keys, and which step of
+//! a key rotation is safe.
 
 use dui_client::KeyUse;
 use dui_node::core::{Key, Keyring};

@@ -1,5 +1,5 @@
-//! Leading: the leader, the views and the voters over HTTP, and how to move the
-//! leadership.
+//! Leading: tests the routes that report the leader, the views and the voters, and the
+//! route that moves the leadership.
 
 use dui_client::{
     Code, Leader, LeaderState, Manager, Part, Role, View, Watch, WatchEvent, WatchFilter,
@@ -203,8 +203,8 @@ async fn leadership_moves_to_whom_an_operator_names_and_everybody_is_told() {
         led.revision > before.revision && led.term > before.term,
         "{before:?} {led:?}"
     );
-    // To move the leadership to the present leader changes nothing. Any node
-    // accepts the request.
+    // Moving the leadership to the current leader changes nothing. Any node accepts the
+    // request.
     let same = old.client.move_leader(&successor.id).await.unwrap();
     assert_eq!(same, led);
     let changed = async { while next_leader(&mut watch).await.0 != led {} };

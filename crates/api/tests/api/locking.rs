@@ -77,7 +77,7 @@ async fn a_write_is_refused_once_its_client_has_lost_the_lock() {
     let guarded = |lock: &Lock| ConsistentOptions::default().guarded(lock.key(), lock.token());
     let old = guarded(&lock);
     client.put_consistent("result", "1", &old).await.unwrap();
-    // The lease ends, as if the client had been stopped for too long.
+    // Revoke the lease, as if it had expired while the client was paused.
     client.revoke_lease(lock.lease()).await.unwrap();
     let next = client.lock("job", &LockOptions::default()).await.unwrap();
     let refused = client

@@ -1,5 +1,5 @@
-//! Metrics: the page has all metrics that the documentation, the dashboard and the
-//! alerts use. Their values change when something happens.
+//! Metrics: tests that `/metrics` has all metrics that the documentation, the dashboard
+//! and the alerts use, and that their values are updated.
 
 use std::collections::BTreeSet;
 

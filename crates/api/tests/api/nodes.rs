@@ -145,8 +145,9 @@ impl TestNode {
     }
 }
 
-/// The cluster name of this test. On one host, only one cluster with the same name
-/// can bootstrap. The test harness gives each thread the name of its test.
+/// A cluster name that is unique to this test. This is needed because only one cluster
+/// with a given name can bootstrap on a host. The name is derived from the thread name,
+/// which the test harness sets to the name of the test.
 pub(crate) fn cluster() -> ClusterName {
     let mut hasher = DefaultHasher::new();
     std::thread::current().name().hash(&mut hasher);

@@ -1,5 +1,5 @@
-//! Pressing: clients that stop in the middle, do not read, or send too much do not
-//! disturb others.
+//! Pressing: tests that a misbehaving client does not affect other clients. Such a
+//! client stalls in the middle of a request, does not read, or sends too much.
 
 use dui_client::{Batch, Code, Operation, WriteOptions};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,5 +1,4 @@
-//! Querying: a program that uses one node answers a query that another node has
-//! sent.
+//! Querying: tests that a program on one node can answer a query from another node.
 
 use std::time::Duration;
 

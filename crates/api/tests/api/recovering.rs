@@ -1,4 +1,4 @@
-//! Recovering: decisions of an operator and backups over HTTP, and their errors.
+//! Recovering: tests the routes for recovery, backup and restore, and their errors.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Refusals: every invalid request gets a problem with a stable code.
+//! Refusals: tests that every invalid request gets an error response with a stable
+//! code.
 
 use axum::body::Body;
 use axum::http::Request;

@@ -1,4 +1,5 @@
-//! Strangers: a client without a token cannot take a node's memory over HTTP/2.
+//! Strangers: tests that a client without a token cannot use up a node's memory over
+//! HTTP/2.
 
 use std::net::SocketAddr;
 
@@ -44,7 +45,7 @@ fn frame(kind: u8, flags: u8, stream: u32, body: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), body].concat()
 }
 
-/// A client that never opens its window.
+/// A client that never increases its flow-control window.
 struct Stranger {
     socket: TcpStream,
     next_stream: u32,
@@ -64,8 +65,8 @@ impl Stranger {
         }
     }
 
-    /// Sends a GET, or a gRPC call with this body. If `ends` is false, the body has
-    /// no end.
+    /// Sends a GET, or a gRPC call with this body. If `ends` is false, the request stream
+    /// stays open.
     async fn ask(&mut self, path: &str, body: Option<&[u8]>, ends: bool) {
         let (method, content_type) = match body {
             Some(_) => ("POST", "application/grpc"),
@@ -126,7 +127,8 @@ impl Stranger {
 async fn a_stranger_that_keeps_many_requests_open_loses_its_connection() {
     let (ann, address) = guarded().await;
     let empty = Some(&[0_u8; 5][..]);
-    // With a window of one byte, the task of a request ends, but its answer stays.
+    // With a window of one byte, the task of a request finishes, but its response stays in
+    // memory.
     for (window, path, body, ends) in [
         (0, "/v1/self", None, true),
         (1, "/v1/self", None, true),
@@ -149,7 +151,8 @@ async fn a_stranger_that_keeps_many_requests_open_loses_its_connection() {
 async fn small_answers_that_a_known_client_does_not_read_count_in_the_budget() {
     let ann = TestNode::start("ann", &[]).await;
     let mut client = Stranger::connect(ann.settings.client_address, 1).await;
-    // Each request has ended before the next one begins. Only its answer stays.
+    // Each request has finished before the next one begins. Only its response stays in
+    // memory.
     for _ in 0..101 {
         client.ask("/v1/self", None, true).await;
         assert!(client.hears(DATA).await);
@@ -179,7 +182,7 @@ async fn a_large_login_takes_nothing_from_the_budget_of_other_clients() {
     let (ann, address) = guarded().await;
     let mut stranger = Stranger::connect(address, 0).await;
     let mut body = vec![0; 60_000];
-    // The message announces a mebibyte.
+    // The length prefix of the message announces one mebibyte.
     body[2] = 0x10;
     let path = "/etcdserverpb.Auth/Authenticate";
     stranger.ask(path, Some(&body), false).await;

@@ -13,7 +13,7 @@ use crate::nodes::{TestNode, answer, eventually};
 
 const HERE: [&str; 2] = ["127.0.0.1", "localhost"];
 
-/// Serves the client port of a node, as `dui run` does, and returns its number.
+/// Serves the client port of a node, as `dui run` does, and returns the port number.
 async fn port_of(app: &App) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();

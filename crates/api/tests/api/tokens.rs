@@ -1,5 +1,5 @@
-//! Tokens: what each token allows, for all routes, from every host, and with every
-//! name of the node.
+//! Tokens: tests what each token allows, for all routes, from every host, and with any
+//! host name for the node.
 
 use std::convert::Infallible;
 
@@ -14,7 +14,8 @@ use crate::nodes::{Answer, DEADLINE, TestNode, answer_to};
 
 const HOSTS: [&str; 2] = ["127.0.0.1:50000", "10.0.0.9:50000"];
 
-/// Creates a token for each role. Its name and its text are the name of the role.
+/// Creates a token for each role. The name of the role is both the token's name and its
+/// secret.
 pub(crate) fn tokens(roles: &[Role]) -> Tokens {
     let line = |role: &Role| {
         let word = role.as_str();
@@ -24,7 +25,8 @@ pub(crate) fn tokens(roles: &[Role]) -> Tokens {
     Tokens::parse(&lines.join("\n")).unwrap()
 }
 
-/// The answer of the client port to a request that uses the name of a service.
+/// Sends a request to the client port, with a service name in the `Host` header.
+/// Returns the response.
 async fn ask(node: &TestNode, method: &str, path: &str, token: &str, from: &str) -> Answer {
     let request = Request::builder()
         .method(method)

@@ -154,7 +154,8 @@ async fn a_watch_resumes_exactly_on_the_same_run_and_begins_anew_elsewhere() {
     let filter = WatchFilter::shared("");
     put(&ann.client, "a", "1").await;
     let mut watch = ann.client.watch(&filter, None).await.unwrap();
-    // The connection ends before `complete`, so the next one begins again.
+    // This id is from before `complete`, so a watch that resumes with it starts from the
+    // beginning.
     let early = next(&mut watch).await.id.unwrap();
     let mut again = ann.client.watch(&filter, Some(&early)).await.unwrap();
     let (held, id) = present(&mut again).await;

@@ -1,7 +1,7 @@
-//! Foreign: commands of similar programs, and the commands of dui that do the same.
+//! Foreign: maps commands of similar programs to the equivalent commands of dui.
 //!
-//! Users of Serf, Consul, etcd or Kubernetes may type the commands that they know. The error
-//! then names the right command.
+//! Users of Serf, Consul, etcd or Kubernetes may type the commands that they know. The
+//! error message then suggests the right command.
 
 use clap::error::{ContextKind, ContextValue};
 
@@ -46,7 +46,7 @@ pub(super) fn explained(mut error: clap::Error) -> clap::Error {
         _ => None,
     };
     if let Some((_, tip)) = tip {
-        // This suggests a command with a similar name, which would be the wrong one.
+        // Remove clap's own suggestion. It is a command with a similar name, which is wrong here.
         error.remove(ContextKind::SuggestedSubcommand);
         let tips = ContextValue::StyledStrs(vec![(*tip).into()]);
         error.insert(ContextKind::Suggested, tips);

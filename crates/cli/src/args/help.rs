@@ -1,6 +1,6 @@
 //! Help: groups the commands, and adds examples, variables and exit codes.
 //!
-//! The manual pages have the same texts.
+//! The manual pages have the same content.
 
 use clap::Command;
 

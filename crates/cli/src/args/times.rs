@@ -1,4 +1,4 @@
-//! Times: how a command shows times.
+//! Times: the flag that selects the time zone in which a command shows timestamps.
 
 use clap::Args;
 

@@ -1,4 +1,4 @@
-//! Values: reads values that several commands accept.
+//! Values: parsers for argument values that several commands accept.
 
 use std::error::Error;
 use std::str::FromStr;
@@ -9,7 +9,7 @@ use dui_client::{Ack, Role};
 
 use crate::time::parse_duration;
 
-/// Accepts one of these words. The completion of a shell offers them.
+/// Accepts one of these words. Shell completion offers them.
 pub(super) fn one_of<T>(words: &[&'static str]) -> ValueParser
 where
     T: FromStr<Err: Error + Send + Sync + 'static> + Clone + Send + Sync + 'static,

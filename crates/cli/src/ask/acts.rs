@@ -1,4 +1,4 @@
-//! Acts: `dui leave`, `forget` and `health`, which change or check a node.
+//! Acts: the commands `dui leave`, `forget` and `health`, which change or check a node.
 
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ fn report(outcome: &LeaveOutcome) -> Result<(), Failure> {
     Ok(Screen::stdout().print(&Text::line(text))?)
 }
 
-/// Removes a member for good.
+/// Removes a member permanently.
 pub(crate) async fn forget(args: ForgetArgs) -> Result<(), Failure> {
     let member = client(&args.ask)?.forget(&args.node, args.force).await?;
     let text = || {

@@ -1,4 +1,4 @@
-//! Client: connects a command with its node, and reads the input of the command.
+//! Client: connects a command to its node, and reads the input of the command.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -68,9 +68,8 @@ impl Target {
     }
 }
 
-/// Whether the addresses come from the variable `DUI_ADDR`. This variable is for
-/// all commands. So a context that the user has chosen for this command has
-/// priority.
+/// Whether the addresses come from the variable `DUI_ADDR`. This variable applies to
+/// all commands, so a context that the user chose for this command overrides it.
 fn is_variable(at: &Address) -> bool {
     let variable = std::env::var("DUI_ADDR");
     variable.is_ok_and(|text| text.split(',').eq(at.addr.iter().map(String::as_str)))
@@ -85,8 +84,8 @@ pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
         token,
     } = Target::of(ask)?;
     if addresses.is_empty() {
-        // Another port than the usual one may belong to another program, and that
-        // program must not get the token. So with a token, use only the usual port.
+        // A port other than the default port may belong to another program, which must
+        // not get the token. So with a token, use only the default port.
         addresses.push(match token {
             Some(_) => local::usual(),
             None => local::any(),
@@ -95,8 +94,8 @@ pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
     client_at(&addresses, &at, token)
 }
 
-/// Creates a client that can switch to another node of the same cluster. These are
-/// the nodes that the user has given, or else those of this host.
+/// Creates a client that can switch to another node of the same cluster. The client uses
+/// the nodes that the user has given. If there are none, it uses the nodes on this host.
 pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
     let first = client(ask)?;
     let Target {
@@ -151,8 +150,7 @@ pub(crate) fn client_at(
     token: Option<Secret>,
 ) -> Result<Client, Failure> {
     let client = Client::of(addresses)?.in_order();
-    // In a static binary, the C library cannot look up names. So use our own
-    // function.
+    // In a static binary, the C library cannot resolve host names. So use our own resolver.
     let client = client.with_names(|name| async move {
         let found = dui_node::addresses_of(&name).await;
         found.map_err(io::Error::other)

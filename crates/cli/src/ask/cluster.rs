@@ -6,7 +6,7 @@ use super::query::without_answer;
 use crate::table::{Cell, Layout, Table};
 use crate::text::{Paint, Text};
 
-/// The nodes with their own reports, and then the members that have not answered.
+/// Renders the status that each node reported, and then the members that did not answer.
 pub(super) fn picture(cluster: &ClusterStatus, layout: Layout) -> Text {
     let mut table = Table::new(&[
         "NAME", "ADDRESS", "STATE", "LEADER", "ALIVE", "ENTRIES", "VERSION",

@@ -17,7 +17,7 @@ use crate::table::{Cell, Record, Table};
 use crate::tenure::of_environment;
 use crate::text::Text;
 
-/// Writes a value if its conditions are true.
+/// Writes a value if the conditions in the flags are true.
 pub(super) async fn put(client: &Client, value: Vec<u8>, args: &PutArgs) -> Result<(), Failure> {
     let mut options = conditions(args.consistent.if_revision, args.consistent.guarded)?;
     if args.consistent.if_absent {
@@ -135,7 +135,7 @@ fn row(entry: &ConsistentEntry) -> Vec<Cell> {
     ]
 }
 
-/// Describes a change in one line. The line has a revision, and no time.
+/// Describes a change in one line. The line shows the revision, but no timestamp.
 pub(super) fn change(change: &ConsistentChange) -> String {
     let ConsistentChange { change, entry } = change;
     let (revision, key) = (entry.revision, &entry.key);

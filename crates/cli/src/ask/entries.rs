@@ -18,9 +18,8 @@ use crate::table::{Cell, Table};
 use crate::text::Text;
 use crate::time::{self, Clock};
 
-/// One byte more than the limit for consistent entries. The limit for shared
-/// entries is lower. So if a value is too large, the node refuses it and reports
-/// the right limit.
+/// One byte more than the size limit for consistent entries. The limit for shared entries is
+/// lower. So if a value is too large, the node refuses it and reports the limit that applies.
 const VALUE_BYTES_READ: u64 = (3 << 19) + 1;
 
 /// Writes a value.

@@ -121,12 +121,12 @@ fn line(event: &UserEvent, names: &Names, clock: &Clock) -> Text {
     ))
 }
 
-/// The end of the line for an event that was published before the node started.
+/// The suffix that marks an event that was published before the node started.
 pub(super) fn replayed(event: &UserEvent) -> &'static str {
     if event.replayed { "  (replayed)" } else { "" }
 }
 
-/// The payload as text. If it is not UTF-8, the number of its bytes.
+/// Returns the payload as a string, or its size in bytes if it is not UTF-8.
 pub(super) fn shown(payload: &Payload) -> String {
     match payload {
         Payload::Text(text) => text.clone(),

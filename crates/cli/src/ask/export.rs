@@ -1,8 +1,8 @@
 //! Export: `dui export` and `dui import` for shared entries, as lines of JSON.
 //!
-//! Each line has everything that is needed to write the entry. So `dui import` can
-//! also read the output of `dui list --json`. Entries in which nodes publish data
-//! about themselves are left out.
+//! Each line has everything that is needed to write the entry. `dui import` can also
+//! read the output of `dui list --json`. The export skips the entries in which nodes
+//! publish data about themselves.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
@@ -25,8 +25,8 @@ use crate::text::Text;
 /// The longest line that is read. A value has at most 1 MiB, and JSON needs at most
 /// six characters for each byte.
 const LINE_BYTES_MAX: u64 = 8 << 20;
-/// The highest number of entries in a request, and the highest number of bytes if
-/// it has several entries. A node accepts 1,000 entries and 8 MiB.
+/// The maximum number of entries in a request, and the maximum size of a request that
+/// has more than one entry. A node accepts 1,000 entries and 8 MiB.
 const BATCH_ENTRIES_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
@@ -107,7 +107,7 @@ pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
 
 fn parse(line: &[u8]) -> Result<Operation, String> {
     let entry: Exported = serde_json::from_slice(line).map_err(|error| {
-        // The error always says that it is in line 1, so remove this part.
+        // Each line is parsed separately, so the error always says "line 1". Remove that part.
         let text = error.to_string();
         let what = text.split(" at line ").next().unwrap_or_default();
         format!("{what}, at character {}", error.column())
@@ -120,8 +120,8 @@ fn parse(line: &[u8]) -> Result<Operation, String> {
     })
 }
 
-/// Finds what every node would refuse. A node would still write the later lines of the
-/// same request.
+/// Rejects an entry that every node would refuse. Without this check, a node would
+/// refuse the entry but still write the later lines of the same request.
 fn check(entry: &Exported) -> Result<(), String> {
     EntryKey::new(&entry.key).map_err(|problem| problem.to_string())?;
     if entry.value.as_bytes().len() > VALUE_BYTES_MAX {
@@ -143,7 +143,7 @@ fn check(entry: &Exported) -> Result<(), String> {
 struct Batch {
     client: Client,
     options: WriteOptions,
-    /// The writes, each with the number of its line.
+    /// The writes, each with its line number.
     writes: Vec<(u64, Operation)>,
     bytes: usize,
     progress: Progress,
@@ -189,7 +189,7 @@ impl Batch {
     }
 }
 
-/// Adds to an error how to continue. It does no harm to write an entry twice.
+/// Extends an error message with how to resume the import. Writing an entry twice is harmless.
 fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
     let text = format!(
         "{text}\nall lines before {line} are imported: when the cause is gone, go on with --from {line}"
@@ -197,7 +197,7 @@ fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
     Failure { code, text }
 }
 
-/// The number of entries so far, for terminals.
+/// Counts the entries so far, and shows the count on a terminal.
 #[derive(Default)]
 struct Progress {
     count: usize,
@@ -212,7 +212,7 @@ impl Progress {
         let shown = self.shown.get_or_insert(now);
         if now.duration_since(*shown) >= SHOW_EVERY && io::stderr().is_terminal() {
             *shown = now;
-            // If stderr is closed, nobody needs the number.
+            // Ignore the error: if stderr is closed, nobody needs the count.
             let _ = write!(io::stderr(), "\r\x1b[K{} entries", self.count);
         }
     }

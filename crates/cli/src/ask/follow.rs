@@ -1,10 +1,10 @@
 //! Following: reports each event of a cluster once, even if the watched node stops.
 //!
-//! When the watched node stops, the command watches another node. That node first
-//! sends its present state. Only the differences from the last known state are
-//! reported, and they are marked as replayed. User events and views of the time
-//! between the two watches are read in addition. For changes of consistent entries
-//! this is not needed, because they have the same numbers on all nodes.
+//! When the watched node stops, the command watches another node. That node first sends
+//! its current state. The command reports only the differences from the last known
+//! state, and marks them as replayed. It also fetches the user events and views that it
+//! missed between the two watches. Changes of consistent entries need none of this,
+//! because their revisions are the same on all nodes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -19,27 +19,27 @@ use super::told::Told;
 use crate::stderr;
 use crate::text::Text;
 
-/// How many ids of user events are remembered. A node keeps 1,024 events, so only
-/// these can be sent again.
+/// How many ids of user events are remembered. A node keeps only the latest 1,024
+/// events, so it cannot send older events again.
 const EVENTS_MAX: usize = 4_096;
 /// Time until the next attempt if no node answers.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// The events of any node that answers.
+/// A stream of events that switches to another node when the watched node stops.
 pub(super) struct Following {
     client: Client,
     wanted: WatchFilter,
     follow: Follow,
     memory: Memory,
     begun: bool,
-    /// Whether the next leader that the node sends is its present leader after a gap.
+    /// Whether the next leader event only repeats the node's current leader after a gap.
     leader_is_replayed: bool,
     ready: VecDeque<Told>,
 }
 
 impl Following {
-    /// Begins to watch. The watch always includes the members. Otherwise, the nodes
-    /// would not send their present state.
+    /// Begins to watch. The watch always includes member events, because otherwise the
+    /// nodes would not send their current state.
     pub(super) async fn start(client: Client, wanted: WatchFilter) -> Result<Self, Error> {
         let mut memory = Memory::default();
         for event in kept(&client, &wanted).await? {
@@ -61,7 +61,7 @@ impl Following {
     /// answers, this waits until one answers.
     ///
     /// # Errors
-    /// Why no node can be watched.
+    /// If no node can be watched.
     pub(super) async fn next(&mut self) -> Result<Told, Error> {
         let mut waiting = Waiting::default();
         loop {
@@ -82,7 +82,7 @@ impl Following {
             match event {
                 WatchEvent::Reset(list) => {
                     if let Err(error) = self.catch_up(id, list).await {
-                        // The next watch begins with the present state again.
+                        // Restart the watch, so that the node sends its current state again.
                         self.follow = self.client.follow(asked(&self.wanted));
                         return Err(error);
                     }
@@ -102,16 +102,16 @@ impl Following {
         }
     }
 
-    /// Reports what has changed in the present state, and what has happened before
-    /// it.
+    /// Reports how the node's current state differs from the known state. Also reports
+    /// the views and user events that were missed.
     async fn catch_up(&mut self, id: Option<String>, list: MemberList) -> Result<(), Error> {
         let events = kept(&self.client, &self.wanted).await?;
         let views = match &self.memory.view {
             Some((_, number)) => self.client.views(Some(*number)).await?.views,
             None => Vec::new(),
         };
-        // After this line nothing can fail. So every event that is stored is also
-        // reported.
+        // After this line nothing can fail. So every event that is stored in `memory`
+        // is also reported.
         let mut missed: Vec<WatchEvent> = Vec::new();
         if self.begun {
             missed.extend(self.memory.changes(&list));
@@ -153,7 +153,7 @@ impl Following {
             | WatchEvent::MemberFailed(_)
             | WatchEvent::MemberLeft(_)
             | WatchEvent::MemberForgotten(_) => self.wanted.members,
-            // After this event, another node is watched.
+            // Not reported: after this event, the watch switches to another node.
             WatchEvent::Leaving => false,
             // The node sends other events only if they are wanted.
             _ => true,
@@ -161,7 +161,7 @@ impl Following {
     }
 }
 
-/// The changes of consistent entries.
+/// A stream of the changes of consistent entries, which can switch to another node.
 pub(super) struct Agreed {
     follow: Follow,
     begun: bool,
@@ -179,7 +179,7 @@ impl Agreed {
         let mut waiting = Waiting::default();
         loop {
             match self.follow.next().await {
-                // After this event, another node is watched.
+                // Not reported: after this event, the watch switches to another node.
                 Ok(Watched {
                     event: WatchEvent::Leaving,
                     ..
@@ -199,7 +199,7 @@ impl Agreed {
     }
 }
 
-/// Whether the user knows that no node answers.
+/// Whether the user was already informed that no node answers.
 #[derive(Default)]
 struct Waiting(bool);
 
@@ -219,7 +219,7 @@ impl Waiting {
     }
 }
 
-/// The events that the node must send.
+/// The filter that is sent to the node: the wanted events, plus member events.
 fn asked(wanted: &WatchFilter) -> WatchFilter {
     WatchFilter {
         members: true,
@@ -227,7 +227,7 @@ fn asked(wanted: &WatchFilter) -> WatchFilter {
     }
 }
 
-/// The wanted user events that the node still keeps.
+/// Fetches the user events that match the filter and that the node still stores.
 async fn kept(client: &Client, wanted: &WatchFilter) -> Result<Vec<UserEvent>, Error> {
     match &wanted.events {
         EventFilter::None => Ok(Vec::new()),
@@ -236,15 +236,14 @@ async fn kept(client: &Client, wanted: &WatchFilter) -> Result<Vec<UserEvent>, E
     }
 }
 
-/// The news that the command has already reported. Another node may send the same
-/// news again.
+/// The state and the events that were already reported. Another node may send them again.
 #[derive(Debug, Default)]
 struct Memory {
     members: BTreeMap<String, Member>,
     leader: Option<Leader>,
-    /// The cluster and the number of the newest view.
+    /// The cluster id and the sequence number of the newest view.
     view: Option<(String, u64)>,
-    /// The timestamps and senders of user events. Together they are unique.
+    /// The timestamp and the sender of each user event. The pair identifies the event.
     events: BTreeSet<(u64, String)>,
 }
 
@@ -293,8 +292,7 @@ impl Memory {
         is_news
     }
 
-    /// The differences between the present members and the reported ones, as
-    /// events.
+    /// Compares the current members with the reported members. Returns the differences as events.
     fn changes(&self, present: &MemberList) -> Vec<WatchEvent> {
         let members = present.members.iter();
         let new = members.filter(|member| {
@@ -322,7 +320,7 @@ fn is_same(one: &Member, other: &Member) -> bool {
     what(one) == what(other) && one.address == other.address
 }
 
-/// The event that leads to the present state of a member.
+/// The event that reports the current state of a member.
 fn state_of(member: Member) -> WatchEvent {
     match member.state {
         MemberState::Alive => WatchEvent::MemberAlive(member),

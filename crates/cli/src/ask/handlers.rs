@@ -25,8 +25,7 @@ const QUEUE_MAX: usize = 64;
 /// The highest number of events for one command.
 const TOGETHER_MAX: usize = 10_000;
 
-/// Runs the command for each event, until there are no more events or this process
-/// must end.
+/// Runs the command for each event, until there are no more events or this process must exit.
 pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> {
     let mut signals = Signals::install(Children::Own)?;
     let source = tokio::select! {
@@ -72,7 +71,7 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
             }
         }
     }
-    // The task has closed the queue, so it has ended.
+    // The reading task has closed the queue, so this task has finished.
     match reading.await {
         Ok(ended) => ended.map_err(Failure::from),
         Err(error) => Err(Failure::failed(format!("the watch has ended: {error}"))),
@@ -127,7 +126,7 @@ fn described(events: &[Told]) -> String {
 /// Runs a command, and logs its failure.
 async fn tell_end(job: Job, what: String, mut ending: watch::Receiver<bool>) {
     let cancelled = async {
-        // An error means that the sender is gone, because the process is ending.
+        // An error means that the sender was dropped, because the process is exiting.
         let _ = ending.wait_for(|ending| *ending).await;
     };
     let told = match job.run(cancelled).await {

@@ -1,5 +1,5 @@
-//! Held: `dui lock` and `dui elect` run a command while this process has a lock or
-//! leads.
+//! Held: `dui lock` and `dui elect`. They run a command while this process holds a lock
+//! or leads an election.
 
 use std::fs::read_to_string;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use crate::signals::{Children, Signals};
 use crate::tenure::Task;
 use crate::text::Text;
 
-/// How long to wait until a lock is released. If no node answers, the lock ends
-/// together with its lease.
+/// The timeout for releasing a lock. If no node answers, the lock is released when its
+/// lease expires.
 const RELEASE_MAX: Duration = Duration::from_secs(2);
-/// The shortest time to live of a lease. The managers use it instead of a shorter one.
+/// The minimum TTL of a lease. The managers raise a shorter TTL to this value.
 const TTL_MIN: Duration = Duration::from_secs(2);
 
 /// Waits for a lock, and then runs the command. Returns the exit code of the
@@ -60,7 +60,7 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
 }
 
 /// Refuses `dui lock NAME -- $COMMAND` if the variable is empty. Otherwise, a script
-/// would keep the lock for ever.
+/// would keep the lock forever.
 fn check_command(args: &HoldArgs) -> Result<(), Failure> {
     let last = std::env::args_os().next_back();
     if args.command.is_empty() && last.is_some_and(|last| last == "--") {

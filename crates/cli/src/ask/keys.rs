@@ -1,10 +1,9 @@
 //! Keys: `dui keys` shows which cluster keys the members have, and which step is
 //! safe now.
 //!
-//! To change the key of a cluster takes three steps: add the new key on all nodes,
-//! make it the first key on all nodes, and remove the old key from all nodes. The
-//! command cannot know which key is the new one. So it shows for each key which
-//! step is safe, and the operator decides.
+//! Key rotation takes three steps: add the new key on all nodes, make it the first key on
+//! all nodes, and remove the old key from all nodes. The command cannot know which key is
+//! the new one. So it shows for each key which step is safe, and the operator decides.
 
 use dui_client::{KeyList, KeyUse, MemberKeys, MemberState};
 
@@ -15,7 +14,7 @@ use crate::screen::Screen;
 use crate::table::{Cell, Layout, Table};
 use crate::text::Text;
 
-/// The highest number of names in one sentence.
+/// The maximum number of member names that one sentence of advice lists.
 const NAMES_MAX: usize = 5;
 
 /// Shows the keys of all members by their fingerprints.
@@ -78,7 +77,7 @@ fn is_live(member: &MemberKeys) -> bool {
     matches!(member.state, MemberState::Alive | MemberState::Suspect)
 }
 
-/// Which step is safe for one of several keys.
+/// Describes which step is safe for one key, in a cluster that has several keys.
 fn about(list: &KeyList, of: &KeyUse) -> String {
     let named = |ids: &[String]| {
         let members = list.members.iter();
@@ -110,8 +109,8 @@ fn about(list: &KeyList, of: &KeyUse) -> String {
     }
 }
 
-/// What to do about a member that is not alive. `None` if it could come back with
-/// its keys, even after the next step.
+/// Advice about a member that has failed or left. Returns `None` if the member's keys
+/// would still let it rejoin after the next rotation step.
 fn missed(list: &KeyList, member: &MemberKeys) -> Option<String> {
     if is_live(member) || list.keys.is_empty() {
         return None;

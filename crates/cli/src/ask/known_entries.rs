@@ -1,8 +1,9 @@
 //! Known entries: the shared entries that a watch has reported.
 //!
-//! After a gap, a node sends all of its present entries again. It says nothing about
-//! entries that were removed during the gap. So the watch compares: it reports only
-//! the entries that differ, and then those that are missing.
+//! After a gap in the watch, a node sends all of its current entries again. It sends
+//! nothing about entries that were removed during the gap. So the watch compares the
+//! node's entries with the known entries. It reports only the entries that differ, and
+//! then reports the missing entries as deleted.
 //!
 //! A node that has just started may still be getting the entries from other nodes. So a
 //! missing entry counts as deleted only after [`MISSING_MAX`].
@@ -15,7 +16,7 @@ use tokio::time::Instant;
 
 use super::told::Told;
 
-/// How long the watch waits for missing entries. Each one that arrives restarts this time.
+/// How long the watch waits for missing entries. The timer restarts whenever one arrives.
 const MISSING_MAX: Duration = Duration::from_secs(3);
 
 /// The entries that were reported, by key. Their values are not stored.
@@ -24,8 +25,8 @@ pub(super) struct KnownEntries {
     entries: BTreeMap<String, Entry>,
     /// The entries that the node has not sent again since the last gap.
     missing: BTreeMap<String, Entry>,
-    /// Since when the watch waits for the next missing entry. `None` while the node sends
-    /// its present entries.
+    /// When the wait for the next missing entry began. `None` while the node is still
+    /// sending its current entries.
     waits_since: Option<Instant>,
     /// Whether `complete` was reported.
     was_complete: bool,
@@ -44,7 +45,7 @@ impl KnownEntries {
             WatchEvent::Reset(_) => {
                 self.missing.append(&mut self.entries);
                 self.waits_since = None;
-                // The changes of members during the gap are separate events.
+                // Member changes during the gap are reported as separate events.
                 !told.replayed
             }
             WatchEvent::SharedChanged(change) => {
@@ -88,8 +89,8 @@ impl KnownEntries {
     }
 }
 
-/// The event for an entry that was removed during a gap. The write that removed it is
-/// unknown, so the event has the last known version, and the present time.
+/// The event for an entry that was removed during a gap. The write that removed the
+/// entry is unknown, so the event has the last known version and the current time.
 fn deleted(entry: Entry, now_ms: u64) -> Told {
     let at = rfc3339(now_ms);
     Told {

@@ -1,4 +1,4 @@
-//! Lease: `dui lease` creates, renews, ends and lists leases of consistent entries.
+//! Lease: `dui lease` creates, renews, revokes and lists leases of consistent entries.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::time;
 /// Time until the next attempt if no node answers.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// Grants, renews, ends or lists leases.
+/// Grants, renews, revokes or lists leases.
 pub(crate) async fn lease(command: LeaseCommand) -> Result<(), Failure> {
     match command {
         LeaseCommand::Grant(args) => grant(args).await,
@@ -30,7 +30,7 @@ async fn grant(args: GrantArgs) -> Result<(), Failure> {
     print(&lease, args.json)
 }
 
-/// Renews a lease regularly: each time when a third of its time has passed.
+/// Renews a lease whenever a third of its TTL has passed.
 async fn keep_alive(args: KeepAliveArgs) -> Result<(), Failure> {
     let client = client_of_any(&args.ask).await?;
     let mut ends = Instant::now();
@@ -46,7 +46,7 @@ async fn keep_alive(args: KeepAliveArgs) -> Result<(), Failure> {
     }
 }
 
-/// Tries to renew a lease until it has ended.
+/// Renews a lease. Retries after temporary errors until the lease expires at `ends`.
 async fn renewed(client: &Client, id: &str, ends: Instant) -> Result<Lease, Error> {
     loop {
         match client.keep_alive(id).await {

@@ -25,8 +25,8 @@ pub(crate) async fn members(args: MembersArgs) -> Result<(), Failure> {
         ..WatchFilter::default()
     };
     let mut watch = client.watch(&filter, None).await?;
-    // Ages and round-trip times change without an event. Only on a terminal, the
-    // list is shown again for them.
+    // Ages and round-trip times change without an event. On a terminal, redraw the list
+    // every second to update them.
     let refresh = Duration::from_secs(if screen.terminal { 1 } else { 86_400 });
     loop {
         let change = tokio::time::timeout(refresh, watch.next()).await;

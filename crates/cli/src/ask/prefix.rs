@@ -1,5 +1,4 @@
-//! Prefix: `dui get` and `dui delete` for all entries whose keys begin with the
-//! same text.
+//! Prefix: `dui get` and `dui delete` for all entries whose keys have a given prefix.
 
 use dui_client::{Client, Code, Error, Operation, WriteOptions};
 
@@ -9,7 +8,7 @@ use crate::table::Record;
 use crate::text::Text;
 
 /// Nodes publish data about themselves in entries with this prefix. `dui delete`
-/// removes such entries only if the user's prefix also begins with this text.
+/// removes such entries only if the user's prefix also begins with this string.
 const OF_NODES: &str = "dui/";
 /// The highest number of operations in one request.
 const BATCH_MAX: usize = 1_000;
@@ -38,7 +37,7 @@ pub(super) async fn get(client: &Client, prefix: &str, as_json: bool) -> Result<
     Ok(screen.print(&record.render(screen.layout()))?)
 }
 
-/// Deletes all entries that exist when the command starts.
+/// Deletes all entries with this prefix that exist when the command starts.
 pub(super) async fn delete(
     client: &Client,
     prefix: &str,
@@ -74,7 +73,7 @@ pub(super) async fn delete(
                     let text = format!("{deleted} entries are deleted, and others are not: {why}");
                     return Err(Failure::failed(text));
                 }
-                // This is impossible, because a node always returns one of the two.
+                // This cannot happen: a node always returns either `written` or `problem`.
                 (None, None) => {}
             }
         }

@@ -1,5 +1,5 @@
-//! Recover: `dui recover`, `backup` and `restore`. An operator repairs a cluster,
-//! or copies what its managers have agreed on.
+//! Recover: `dui recover`, `backup` and `restore`. With these commands, an operator
+//! repairs a cluster, or copies the replicated state of the managers.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::Path;
@@ -104,7 +104,7 @@ fn ask(what: &str, yes: bool) -> Result<(), Failure> {
     }
 }
 
-/// Saves what the managers have agreed on.
+/// Saves the replicated state of the managers.
 pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
     let screen = Screen::stdout();
     let to_stdout = args.file.as_os_str() == "-";
@@ -132,8 +132,8 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
     Ok(screen.print(&text)?)
 }
 
-/// Saves a backup to this file. Returns a text that describes what the backup contains, and
-/// what it does not contain.
+/// Saves a backup to this file. Returns a message that describes what the backup
+/// contains, and what it does not contain.
 async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
     let file = path.display();
     let failed = |error: io::Error| {

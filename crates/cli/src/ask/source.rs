@@ -16,7 +16,7 @@ use crate::failure::Failure;
 
 /// The events that the flags select.
 pub(super) struct Source {
-    /// A separate task reads the events, because reading an event must not be interrupted.
+    /// A separate task reads the events, because a read is not cancellation safe.
     events: mpsc::Receiver<Result<Told, Error>>,
     entries: KnownEntries,
     deleted: VecDeque<Told>,
@@ -41,10 +41,10 @@ impl Source {
         })
     }
 
-    /// Waits for the next event. `None` if the only watched node has left.
+    /// Waits for the next event. Returns `None` if only one node is watched and it has left.
     ///
     /// # Errors
-    /// Why there are no more events.
+    /// If the watch cannot continue.
     pub(super) async fn next(&mut self) -> Result<Option<Told>, Error> {
         loop {
             if let Some(told) = self.deleted.pop_front() {

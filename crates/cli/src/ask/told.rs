@@ -1,4 +1,4 @@
-//! Told: an event in the form that the commands for watching use.
+//! Told: an event that `dui watch` reports, with its id and its `replayed` flag.
 
 use dui_client::WatchEvent;
 use serde_json::{Value, json};
@@ -8,13 +8,12 @@ use serde_json::{Value, json};
 pub(super) struct Told {
     pub(super) id: Option<String>,
     pub(super) event: WatchEvent,
-    /// Whether the event is from a time in which no node was watched, or from
-    /// before the watch began.
+    /// Whether the event happened while no node was watched, or before the watch began.
     pub(super) replayed: bool,
 }
 
 impl Told {
-    /// The kind of the event, as nodes name it.
+    /// The kind of the event. Nodes use the same strings.
     pub(super) fn kind(&self) -> &'static str {
         match &self.event {
             WatchEvent::Reset(_) => "reset",
@@ -53,7 +52,7 @@ impl Told {
         }
     }
 
-    /// The event as JSON: `{"id", "event", "data"}`. Nodes use the same names.
+    /// The event as JSON: `{"id", "event", "data"}`. Nodes use the same field names.
     /// Replayed events also have `"replayed": true`.
     pub(super) fn json(&self) -> Value {
         let data = match &self.event {

@@ -10,7 +10,7 @@ use crate::failure::{FAILED, Failure};
 use crate::screen::Screen;
 use crate::text::Text;
 
-/// The largest file that is read. The limit of a node is lower.
+/// The maximum size of the input file. A node's own limit for a transaction is lower.
 const BYTES_MAX: u64 = 8 << 20;
 
 /// Carries out a transaction. The exit code is 1 if a condition is false.
@@ -34,8 +34,8 @@ fn parse(bytes: &[u8]) -> Result<Txn, String> {
     txn_text::parse(text)
 }
 
-/// Says whether the conditions were true. Then there is a line with the result of
-/// each operation.
+/// Formats the result. The first line says whether the conditions were true. The
+/// results of the operations follow.
 fn for_people(done: &TxnResult) -> Text {
     let TxnResult {
         succeeded,

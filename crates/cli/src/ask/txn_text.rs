@@ -10,13 +10,13 @@
 //! del key
 //! ```
 //!
-//! The first part has the conditions. An empty line ends each part. The second part
-//! has the operations if all conditions are true. The third part has the operations
-//! if a condition is false.
+//! A transaction has three parts, and an empty line ends each part. The first part has
+//! the conditions. The second part has the operations that run if all conditions are
+//! true. The third part has the operations that run if a condition is false.
 
 use dui_client::{Compare, Comparison, Txn, TxnOperation};
 
-/// Reads a transaction. An empty text is a transaction without operations.
+/// Parses a transaction. An empty string is a transaction without operations.
 pub(super) fn parse(text: &str) -> Result<Txn, String> {
     let mut txn = Txn::default();
     let mut part = 0;
@@ -141,10 +141,9 @@ fn words(mut rest: &str) -> Result<Vec<Word>, String> {
     }
 }
 
-/// Reads the text in double quotes at the beginning. Also returns the text after
-/// it.
+/// Parses the double-quoted string at the beginning of `text`. Also returns the rest of `text`.
 fn quoted(text: &str) -> Option<(String, &str)> {
-    // Go and JSON have the same escapes, except for those that mean a single byte.
+    // etcdctl uses Go's escapes. JSON has the same escapes, except those for a single byte.
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<String>();
     let quoted = values.next()?.ok()?;
     Some((quoted, &text[values.byte_offset()..]))

@@ -15,7 +15,7 @@ pub(super) fn show(value: &[u8]) -> Result<(), Failure> {
     Ok(screen.write(value)?)
 }
 
-/// The beginning of a value.
+/// The first characters of a value, for use in a table or in one line.
 pub(super) fn shown(value: &EntryValue) -> String {
     const CHARS_MAX: usize = 40;
     match value {

@@ -27,7 +27,7 @@ pub(crate) async fn views(args: ViewsArgs) -> Result<(), Failure> {
     let (mut shown, mut names) = (Shown::default(), Names::default());
     let mut begun = false;
     while let Some(watched) = watch.next().await {
-        // After one of these events, views may be missing.
+        // Only these two events indicate that there may be new views.
         if !matches!(
             watched?.event,
             WatchEvent::Reset(_) | WatchEvent::ViewChanged(_)
@@ -53,8 +53,8 @@ pub(crate) async fn views(args: ViewsArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The cluster and the number of the newest view that was shown. Each cluster has
-/// its own numbers.
+/// The cluster id and the sequence number of the newest view that was shown. Each
+/// cluster numbers its views separately.
 #[derive(Default)]
 struct Shown(Option<(String, u64)>);
 
@@ -97,7 +97,7 @@ fn line(view: &View, names: &Names) -> Text {
     ))
 }
 
-/// Describes the difference to the view before, such as `+ann -bo(failed)`.
+/// Describes the difference from the previous view, such as `+ann -bo(failed)`.
 pub(super) fn change(view: &View, names: &Names) -> String {
     let joined = view.joined.iter().map(|it| format!("+{}", it.name));
     let left = view

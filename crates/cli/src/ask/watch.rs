@@ -36,7 +36,7 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Stores the names of members. A view has only the ids of members that are gone.
+/// Stores the names of members. A view lists members that failed or left only by their ids.
 fn learn(names: &mut Names, event: &WatchEvent) {
     match event {
         WatchEvent::Reset(list) => list
@@ -54,7 +54,7 @@ fn for_people(event: &WatchEvent, names: &Names, clock: &Clock) -> Text {
         let since = clock.show(&member.since);
         format!("{since}  {what:<9}  {}  {}", member.name, member.address)
     };
-    // Events of the managers have no time, so show the present time.
+    // Events from the managers have no timestamp, so show the current time.
     let now = |what: &str| Text::line(format!("{}  {what}", clock.present()));
     match event {
         WatchEvent::Reset(list) => list

@@ -1,4 +1,4 @@
-//! Arguments: those that only `dui bench` has.
+//! Arguments: the flags that only `dui bench` has.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,8 +11,8 @@ use crate::time::parse_duration;
 
 /// The largest value of an entry.
 const VALUE_BYTES_MAX: usize = 1 << 20;
-/// The highest number of bytes in all values. Every node stores all of them, and
-/// has 256 MiB for entries by default.
+/// The maximum total size of all values. Every node stores all values, and by default a
+/// node has 256 MiB for entries.
 const ENTRIES_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug, Args)]

@@ -18,13 +18,13 @@ pub(super) const PREFIX: &str = "bench/key-";
 /// How many operations, and how many bytes of values, fit into a batch of shared entries.
 /// The limit for the whole batch is 8 MiB.
 const BATCH_MAX: (usize, usize) = (1_000, 4 << 20);
-/// The same for a transaction. The limit for the whole transaction is 1.5 MiB.
+/// The same two limits for a transaction. The limit for the whole transaction is 1.5 MiB.
 const TXN_MAX: (usize, usize) = (128, 1 << 20);
-/// How often a request is tried. A node may still be busy after the measurement.
+/// The maximum number of attempts per request. A node may still be busy after the measurement.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The keys with the numbers from 0 on.
+/// The `count` keys of the benchmark, numbered from 0.
 pub(super) struct Keys<'a> {
     pub(super) client: &'a Client,
     pub(super) count: u32,

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// Longer latencies are counted as this one.
+/// Longer latencies are clamped to this value.
 const LONGEST: Duration = Duration::from_secs(86_400);
 
-/// Short latencies are counted exactly, in microseconds. Of longer ones, only the
-/// first digits count.
+/// A histogram of latencies. Short latencies are recorded exactly, in microseconds.
+/// Longer latencies are rounded to a fixed number of significant digits.
 #[derive(Clone, Debug)]
 pub(super) struct Latencies(Histogram<u64>);
 
 impl Latencies {
-    /// Creates an empty histogram with this precision. Each further digit takes ten
-    /// times as much memory. With 3 digits, it is 200 KiB.
+    /// Creates an empty histogram with this many significant digits. Each additional
+    /// digit takes ten times as much memory. With 3 digits, the histogram takes 200 KiB.
     pub(super) fn new(digits: u8) -> Self {
         let longest = LONGEST.as_micros() as u64;
         let counts = Histogram::new_with_bounds(1, longest, digits);
@@ -34,8 +34,8 @@ impl Latencies {
         self.0.is_empty()
     }
 
-    /// The latency in ms below which each of these parts of all requests is. The
-    /// parts must be ascending. 1.0 returns the longest latency.
+    /// Returns the latency in ms at each quantile in `parts`. The quantiles must be in
+    /// ascending order. The quantile 1.0 is the longest latency.
     pub(super) fn quantiles_ms<const N: usize>(&self, parts: [f64; N]) -> [f64; N] {
         let mut found = self.0.value_at_quantiles(parts);
         parts.map(|_| found.next().unwrap_or_default() as f64 / 1_000.0)

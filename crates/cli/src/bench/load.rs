@@ -104,7 +104,7 @@ impl Load {
         }
     }
 
-    /// Waits until a request is due. `None` at the end.
+    /// Waits until the next request is due. Returns `None` when the benchmark is over.
     async fn next(&self) -> Option<Next> {
         if let Some(due) = &self.due {
             due.acquire().await.ok()?.forget();
@@ -128,9 +128,9 @@ impl Load {
         state.course.take(now)
     }
 
-    /// Adds a permit when a request is due. This is a separate thread, because the
-    /// timers of the runtime are up to two milliseconds late. Most answers take
-    /// less time than that.
+    /// Adds a permit whenever a request is due. This runs in a separate thread, because
+    /// the timers of the async runtime fire up to two milliseconds late. Most responses
+    /// take less time than that.
     fn keep(&self, pace: Pace) {
         // By default, the system adds up to 50 µs to each wait.
         let _ = prctl::set_timerslack(1);
@@ -164,7 +164,7 @@ impl Load {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code can panic in the middle of a change, so the data is valid.
+        // No code panics in the middle of a change, so a poisoned mutex still has valid data.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -41,7 +41,7 @@ impl Mix {
         self.weights.iter().copied().map(u32::from).sum()
     }
 
-    /// The kind that belongs to this number, which is below [`Self::total`].
+    /// Maps a number below [`Self::total`] to a kind, in proportion to the weights.
     pub(super) fn kind(&self, part: u32) -> Kind {
         let mut end = 0;
         let mut kinds = Kind::ALL.into_iter().zip(&self.weights);

@@ -38,12 +38,12 @@ pub(super) enum Length {
 pub(super) struct Pace {
     /// Requests per second.
     pub(super) rate: u32,
-    /// How many requests are due at the same time. The system cannot wait for less
-    /// than some microseconds, so a high rate needs groups.
+    /// How many requests are due at the same time. A thread cannot sleep for less than
+    /// a few microseconds, so a high rate needs batches.
     pub(super) batch: u32,
 }
 
-/// How many such groups there are per second, at most.
+/// The maximum number of batches per second.
 const BATCHES_PER_SECOND_MAX: u32 = 5_000;
 
 impl Pace {
@@ -52,7 +52,7 @@ impl Pace {
         Self { rate, batch }
     }
 
-    /// When this request is due. The time counts from the beginning of the run.
+    /// When the request with this sequence number is due, measured from the start of the run.
     pub(super) fn due(self, number: u64) -> Duration {
         let (rate, batch) = (u64::from(self.rate), u64::from(self.batch));
         let first = number - number % batch;
@@ -73,8 +73,8 @@ pub(super) struct Next {
     pub(super) at: Option<Duration>,
 }
 
-/// Returns the requests of a plan, one after another. They are the same in each
-/// run. All times count from the beginning of the run.
+/// Generates the requests of a plan, one after another. The sequence is the same in
+/// each run. All times are measured from the start of the run.
 #[derive(Debug)]
 pub(super) struct Course {
     plan: Plan,
@@ -85,8 +85,8 @@ pub(super) struct Course {
     measured: u64,
 }
 
-/// How late a request can be sent after the end. Later requests are not sent,
-/// because there may be any number of them.
+/// How long after the end of the run an overdue request can still be sent. After that,
+/// no request is sent, because the backlog can be arbitrarily large.
 const LATE_MAX: Duration = Duration::from_millis(100);
 
 impl Course {
@@ -109,19 +109,19 @@ impl Course {
         self.end = Some(self.end.map_or(now, |end| end.min(now)));
     }
 
-    /// The next request to send. `None` at the end.
+    /// Returns the next request to send, or `None` when the run is over.
     pub(super) fn take(&mut self, now: Duration) -> Option<Next> {
         let due = self.plan.pace.map_or(now, |pace| pace.due(self.taken));
         let in_time = self.end.is_none_or(|end| now < end + LATE_MAX);
         (in_time && self.is_planned(due)).then(|| self.next(due))
     }
 
-    /// After the run: the next request that was due but not sent, because all
-    /// clients were busy. These requests must be counted, too. Otherwise, the
-    /// longest waits would be missing in the results.
+    /// Returns the next request that was due but not sent, because all clients were
+    /// busy. Call this after the run. These requests must be counted, too. Otherwise,
+    /// the longest waits would be missing from the results.
     pub(super) fn take_unsent(&mut self) -> Option<Next> {
         let due = self.plan.pace?.due(self.taken);
-        // If the plan has not ended, all requests were sent.
+        // Without an end time, the run stopped only after all requests were sent.
         (self.end.is_some() && self.is_planned(due)).then(|| self.next(due))
     }
 
@@ -206,7 +206,7 @@ mod tests {
         assert_eq!(fast.due(200), Duration::from_micros(200));
         // These are the requests of a whole day.
         assert_eq!(fast.due(86_400_000_000), SECOND * 86_400);
-        // The last group of a second also has some requests of the next second.
+        // The last batch of one second also contains requests of the next second.
         let odd = Pace::new(5_001);
         assert_eq!(odd.due(5_001), odd.due(5_000));
         assert!(odd.due(5_002) > SECOND);

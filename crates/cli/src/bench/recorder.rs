@@ -1,9 +1,8 @@
 //! Recorder: counts the results of requests.
 //!
-//! A latency counts if the node has carried out the request, or if the request has
-//! reached its time limit. Without the second kind, the results would be better
-//! than the node really is. If a request was refused at once, its latency does not
-//! count.
+//! The latency of a request is recorded if the node executed the request, or if the
+//! request timed out. Without the timeouts, the node would look faster than it is. If a
+//! request was refused at once, its latency is not recorded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -115,8 +114,8 @@ impl Recorder {
     }
 }
 
-/// A stable word for the reason. It is the code of the API, or another word if the
-/// request had no answer.
+/// A stable identifier for the cause of an error. It is the error code of the API. If
+/// the request got no response, it is a word such as `timeout`.
 fn code(error: &Error) -> &str {
     error.code().unwrap_or(match error {
         Error::Timeout { .. } => "timeout",

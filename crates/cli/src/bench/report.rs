@@ -14,15 +14,14 @@ pub(super) struct Report<'a> {
     pub(super) load: &'a LoadArgs,
     /// Whether the requests used consistent entries.
     pub(super) is_consistent: bool,
-    /// The address of the node that was used at the end.
+    /// The address of the node that the client was using when the run ended.
     pub(super) address: &'a str,
     /// How long the measurement took.
     pub(super) time: Duration,
     pub(super) recorder: &'a Recorder,
 }
 
-/// The last columns of the table. Each shows the latency below which this part of
-/// all requests is.
+/// The latency quantiles that the last columns of the table show.
 const QUANTILES: [f64; 5] = [0.5, 0.9, 0.99, 0.999, 1.0];
 
 impl Report<'_> {
@@ -130,7 +129,7 @@ impl Report<'_> {
         })
     }
 
-    /// Describes what the table does not show.
+    /// Notes for below the table: missing values, unsent requests and failures.
     fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         let Recorder {

@@ -1,7 +1,6 @@
 //! SVG: draws a plot of latencies over time.
 //!
-//! Latencies can be below a millisecond, or take seconds. So their axis is
-//! logarithmic.
+//! Latencies range from less than a millisecond to seconds. So the latency axis is logarithmic.
 
 use std::fmt::Write;
 
@@ -13,10 +12,10 @@ const LEFT: f64 = 70.0;
 const RIGHT: f64 = 110.0;
 const TOP: f64 = 40.0;
 const BOTTOM: f64 = 50.0;
-/// The highest number of marks on the time axis.
+/// The maximum number of ticks on the time axis.
 const MARKS_MAX: f64 = 10.0;
 
-/// A curve: its name, its colour, and the value of a point that it shows.
+/// A curve: its name, its colour, and a function that selects its value from a point.
 type Curve = (&'static str, &'static str, fn(&Point) -> f64);
 
 /// People who are colour-blind can also distinguish these colours (Okabe and Ito).
@@ -59,8 +58,8 @@ pub(super) fn plot(title: &str, seconds: f64, points: &[Point]) -> String {
     svg
 }
 
-/// The axes. The time axis begins at 0. The other one is between two powers of ten,
-/// in ms.
+/// The two axes. The time axis goes from 0 to `seconds`. The latency axis goes from
+/// `10^from` ms to `10^to` ms.
 struct Frame {
     seconds: f64,
     from: i32,
@@ -132,7 +131,7 @@ impl Frame {
     }
 }
 
-/// The number of seconds between two marks: 1, 2 or 5 times a power of ten.
+/// The number of seconds between two ticks: 1, 2 or 5 times a power of ten.
 fn step(seconds: f64) -> f64 {
     let least = seconds / MARKS_MAX;
     let power = 10f64.powf(least.log10().floor());

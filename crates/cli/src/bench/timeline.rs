@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use super::latencies::Latencies;
 
-/// The first length of a slice.
+/// The initial length of a time slice.
 const SLICE: Duration = Duration::from_millis(100);
-/// The highest number of slices. If a run needs more, each two slices are combined
-/// to one. So a run can take any time.
+/// The maximum number of slices. If a run needs more, neighbouring slices are merged in
+/// pairs. So a run can have any length.
 const SLICES_MAX: u32 = 200;
 
-/// The slices of a run. Each has the latencies of the requests that were due in its
-/// time.
+/// The time slices of a run. Each slice has the latencies of the requests that were due
+/// during that slice.
 #[derive(Debug)]
 pub(super) struct Timeline {
     slice: Duration,

@@ -56,7 +56,7 @@ pub(crate) fn context(command: ContextCommand) -> Result<(), Failure> {
     Ok(screen.print(&Text::line(told))?)
 }
 
-/// The names of all contexts. The list is empty if their file cannot be used.
+/// The names of all contexts. The list is empty if the contexts file cannot be used.
 pub(crate) fn names() -> Vec<String> {
     let contexts = place().and_then(|path| Contexts::load(&path).ok());
     let contexts = contexts.unwrap_or_default().contexts;

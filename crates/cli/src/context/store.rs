@@ -1,8 +1,8 @@
 //! Store: reads and writes the file with the contexts of a user.
 //!
-//! The file contains no tokens, only the paths of their files. But if other users
-//! could change it, they could let a command send its token to their own host. So
-//! the file is refused if other users can write it.
+//! The file contains no tokens, only the paths of token files. But if other users could
+//! change the file, they could make a command send its token to their own host. So the
+//! file is refused if other users can write it.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -73,7 +73,7 @@ pub(super) fn place() -> Option<PathBuf> {
 }
 
 impl Contexts {
-    /// Reads the contexts from this file. If it does not exist, there are none.
+    /// Reads the contexts from this file. If the file does not exist, there are no contexts.
     pub(super) fn load(path: &Path) -> Result<Self, Failure> {
         let name = path.display();
         let failed = |error| {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-/// The highest number of changes. etcd accepts 128 operations in a transaction, and
-/// one of them writes the note.
+/// The maximum number of changes. etcd accepts 128 operations in a transaction, and one
+/// operation is needed to write the migration's progress note.
 const CHANGES_MAX: usize = 127;
-/// The highest number of bytes in a batch, as base64. etcd accepts 1.5 MiB, without
-/// base64.
+/// The maximum size of a batch in bytes, with the values encoded as base64. etcd
+/// accepts 1.5 MiB of decoded data.
 const BYTES_MAX: usize = 1 << 20;
 
 /// Changes of different keys. A change without a value deletes the key.
@@ -17,8 +17,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// Adds a change. If the batch already has a change of this key, that one is
-    /// replaced.
+    /// Adds a change. It replaces any earlier change of the same key in this batch.
     pub(super) fn add(&mut self, key: Vec<u8>, value: Option<String>) {
         self.bytes += size(&key, value.as_deref());
         self.changes.insert(key, value);

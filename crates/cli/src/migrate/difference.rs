@@ -1,9 +1,8 @@
-//! Difference: finds the changes after which one side has the same entries as the
-//! other.
+//! Difference: finds the changes that make the entries of the destination equal to
+//! those of the source.
 //!
-//! Both sides list their entries, sorted by key. So all changes are found by
-//! reading both lists once. Entries that are the same on both sides need no write.
-//! So a copy that was interrupted continues quickly.
+//! Both sides list their entries, sorted by key. So one pass over both lists finds all changes.
+//! Entries that are the same on both sides need no write. So an interrupted copy resumes quickly.
 
 use std::collections::VecDeque;
 
@@ -11,14 +10,14 @@ use dui_client::Error;
 
 use super::side::{Entry, Side};
 
-/// How many entries the first request reads. It is also the limit for all later
-/// requests, because the size of the entries is not known before.
+/// How many entries the first request reads. The number is small, because the size of
+/// the entries is not known yet. Later requests read up to `MOST` entries.
 const FIRST: usize = 32;
 const MOST: usize = 10_000;
-/// How many bytes one request should read. The estimate uses the size of the
-/// entries that were read last. The gateway of etcd 3.4 cannot send more than 4 MiB. For
-/// each request, that version looks at all keys from the first requested one to the end,
-/// and writes have to wait meanwhile. So there should be few requests.
+/// How many bytes one request should read. The number of entries is estimated from the
+/// entry sizes in the previous page. The gateway of etcd 3.4 cannot send more than 4
+/// MiB. For each request, etcd 3.4 scans all keys from the first requested key to the
+/// end of the range, and writes have to wait meanwhile. So there should be few requests.
 const PAGE_BYTES: usize = 3 << 20;
 /// The gRPC code `RESOURCE_EXHAUSTED`: the answer would be too large.
 const TOO_LARGE: i32 = 8;
@@ -42,7 +41,7 @@ pub(super) struct Difference<'a> {
     hasher: blake3::Hasher,
 }
 
-/// A change that the second side needs. Without a value, it deletes the key.
+/// A change that the destination needs. Without a value, it deletes the key.
 pub(super) type Change = (Vec<u8>, Option<String>);
 
 impl<'a> Entries<'a> {
@@ -84,8 +83,8 @@ pub(super) async fn has_entries(side: &Side) -> Result<bool, Error> {
 }
 
 impl<'a> Difference<'a> {
-    /// Compares the entries of two sides. Each side has a revision, and 0 means the
-    /// newest one.
+    /// Compares the entries of two sides. Each side is read at the given revision,
+    /// where 0 means the newest revision.
     pub(super) fn new((from, at): (&'a Side, i64), (to, then): (&'a Side, i64)) -> Self {
         Self {
             from: Entries::new(from, at),
@@ -95,8 +94,7 @@ impl<'a> Difference<'a> {
         }
     }
 
-    /// The next change that the second side needs. `None` if both sides have the
-    /// same entries now.
+    /// The next change that the destination needs. Returns `None` if no more changes are needed.
     pub(super) async fn next(&mut self) -> Result<Option<Change>, Error> {
         loop {
             let there = self.to.peek().await?;
@@ -124,8 +122,7 @@ impl<'a> Difference<'a> {
         }
     }
 
-    /// The hash of all entries of the first side. It is only complete after the
-    /// last change.
+    /// The hash of all entries of the source. It is complete only after `next` has returned `None`.
     pub(super) fn hash(&self) -> String {
         self.hasher.finalize().to_hex().to_string()
     }

@@ -1,14 +1,14 @@
-//! Migrate: moves the entries of etcd to a cluster of dui, or back. Programs can
-//! continue to write for most of the time.
+//! Migrate: moves the entries of etcd to a dui cluster, or back. Programs can continue
+//! to write during most of the migration.
 //!
 //! ```text
 //!   copy ─▶ follow the changes ─▶ the programs pause ─▶ the rest ─▶ they go on at the other side
 //!                                                                └▶ compare both
 //! ```
 //!
-//! Each transaction also writes a note to the new side. The note has the revision
-//! up to which all changes are copied. So the command can be interrupted at any
-//! moment. When it starts again, it continues from this revision.
+//! Each transaction also writes a progress marker, the *note*, to the new side. The
+//! note has the revision up to which all changes are copied. So the command can be
+//! interrupted at any moment. When it starts again, it continues from this revision.
 
 mod batch;
 mod difference;
@@ -48,7 +48,7 @@ struct Migration {
     from: Side,
     to: Side,
     note: Note,
-    /// The revision of the last note on the new side.
+    /// The revision at which the last note was written on the new side.
     noted: Option<i64>,
     as_json: bool,
 }
@@ -120,7 +120,8 @@ impl Migration {
         };
         let cluster = from.header().await?.cluster_id;
         if to.header().await?.cluster_id == cluster {
-            // Each note of the migration would be a new change, which needs a new note.
+            // Each write of the note would be a new change to copy, so the migration
+            // would loop forever.
             return Err(Failure::usage(
                 "both addresses lead to the same cluster: pass the address of etcd, and with \
                  --addr the address of a node",
@@ -150,9 +151,9 @@ impl Migration {
             from: cluster,
             revision,
         };
-        // After this write, earlier migrations cannot write to the new side any
-        // more. If this migration is interrupted, the next start finds the note. It
-        // shows that a migration has written the entries.
+        // After this write, earlier migrations can no longer write to the new side. If
+        // this migration is interrupted, the next start finds the note. The note shows
+        // that the existing entries were written by a migration.
         let mut noted = None;
         to.write(&Batch::default(), Some(&note), &mut noted).await?;
         Ok(Self {
@@ -214,8 +215,9 @@ impl Migration {
         })
     }
 
-    /// Copies the changes since the copy of all entries, until at most [`STEPS_MAX`] are
-    /// missing. Returns whether some of them are no longer stored on the old side.
+    /// Copies the changes that were made since the full copy, until the new side is at
+    /// most [`STEPS_MAX`] revisions behind. Returns `true` if the old side has
+    /// compacted some of these changes.
     async fn catch_up(&mut self) -> Result<bool, Error> {
         loop {
             let last = self.from.header().await?.revision;
@@ -229,8 +231,8 @@ impl Migration {
         }
     }
 
-    /// Copies each new change, until this command is stopped. Returns whether some of the
-    /// changes are no longer stored on the old side.
+    /// Copies each new change, until this command is stopped. Returns `true` if the old
+    /// side has compacted some of the changes.
     async fn follow(&mut self, signals: &mut Signals) -> Result<bool, Failure> {
         tokio::select! {
             compacted = self.apply_all(None) => return Ok(compacted?),
@@ -242,14 +244,13 @@ impl Migration {
         Ok(rest.map_err(|_| Failure::failed(late))??)
     }
 
-    /// Copies all changes, or only those up to the revision `last`. If a watch
-    /// fails, another one is opened. Returns whether some of the changes are no longer
-    /// stored on the old side.
+    /// Copies all changes, or only those up to the revision `last`. If the watch fails, it
+    /// is opened again. Returns `true` if the old side has compacted some of the changes.
     async fn apply_all(&mut self, last: Option<i64>) -> Result<bool, Error> {
         while last.is_none_or(|last| self.note.revision < last) {
             match self.apply(last).await {
                 Ok(true) => return Ok(true),
-                // Nothing is left.
+                // All changes up to `last` are copied.
                 Ok(false) if last.is_some_and(|last| self.note.revision >= last) => {}
                 Err(error) if !error.may_pass() => return Err(error),
                 Ok(false) | Err(_) => sleep(PAUSE).await,
@@ -258,8 +259,8 @@ impl Migration {
         Ok(false)
     }
 
-    /// Copies the next changes, at most up to the revision `last`. Returns whether
-    /// some of them are no longer stored on the old side.
+    /// Opens one watch and copies its changes, at most up to the revision `last`.
+    /// Returns `true` if the old side has compacted some of the changes.
     async fn apply(&mut self, last: Option<i64>) -> Result<bool, Error> {
         let mut watch = self.from.watch(self.note.revision + 1).await?;
         let mut next = None;
@@ -277,8 +278,8 @@ impl Migration {
                 Some(Told::Compacted) => return Ok(true),
                 None => return Ok(false),
             };
-            // Add the changes that have arrived since then. A transaction with many
-            // changes takes little more time than one with a single change.
+            // Also add the changes that have already arrived. A transaction with many
+            // changes is only slightly slower than a transaction with one change.
             while steps.len() < STEPS_MAX
                 && let Ok(more) = timeout(Duration::ZERO, watch.next()).await
             {
@@ -297,7 +298,7 @@ impl Migration {
         Ok(false)
     }
 
-    /// Writes the changes of whole revisions. Each transaction has as many as fit.
+    /// Writes the changes of whole revisions. Each transaction holds as many revisions as fit.
     async fn write(&mut self, steps: Vec<Step>) -> Result<(), Error> {
         let mut batch = Batch::default();
         // Set `self.note` only after the entries are written, because this future
@@ -339,8 +340,8 @@ impl Migration {
             revision,
             to_revision,
         })?;
-        // A program may have written to the old side since then. Then this change
-        // is missing on the new side.
+        // Use the newest revision of the old side. If a program wrote there after the
+        // last copied change, that write is missing on the new side.
         let now = self.from.header().await?.revision;
         let mut difference = Difference::new((&self.from, now), (&self.to, to_revision));
         let mut differ = 0_u64;
@@ -396,8 +397,8 @@ struct Step {
     changes: Vec<Changed>,
 }
 
-/// Groups changes by their revisions. `last` is the newest revision. Perhaps it has
-/// changed only keys that are not copied.
+/// Groups changes by their revisions. `last` is the newest revision that the watch
+/// reported. This revision may have changed only keys that are not copied.
 fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for change in changes {
@@ -437,9 +438,8 @@ mod tests {
 
     const STORED: &str = r#"{"header":{"revision":"9"},"succeeded":true}"#;
 
-    /// A migration between two sides that are the same store. This store gives these
-    /// answers, one after the other. It can report changes only in fragments, because its
-    /// gateway refuses large messages.
+    /// A migration whose two sides are the same fake store. The store sends `answers` in order. It
+    /// refuses a watch that does not allow fragments, like a gateway that refuses large messages.
     fn migration<const N: usize>(answers: [&'static str; N]) -> Migration {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
@@ -488,7 +488,8 @@ mod tests {
         String::from_utf8(body).unwrap()
     }
 
-    /// Otherwise a store that ends each watch at once gets thousands of requests a second.
+    /// Without the pause, a store that closes each watch at once would get thousands of
+    /// requests a second.
     #[tokio::test]
     async fn a_watch_that_ends_before_the_last_change_is_opened_again_after_a_pause() {
         let change = r#"{"result":{"events":[{"kv":{"key":"YQ==","mod_revision":"2"}}]}}"#;

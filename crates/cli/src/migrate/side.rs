@@ -1,5 +1,5 @@
-//! Side: a store of entries, which is etcd or a cluster of dui. Both have the same
-//! JSON gateway.
+//! Side: the source or the destination of a migration. A side is either etcd or a dui
+//! cluster. Both have the same JSON gateway.
 
 use std::time::Duration;
 
@@ -13,14 +13,13 @@ use tokio::time::{Instant, sleep};
 
 use super::batch::Batch;
 
-/// The beginning of all keys for the notes of migrations. These keys are never
-/// copied.
+/// The prefix of the keys that store the notes of migrations. These keys are never copied.
 const NOTES: &str = "dui/migration/";
 /// The gRPC code `FAILED_PRECONDITION`.
 const REFUSED: i32 = 9;
-/// Time until the next attempt, after an error that may disappear.
+/// The retry delay after a transient error.
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
-/// How long a request is repeated. A change of the leader takes less time.
+/// How long a request is retried. A leader change takes less time.
 const REPEAT_MAX: Duration = Duration::from_secs(10);
 
 /// One of the two stores. Keys without the prefix are ignored.
@@ -30,7 +29,7 @@ pub(super) struct Side {
     prefix: String,
     /// The name of the store in messages.
     pub(super) name: &'static str,
-    /// A random number. It is in all notes that this process writes.
+    /// A random id for this process. All notes that this process writes contain it.
     by: u64,
 }
 
@@ -41,21 +40,20 @@ pub(super) struct Entry {
     pub(super) value: String,
 }
 
-/// The note of a migration. It says where the entries come from, and which changes
-/// are copied.
+/// The progress marker of a migration. It says where the entries come from, and which
+/// changes are already copied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Note {
     /// The id of the cluster from which the entries come.
     pub(super) from: String,
-    /// All changes up to this revision are copied. 0: not all entries are copied
-    /// yet.
+    /// All changes up to this revision are copied. 0 means that the full copy is not complete yet.
     pub(super) revision: i64,
 }
 
 /// A note, in the form in which it is stored.
 #[derive(Serialize, Deserialize)]
 struct Signed {
-    /// The number of the process that has written the note.
+    /// The random id of the process that wrote the note.
     #[serde(default)]
     by: u64,
     #[serde(flatten)]
@@ -118,7 +116,7 @@ pub(super) struct Page {
     pub(super) bytes: usize,
 }
 
-/// A change of one key. Without a value, the key was deleted, or now has a lease.
+/// A change of one key. If `value` is `None`, the key was deleted or now has a lease.
 pub(super) struct Changed {
     pub(super) revision: i64,
     pub(super) key: Vec<u8>,
@@ -129,14 +127,14 @@ pub(super) struct Changed {
 pub(super) struct Watch {
     messages: Messages,
     prefix: String,
-    /// The first changes of a revision, if the others have not arrived yet.
+    /// The first changes of a revision whose remaining changes have not arrived yet.
     incomplete: Vec<Event>,
 }
 
 /// A report of a watch.
 pub(super) enum Told {
-    /// The changes up to this revision. 0: there are no changes. Changes of keys
-    /// without the prefix are left out.
+    /// Some changes, and the revision up to which they are complete. The revision is 0
+    /// if there are no changes. Changes of keys without the prefix are left out.
     Changes(Vec<Changed>, i64),
     /// The next changes are no longer stored.
     Compacted,
@@ -151,11 +149,10 @@ struct Watched {
 struct Events {
     #[serde(default)]
     canceled: bool,
-    /// If the watch needs older revisions than are stored: the first one that is
-    /// stored.
+    /// The oldest stored revision. It is set only if the watch needs compacted revisions.
     #[serde(default, deserialize_with = "number")]
     compact_revision: i64,
-    /// Whether the next message belongs together with this one.
+    /// Whether this message is a fragment that the next message continues.
     #[serde(default)]
     fragment: bool,
     #[serde(default)]
@@ -195,9 +192,9 @@ impl Side {
         Ok(self.range(&request).await?.count)
     }
 
-    /// Reads entries at this revision, beginning with this key. 0 means the newest
-    /// revision. Entries with a lease are left out, because the programs that renew
-    /// the lease will write them again.
+    /// Reads a page of entries at `revision`, beginning with the key `from`. Revision 0
+    /// means the newest revision. Entries with a lease are left out, because the
+    /// programs that renew the lease will write them again.
     pub(super) async fn page(
         &self,
         from: &[u8],
@@ -236,12 +233,11 @@ impl Side {
         Ok(signed.map(|signed| signed.note))
     }
 
-    /// Writes changes and a note in one revision. Without a note, removes the
-    /// earlier one.
+    /// Writes changes and a note in one revision. If `note` is `None`, deletes the stored note.
     ///
-    /// `noted` is the revision of the last note. If the stored note has another
-    /// revision, nothing is written. Otherwise, an old request that arrives late,
-    /// or an earlier migration, could undo newer changes.
+    /// `noted` is the revision at which the last note was written. If the stored note
+    /// has another revision, nothing is written. Without this check, a delayed request
+    /// or an earlier migration could undo newer changes.
     pub(super) async fn write(
         &self,
         batch: &Batch,
@@ -275,7 +271,7 @@ impl Side {
                 // An earlier attempt has already removed the note, but its answer
                 // was lost.
                 None if note.is_none() => return Ok(()),
-                // The last write has stored this note, but its answer was lost.
+                // An earlier write of this process stored this note, but its response was lost.
                 Some(there) if there.signed().is_some_and(|signed| signed.by == by) => {
                     *noted = Some(there.mod_revision);
                 }
@@ -296,10 +292,10 @@ impl Side {
 
     /// Watches all keys, beginning with the changes of this revision.
     pub(super) async fn watch(&self, revision: i64) -> Result<Watch, Error> {
-        // Each revision changes at least one key. So if the watch reports all keys,
-        // it reports every revision. After a break, etcd sends a thousand revisions
-        // together. Without fragments, such a message can be larger than its gateway
-        // and this client accept.
+        // Each revision changes at least one key. So a watch on all keys reports every
+        // revision. When a watch catches up after an interruption, etcd sends a
+        // thousand revisions in one message. Without fragments, such a message can be
+        // too large for etcd's gateway and for this client.
         let create = json!({
             "key": encoded([0]), "range_end": encoded([0]), "start_revision": revision,
             "fragment": true,
@@ -316,8 +312,8 @@ impl Side {
         self.ask("kv/range", request).await
     }
 
-    /// Sends a request, and sends it again after an error that may disappear, such as a
-    /// change of the leader. All requests of a migration can be repeated.
+    /// Sends a request, and retries it after a transient error, such as a leader
+    /// change. All requests of a migration are safe to retry.
     async fn ask<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -387,7 +383,7 @@ impl Watch {
 }
 
 impl Written {
-    /// If nothing was written, this is the note that is stored.
+    /// The stored note. The response has it only if the transaction wrote nothing.
     fn there(self) -> Option<Kv> {
         let mut found = self.responses.into_iter();
         let found = found.find_map(|found| found.response_range)?;
@@ -436,7 +432,7 @@ fn encoded(bytes: impl AsRef<[u8]>) -> String {
     STANDARD.encode(bytes)
 }
 
-/// Reads a 64-bit number. The gateway writes such numbers as text.
+/// Reads a 64-bit integer. The gateway encodes such integers as strings.
 fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
     let text = String::deserialize(from)?;
     text.parse().map_err(serde::de::Error::custom)

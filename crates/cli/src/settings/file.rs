@@ -1,8 +1,8 @@
-//! File: reads settings from a TOML file. Every error names its line.
+//! File: reads settings from a TOML file. Every error message includes the line number.
 //!
-//! The file has no sections. Its keys are the names of the flags, without dashes.
-//! This module checks the TOML type of each value, and converts the value to the
-//! text that a flag would have. Another module reads this text.
+//! The file has no sections. Its keys are the names of the flags, without the leading
+//! dashes. This module checks the TOML type of each value, and converts the value to
+//! the string that a flag would have. Another module parses this string.
 
 use std::fs::File;
 use std::io::Read;
@@ -23,14 +23,14 @@ const FILE_BYTES_MAX: u64 = 256 * 1024;
 pub(super) struct Line {
     pub(super) name: &'static str,
     pub(super) text: String,
-    /// The number of the line. The first line has the number 1.
+    /// The line number, counted from 1.
     pub(super) line: usize,
 }
 
 /// Reads the file at `path`.
 ///
 /// # Errors
-/// All errors in the file. Each names the path, the line and the remedy.
+/// All errors in the file. Each error includes the path, the line and the remedy.
 pub(super) fn read(path: &Path) -> Result<Vec<Line>, Vec<String>> {
     let text = contents(path).map_err(|problem| {
         vec![format!(
@@ -95,7 +95,7 @@ fn parse(text: &str) -> Result<Vec<Line>, Vec<(usize, String)>> {
     }
 }
 
-/// The text that a flag would have. `None` if the TOML type is wrong.
+/// Converts a TOML value to the string that a flag would have. `None` if the type is wrong.
 fn text_of(shape: Shape, value: &DeValue<'_>) -> Option<String> {
     match (shape, value) {
         (Shape::Text | Shape::List, DeValue::String(text)) => Some(text.clone().into_owned()),

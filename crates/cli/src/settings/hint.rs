@@ -1,16 +1,14 @@
-//! Hint: names the variables that have the same effect as the flags in an error
-//! message.
+//! Hint: if an error message mentions flags, suggests the equivalent environment variables.
 //!
-//! A container usually gets its settings in variables. For example, the image sets
-//! `DUI_BIND`. So a message that only names flags does not help the users of
-//! containers.
+//! A container usually gets its settings from environment variables. For example, the image sets
+//! `DUI_BIND`. So a message that mentions only flags does not help the users of containers.
 
 use super::source::Source;
 use super::table::{Setting, Settings, TABLE};
 use super::value::Shape;
 
-/// The variables for the flags in `problem`, in the form for `docker run`. `None`
-/// if the message names no flag, or if no variable sets the address of this node.
+/// The variables for the flags in `problem`, written as arguments for `docker run`. Returns
+/// `None` if the message mentions no flag, or if the bind address does not come from a variable.
 pub(crate) fn as_variables(settings: &Settings, problem: &str) -> Option<String> {
     if !matches!(settings.bind.source, Source::Environment(_)) {
         return None;

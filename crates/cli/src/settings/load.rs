@@ -25,7 +25,7 @@ use super::{file, unknown};
 pub(crate) struct Flags(BTreeMap<&'static str, String>);
 
 impl Flags {
-    /// Defines only the flags that this command line contains.
+    /// Adds to `command` only the flags that appear in `typed`.
     pub(crate) fn augment_with_typed(command: clap::Command, typed: &[OsString]) -> clap::Command {
         let typed = typed
             .iter()
@@ -49,8 +49,8 @@ impl clap::FromArgMatches for Flags {
 
     fn update_from_arg_matches(&mut self, matches: &clap::ArgMatches) -> Result<(), clap::Error> {
         for setting in TABLE {
-            // A flag that was not typed might not be defined. Then this returns an
-            // error.
+            // A flag that the user did not type might not be defined. In that case,
+            // `try_get_many` returns an error.
             let typed = matches.try_get_many::<String>(setting.name);
             if let Ok(Some(texts)) = typed {
                 let texts: Vec<&str> = texts.map(String::as_str).collect();
@@ -117,16 +117,16 @@ fn argument(setting: &'static Setting) -> clap::Arg {
 pub(crate) struct Loaded {
     pub(crate) settings: Settings,
     pub(super) raw: Raw,
-    /// The cluster keys from `DUI_KEY`. `None` if a flag names a key file.
+    /// The cluster keys from `DUI_KEY`. `None` if the flag `--key-file` is set.
     pub(crate) key: Option<Zeroizing<String>>,
-    /// Variables whose names look like settings, but are not. Each has a remedy.
+    /// Variables that look like settings but are unknown, each with a remedy.
     pub(crate) unknown: Vec<(String, String)>,
 }
 
 /// Reads all settings from the flags, the variables of this process, and a file.
 ///
-/// `cli` creates the definition of the whole command line. Its variables are known,
-/// too.
+/// `cli` creates the definition of the whole command line. The variables in that
+/// definition are not reported as unknown.
 ///
 /// # Errors
 /// The same as for [`load`].

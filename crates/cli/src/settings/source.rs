@@ -1,4 +1,4 @@
-//! Source: the place from which the value of a setting comes.
+//! Source: where the value of a setting comes from (a flag, a variable, the file or the default).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -44,7 +44,7 @@ impl<T> Sourced<T> {
     }
 }
 
-/// The values of all settings, still as text.
+/// The values of all settings, as unparsed strings.
 pub(super) struct Raw(pub(super) BTreeMap<&'static str, (String, Source)>);
 
 impl Raw {
@@ -74,7 +74,7 @@ impl Raw {
         }
     }
 
-    /// The text of a setting, and the place from which it comes.
+    /// The unparsed value of a setting, and its source.
     pub(super) fn text(&self, name: &str) -> (&str, &Source) {
         let (text, source) = &self.0[name];
         (text, source)

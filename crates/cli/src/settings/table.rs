@@ -25,9 +25,9 @@ pub(crate) struct Setting {
     pub(super) help: &'static str,
     pub(super) shape: Shape,
     pub(super) expected: &'static str,
-    /// All valid words. Empty if other values are possible, too.
+    /// The list of allowed values. Empty if the setting is not limited to a fixed list.
     pub(super) words: &'static [&'static str],
-    /// Checks whether a text is a valid value.
+    /// Checks whether a string is a valid value.
     pub(super) check: fn(&str) -> Result<(), String>,
 }
 

@@ -7,8 +7,8 @@ use std::ffi::OsString;
 
 use super::table::TABLE;
 
-/// Variables with secrets. They are not in the table, because a command prints the
-/// table.
+/// Variables with secrets. They are not in the table of settings, because
+/// `--print-config` prints all settings in that table.
 const SECRETS: [&str; 2] = ["DUI_KEY", "DUI_TOKEN"];
 
 /// Variables that `dui lock` and `dui elect` set for their commands.
@@ -25,8 +25,8 @@ pub(super) fn nearest(written: &str) -> Option<&'static str> {
         .map(|(_, name)| name)
 }
 
-/// Finds variables `DUI_…` that no command reads. Each has a remedy. `cli` creates
-/// the definition of the whole command line.
+/// Finds the `DUI_…` variables that no command reads. Returns each variable with a
+/// remedy. `cli` creates the definition of the whole command line.
 pub(super) fn variables(
     cli: fn() -> clap::Command,
     all: impl IntoIterator<Item = (OsString, OsString)>,

@@ -1,8 +1,8 @@
-//! Value: reads the values of settings from text.
+//! Value: parses the values of settings from strings.
 //!
-//! Flags, variables and the file use the same functions. So `8s` has the same
-//! meaning everywhere. In the file, a value also has a TOML type ([`Shape`]), which
-//! is checked before.
+//! Flags, variables and the file use the same functions. So `8s` has the same meaning
+//! everywhere. In the file, a value also has a TOML type ([`Shape`]), which is checked
+//! before the value is parsed.
 
 use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ pub(crate) enum Shape {
     Text,
     Number,
     Switch,
-    /// An array of texts, or one text with commas.
+    /// An array of strings, or one comma-separated string.
     List,
 }
 
@@ -28,13 +28,13 @@ pub(crate) trait Value: Sized {
     const SHAPE: Shape = Shape::Text;
     /// Describes a valid value, for error messages.
     const EXPECTED: &'static str;
-    /// All valid words. Empty if other values are possible, too.
+    /// The list of allowed values. Empty if the type is not limited to a fixed list.
     const WORDS: &'static [&'static str] = &[];
 
     /// Reads a value.
     ///
     /// # Errors
-    /// What is wrong with the text. The message does not name the setting.
+    /// If the string is not valid. The message does not include the name of the setting.
     fn parse(text: &str) -> Result<Self, String>;
 }
 
@@ -143,8 +143,8 @@ impl Value for Size {
     }
 }
 
-/// The memory limit for the consistent entries, in bytes. Tests of clients need a
-/// small one.
+/// The memory limit for the consistent entries, in bytes. It can be very small, because
+/// tests of clients need that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Quota(pub(crate) u64);
 
@@ -182,7 +182,7 @@ impl Value for Expected {
     }
 }
 
-/// How many requests are allowed, in a second or at the same time.
+/// A limit on requests: either per second, or concurrent requests.
 impl Value for NonZeroU32 {
     const SHAPE: Shape = Shape::Number;
     const EXPECTED: &'static str = "a whole number from 1 to 1000000";
@@ -212,7 +212,7 @@ impl Value for Voters {
     }
 }
 
-/// The number of a port. With 0, the kernel chooses one.
+/// A port number. With 0, the kernel chooses the port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PortNumber(pub(crate) u16);
 
@@ -234,7 +234,7 @@ impl Value for PortNumber {
     }
 }
 
-/// The number of a port that several nodes share. So the kernel cannot choose it.
+/// A port number that several nodes share. It cannot be 0, because the kernel must not choose it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SharedPort(pub(crate) NonZeroU16);
 
@@ -289,12 +289,12 @@ one_of!(
     or "trace" => LogLevel::TRACE
 );
 
-/// How the alarm for a full quota ends.
+/// How the alarm for a full quota is cleared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AlarmClears {
-    /// The alarm ends when there is free space again.
+    /// The alarm clears when there is free space again.
     Auto,
-    /// A client has to end the alarm.
+    /// A client has to clear the alarm.
     Manual,
 }
 
@@ -305,13 +305,13 @@ one_of!(AlarmClears: "auto" => AlarmClears::Auto, or "manual" => AlarmClears::Ma
 pub(crate) enum Compaction {
     /// The leader removes it by itself.
     Auto,
-    /// It is removed only when a client wants that.
+    /// History is removed only when a client requests a compaction.
     Off,
 }
 
 one_of!(Compaction: "auto" => Compaction::Auto, or "off" => Compaction::Off);
 
-/// The place to bind. It is converted to an address later.
+/// The value of `--bind`. It is resolved to an IP address later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BindAddress(pub(crate) Place);
 
@@ -320,8 +320,8 @@ impl Value for BindAddress {
 
     fn parse(text: &str) -> Result<Self, String> {
         match text.parse() {
-            // This is ALTIFNAMSIZ without the final zero. An interface can have
-            // such long names in addition to its normal name.
+            // 127 is ALTIFNAMSIZ without the final NUL byte. In addition to its normal
+            // name, an interface can have alternative names of this length.
             Ok(Place::Named(name)) if name.len() > 127 => Err(unlike(Self::EXPECTED, text)),
             Ok(place) => Ok(Self(place)),
             Err(_) => Err(unlike(Self::EXPECTED, text)),
@@ -329,7 +329,7 @@ impl Value for BindAddress {
     }
 }
 
-/// The place to advertise. It is converted to an address later.
+/// The value of `--advertise`. It is resolved to an IP address later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AdvertiseAddress(pub(crate) Place);
 

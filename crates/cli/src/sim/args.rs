@@ -1,4 +1,4 @@
-//! Arguments: those of `dui sim`, and the simulation that they describe.
+//! Arguments: the flags of `dui sim`, and the simulation that they describe.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -123,7 +123,7 @@ pub(super) enum Scheme {
     Memberlist,
 }
 
-/// A part in percent, such as `5` or `0.1`.
+/// A percentage, such as `5` or `0.1`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Percent {
     ppm: u32,
@@ -150,7 +150,7 @@ impl fmt::Display for Percent {
     }
 }
 
-/// One delay for all packets, such as `1ms`, or two limits, such as `1ms..20ms`.
+/// A fixed delay for all packets, such as `1ms`, or a range, such as `1ms..20ms`.
 #[derive(Clone, Copy, Debug)]
 struct Delay(Latency);
 

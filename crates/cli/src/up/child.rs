@@ -17,11 +17,11 @@ use crate::failure::Failure;
 pub(super) enum Event {
     /// The node is ready.
     Ready { index: usize, ready: Box<Ready> },
-    /// The node sees other members than before, or another leader.
+    /// The node's member list or its leader has changed.
     Changed,
     /// The node has logged an error.
     Error { index: usize, line: String },
-    /// The process has ended. `None` if a signal has killed it.
+    /// The process has exited. `status` is `None` if a signal killed the process.
     Exited { index: usize, status: Option<i32> },
 }
 
@@ -74,8 +74,8 @@ impl Child {
             .stderr(Stdio::piped())
             .process_group(0)
             .kill_on_drop(true);
-        // These settings, such as a port, are meant for one node. Remove them,
-        // because here they would apply to all nodes.
+        // Remove the `DUI_*` variables. A setting such as a port is meant for one node,
+        // but here all nodes would inherit it.
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("DUI_") {
                 command.env_remove(name);
@@ -89,7 +89,7 @@ impl Child {
                 listen(index, stderr, &report).await;
             }
             let status = process.wait().await.ok().and_then(|status| status.code());
-            // This fails only if this process is also ending.
+            // This fails only if this process is also exiting.
             let _ = report.send(Event::Exited { index, status }).await;
         });
         Ok(Self {
@@ -125,7 +125,7 @@ impl Child {
     }
 }
 
-/// Reads the log of the node until it ends.
+/// Reads the log of the node until EOF.
 async fn listen(index: usize, stderr: ChildStderr, report: &mpsc::Sender<Event>) {
     let mut lines = BufReader::new(stderr).lines();
     while let Ok(Some(text)) = lines.next_line().await {
@@ -151,7 +151,7 @@ async fn listen(index: usize, stderr: ChildStderr, report: &mpsc::Sender<Event>)
                 index,
                 line: line.reason.unwrap_or(line.event),
             },
-            // This is not a log line, but an error of the command line or a panic.
+            // This is not a JSON log line. It is a command-line error or a panic message.
             Err(_) => Event::Error { index, line: text },
         };
         if report.send(event).await.is_err() {
@@ -177,8 +177,8 @@ async fn follow(client: Client, report: mpsc::Sender<Event>) {
     }
 }
 
-/// Creates a client with a short time limit, so that the picture does not wait for
-/// a stopped node.
+/// Creates a client with a short timeout, so that the display does not wait for a node
+/// that is suspended.
 fn quick_client(address: &str) -> Option<Client> {
     let client = Client::new(address).ok()?;
     Some(client.with_timeout(Duration::from_millis(500)))

@@ -1,8 +1,7 @@
 //! Up: `dui up` starts a cluster on this machine, to try dui.
 //!
-//! Each node is a separate process, so that users can kill it. When this process
-//! must stop, all nodes leave and end. The picture shows the answer of one node, as
-//! every client would get it.
+//! Each node is a separate process, so that users can kill it. When this process must stop, all
+//! nodes leave and exit. The display shows the member list of one node, as any client would get it.
 
 mod child;
 
@@ -22,10 +21,10 @@ use crate::stderr;
 use crate::text::{Paint, Text};
 use child::{Child, Event};
 
-/// When a node's process has ended, this process learns of it within this time.
+/// The longest time that this process needs to notice that a node's process has exited.
 const EXIT_KNOWN_MAX: Duration = Duration::from_millis(20);
-/// How long to wait until all nodes have left. It is a little longer than their own
-/// time limit.
+/// How long to wait until all nodes have left. It is a little longer than the nodes'
+/// own leave timeout.
 const LEAVE_MAX: Duration = Duration::from_secs(12);
 /// How long to wait until the last line is written.
 const LAST_LINE_MAX: Duration = Duration::from_secs(1);
@@ -77,7 +76,7 @@ struct Cluster {
     shown: Option<Summary>,
 }
 
-/// The data that decide whether to print a new picture. Ages are ignored.
+/// The state that is compared to decide whether to print the table again. Ages are ignored.
 #[derive(PartialEq, Eq)]
 struct Summary {
     states: Vec<(String, MemberState)>,
@@ -200,7 +199,8 @@ impl Cluster {
 
     /// Lets all nodes leave, and waits for that. Returns the exit code.
     async fn leave(&mut self, events: &mut mpsc::Receiver<Event>) -> u8 {
-        // The other members learn that a node was killed before this process does.
+        // The other members notice a killed node earlier than this process. So first
+        // wait briefly for exit events.
         let exits = async {
             while let Some(event) = events.recv().await {
                 self.handle(event);
@@ -244,7 +244,7 @@ impl Cluster {
     }
 }
 
-/// Writes to stdout. If nobody reads it, only this function waits.
+/// Writes to stdout in another thread. If nobody reads stdout, only this function waits.
 async fn print(text: String) -> io::Result<()> {
     let written = spawn_blocking(move || Screen::stdout().write(text.as_bytes())).await;
     written.unwrap_or_else(|error| Err(io::Error::other(error)))

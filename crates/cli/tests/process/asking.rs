@@ -1,4 +1,4 @@
-//! Asking: the commands that show the state of a node, for people and for programs.
+//! Asking: tests the commands that show the state of a node, as text and as JSON.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;

@@ -1,5 +1,5 @@
-//! Bench: `dui bench` with a real node. The tests check its results, and that it
-//! leaves no entries.
+//! Bench: tests `dui bench` with a real node. The tests check its results, and that it
+//! leaves no entries behind.
 
 use std::process::{Output, Stdio};
 use std::time::Duration;

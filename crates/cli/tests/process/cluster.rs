@@ -1,5 +1,5 @@
-//! Cluster: starts the nodes of a test as processes. They end together with the
-//! test, even if it fails.
+//! Cluster: starts the nodes of a test as processes. They are killed when the test
+//! ends, even if it fails.
 
 use std::io::{BufRead, BufReader, Read};
 use std::net::UdpSocket;
@@ -12,10 +12,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-/// The longest wait of a test. All steps take less time, even on a busy machine.
+/// The timeout for each wait in a test. Every step takes less time, even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The `dui` binary, with the variables that a user would have.
+/// A command for the `dui` binary. It does not inherit any `DUI_*` variables.
 pub(crate) fn dui() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dui"));
     for (name, _) in std::env::vars_os() {
@@ -29,7 +29,7 @@ pub(crate) fn dui() -> Command {
     command
 }
 
-/// Runs a command that ends by itself.
+/// Runs a command that exits by itself.
 pub(crate) fn output(command: &mut Command) -> Output {
     command.output().unwrap()
 }
@@ -65,7 +65,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(story: &str) -> Self {
-        // The kernel gives each test another port.
+        // The kernel gives each test a different port.
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let discovery_port = socket.local_addr().unwrap().port();
         Self {
@@ -138,9 +138,8 @@ impl Node {
         node
     }
 
-    /// The same as [`Node::start`], but SIGHUP makes the node read its files again,
-    /// even if the test runs in a terminal. For this, the node is started as nohup
-    /// does it.
+    /// The same as [`Node::start`], but SIGHUP makes the node read its files again, even if the
+    /// test runs in a terminal. For this, the node starts with SIGHUP ignored, as under nohup.
     pub(crate) fn start_without_terminal(run: &Command) -> Self {
         let mut shell = Command::new("sh");
         shell.args(["-c", "trap '' HUP; exec \"$@\"", "sh"]);
@@ -156,7 +155,7 @@ impl Node {
             .into()
     }
 
-    /// Waits for a log line with this event that `fits` accepts.
+    /// Waits for a log line that has this event and for which `fits` returns `true`.
     pub(crate) fn says(&self, event: &str, fits: impl Fn(&Value) -> bool) -> Value {
         let deadline = Instant::now() + PATIENCE;
         let mut lines = self.log.lines.lock().unwrap();
@@ -223,7 +222,7 @@ impl Node {
         kill(Pid::from_raw(pid), signal).unwrap();
     }
 
-    /// How the process has ended. `None` if it still runs.
+    /// The exit status of the process. `None` if it is still running.
     pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().unwrap()
     }

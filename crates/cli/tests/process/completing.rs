@@ -1,4 +1,4 @@
-//! Completing: a shell offers words that a running node knows.
+//! Completing: tests that shell completion offers names and keys from a running node.
 
 use crate::cluster::{Cluster, dui, eventually, output, stdout};
 use crate::impostor::impostor;

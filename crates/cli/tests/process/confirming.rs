@@ -11,11 +11,11 @@ use nix::pty::{PtyMaster, grantpt, posix_openpt, ptsname_r, unlockpt};
 
 use crate::cluster::{Cluster, Node, dui, stderr, stdout};
 
-/// Starts `dui recover --reset` with a terminal. Also returns the other end of the
-/// terminal, at which the user types.
+/// Starts `dui recover --reset` with a pseudo-terminal. Also returns the master end of
+/// the terminal, to which the test writes the user's input.
 fn asked(node: &Node) -> (Child, PtyMaster) {
-    // With O_CLOEXEC, other processes do not get this end. So when the test closes
-    // it, the terminal is gone.
+    // With O_CLOEXEC, child processes do not inherit the master end. So when the test
+    // closes this end, the terminal is gone.
     let own = OFlag::O_RDWR | OFlag::O_NOCTTY | OFlag::O_CLOEXEC;
     let person = posix_openpt(own).unwrap();
     grantpt(&person).unwrap();
@@ -33,8 +33,8 @@ fn asked(node: &Node) -> (Child, PtyMaster) {
     (child, person)
 }
 
-/// Presses these keys after the question has appeared, and returns the result.
-/// Without keys, the terminal is closed.
+/// Types `keys` after the prompt has appeared, and returns the output of the command.
+/// If `keys` is empty, the terminal is closed.
 fn answered(node: &Node, keys: &[u8]) -> Output {
     let (mut child, mut person) = asked(node);
     let mut question = Vec::new();
@@ -65,8 +65,7 @@ fn a_reset_asks_and_everything_but_yes_is_no() {
     let dir = dirs.path().join("ann");
     let ann = cluster.start("ann", &["--data-dir", dir.to_str().unwrap()]);
 
-    // Only Enter, the end of the input (Ctrl-D), and a closed terminal also mean
-    // no.
+    // These inputs also mean no: an empty line, EOF (Ctrl-D), and a closed terminal.
     let no = [b"no\n".as_slice(), b"\n", b"yesterday\n", b"\x04", b""];
     for keys in no {
         let refused = answered(&ann, keys);

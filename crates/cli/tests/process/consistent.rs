@@ -1,5 +1,4 @@
-//! Consistent entries: conditions, transactions, leases and watches of the real
-//! binary.
+//! Consistent entries: tests conditions, transactions, leases and watches with the real binary.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Output, Stdio};
@@ -113,7 +112,7 @@ fn an_entry_lives_as_long_as_its_lease_is_renewed() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    // Without renewals, the lease would end before the fifth line.
+    // Without renewals, the lease would expire before the fifth line.
     let lines = BufReader::new(keeper.stdout.take().unwrap()).lines();
     let renewed: Vec<String> = lines.take(5).map(Result::unwrap).collect();
     assert_eq!(renewed.len(), 5);

@@ -1,5 +1,5 @@
-//! Doctor: problems for which no network is needed. `tests/network/doctor.py` has
-//! the others.
+//! Doctor: tests `dui doctor` with problems that can be set up without a network.
+//! `tests/network/doctor.py` tests the other problems.
 
 use std::net::{TcpListener, UdpSocket};
 use std::process::Output;

@@ -1,5 +1,5 @@
-//! Exporting: shared entries of one cluster are written to lines, and imported into
-//! another cluster.
+//! Exporting: tests that shared entries can be exported from one cluster as JSON lines,
+//! and imported into another cluster.
 
 use serde_json::{Value, json};
 
@@ -74,7 +74,7 @@ fn an_import_ends_at_a_broken_line_and_goes_on_there() {
     let rest = ann.ask(&["import", path, "--from", "3"]);
     assert_eq!(stdout(&rest), "2 entries imported\n", "{}", stderr(&rest));
 
-    // The same happens at a line that a node would refuse.
+    // The import also stops at a line that a node would refuse.
     assert!(ann.ask(&["del", "c"]).status.success());
     for second in [
         json!({"key": "", "value": "2"}),
@@ -110,7 +110,7 @@ fn ten_thousand_entries_are_listed_exported_and_deleted() {
         assert_eq!(ours.count(), 10_000, "{listing:?}");
     }
     let deleted = stdout(&ann.ask(&["delete", "--prefix", "d"]));
-    // The entries in which the node publishes data about itself stay.
+    // The entries that the node publishes about itself are not deleted.
     assert_eq!(deleted, "10000 entries deleted\n");
     let left = stdout(&ann.ask(&["list"]));
     assert!(left.contains("dui/tags/"), "{left}");

@@ -1,5 +1,5 @@
-//! Following: a command without an address finds a node of this host. A watch
-//! continues at another node when its own one is killed.
+//! Following: tests that a command without an address finds a node on this host, and
+//! that a watch continues on another node when the watched node is killed.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, Node, dui, output, stderr, stdout};
 
-/// Two ports in a row. The kernel never gives them to other programs. Another test
-/// has another process id, and so other ports.
+/// Two consecutive ports. The kernel never assigns them to other programs as ephemeral
+/// ports. They are derived from the process id, so each test gets different ports.
 pub(crate) fn ports() -> [u16; 2] {
     let story = (std::process::id() % 5_000) as u16;
     [0, 1].map(|next| 20_000 + 2 * story + next)
@@ -80,7 +80,7 @@ fn a_watch_tells_everything_once_although_its_node_is_killed() {
     assert_eq!(stdout(&members), "bo\ncy\n");
     let note = stderr(&members);
     assert!(note.contains(&format!("port {second}")), "{note}");
-    // `dui leave` only uses the usual port, and that node has ended.
+    // `dui leave` uses only the default port, and the node at that port was killed.
     let leave = output(&mut near(first, &["leave"]));
     assert!(!leave.status.success());
     bo.sees("cy", "alive");

@@ -1,4 +1,4 @@
-//! Goodbye: all ways in which a node can end, and what the other nodes learn of it.
+//! Goodbye: tests all ways in which a node can stop, and what the other nodes learn about it.
 
 use nix::sys::signal::Signal;
 

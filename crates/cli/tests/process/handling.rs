@@ -1,5 +1,5 @@
-//! Handling: `dui watch --exec` runs a command for each event. When the watch ends,
-//! all commands end as well.
+//! Handling: tests that `dui watch --exec` runs a command for each event, and that all
+//! commands stop when the watch stops.
 
 use std::fs::read_to_string;
 use std::process::{Child, Command, Stdio};
@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 use crate::cluster::{Cluster, Node, dui, eventually};
 use crate::following::{near, ports};
 
-/// A running `dui watch --exec`. It ends together with the test.
+/// A running `dui watch --exec`. It is killed when the test ends.
 struct Watch(Child);
 
 impl Watch {
@@ -76,8 +76,8 @@ fn each_event_is_handled_once_and_in_order_although_the_node_is_killed() {
         let published = cy.ask(&["event", "deploy", &number.to_string()]);
         assert!(published.status.success());
     };
-    // Events from before the watch may be missing. So publish events until one
-    // arrives.
+    // The watch may miss events that are published before it has started. So publish
+    // events until one arrives.
     eventually("the watch has begun", || {
         publish(0);
         (!handled().is_empty()).then_some(())

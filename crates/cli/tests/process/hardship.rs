@@ -1,5 +1,5 @@
-//! Hardship: ports in use, directories that cannot be used, and logs that nobody
-//! reads.
+//! Hardship: tests a node under bad conditions, such as ports that are in use,
+//! directories that cannot be used, and logs that nobody reads.
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
@@ -80,7 +80,7 @@ fn a_node_outlives_a_terminal_that_nobody_reads() {
     let pty = openpty(None, None).unwrap();
     let mut command = Cluster::new("terminal").run(&["--name", "ann"]);
     let mut ann = command.stderr(pty.slave).spawn().unwrap();
-    // The command still has the terminal open. So drop it.
+    // `command` still holds a descriptor of the terminal. Drop it to close that descriptor.
     drop(command);
     let mut said = BufReader::new(std::fs::File::from(pty.master)).lines();
     let ready = said.find_map(|line| {

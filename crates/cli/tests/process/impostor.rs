@@ -1,9 +1,9 @@
-//! Impostor: a server that answers like a node, but with dangerous text in all
-//! fields.
+//! Impostor: a fake server that answers like a node, but has dangerous terminal control
+//! characters in all text fields.
 //!
-//! Real nodes refuse most of this text, such as a name with an ESC. But commands
-//! must not rely on that. Another program with the cluster key, or one that uses
-//! the port of a node, can send such text.
+//! Real nodes refuse most of this text, such as a name with an ESC. But commands must
+//! not rely on that. Another program can send such text if it has the cluster key, or
+//! if it listens on the port of a node.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -46,7 +46,7 @@ fn answer(stream: TcpStream) -> Option<()> {
         line.clear();
     }
     if is_chunked {
-        // The commands of these tests send only empty files in this way.
+        // These tests use chunked encoding only for empty files.
         while reader.read_line(&mut line).ok()? > 2 {}
     }
     reader.read_exact(&mut vec![0; body_bytes]).ok()?;

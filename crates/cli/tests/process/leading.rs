@@ -1,5 +1,5 @@
-//! Leading: shows the leader, the views and the managers, for people and for
-//! programs.
+//! Leading: tests the commands that show the leader, the views and the managers, as
+//! text and as JSON.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;

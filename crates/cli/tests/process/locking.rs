@@ -1,4 +1,4 @@
-//! Locking: only one command runs at a time, and no command runs without its lock.
+//! Locking: tests that only one command runs at a time, and that no command runs without its lock.
 
 use std::fs::read_to_string;
 use std::path::Path;
@@ -19,7 +19,7 @@ fn start(cluster: &Cluster, name: &str) -> Node {
     node
 }
 
-/// A running command, such as `dui lock`. It ends together with the test.
+/// A running command, such as `dui lock`. It is killed when the test ends.
 pub(crate) struct Running(Child);
 
 impl Running {
@@ -61,7 +61,7 @@ impl Drop for Running {
     }
 }
 
-/// Creates a command of a user. Its variables have the addresses of these nodes.
+/// Creates a `dui` command with `DUI_ADDR` set to these addresses.
 pub(crate) fn command(addresses: &str, arguments: &[&str]) -> Command {
     let mut command = dui();
     command.env("DUI_ADDR", addresses).args(arguments);
@@ -83,8 +83,7 @@ fn is_gone(pid: &str) -> Option<()> {
     (stat.is_empty() || stat.contains(") Z ")).then_some(())
 }
 
-/// The process that has the only lock, and the number of processes that wait for
-/// it.
+/// Returns the holder of the first lock in the list, and how many processes wait for that lock.
 fn lock(node: &Node) -> Option<(String, u64)> {
     let listed: Value = serde_json::from_slice(&node.ask(&["locks", "--json"]).stdout).unwrap();
     let lock = listed["locks"].as_array().unwrap().first()?;
@@ -189,8 +188,8 @@ fn a_command_ends_with_the_process_that_watches_its_lock() {
     );
     // This program does not handle signals, so SIGTERM ends it.
     let plain = format!("echo $$ >{}; exec sleep 60", file.display());
-    // This one stops itself, as the system does with a program that reads from the
-    // terminal.
+    // This program suspends itself, as the kernel suspends a background program that
+    // reads from the terminal.
     let stopped = format!(
         "trap 'exit 6' TERM; echo $$ >{}; kill -STOP $$; while :; do sleep 0.01; done",
         file.display()
@@ -219,10 +218,10 @@ fn nothing_of_a_command_runs_on_if_its_process_is_killed_or_stopped() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("pid");
     let sleep = format!("sleep 60 & echo $! >{}; wait", file.display());
-    // `timeout` begins a process group of its own.
+    // `timeout` starts its own process group.
     let apart = format!("timeout 60 {sleep}");
-    // Each has a lock of its own. Otherwise it would wait until the lease of the one before
-    // has ended.
+    // Each case uses its own lock. Otherwise, it would wait until the lease of the
+    // previous case has expired.
     for (name, script, signal) in [
         ("a", &sleep, Signal::SIGKILL),
         ("b", &sleep, Signal::SIGSTOP),

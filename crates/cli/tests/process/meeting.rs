@@ -1,5 +1,5 @@
-//! Meeting: nodes start and find one another. After a restart they have the same
-//! id.
+//! Meeting: tests that nodes start and find one another, and that a node keeps its id
+//! after a restart.
 
 use nix::sys::signal::Signal;
 

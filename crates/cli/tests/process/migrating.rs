@@ -1,5 +1,5 @@
-//! Migrating: entries move to another cluster while programs write. These tests
-//! need no etcd. They use two clusters of dui, which have the same API.
+//! Migrating: tests that entries move to another cluster while programs write. These
+//! tests need no etcd. They use two dui clusters, because dui has the same API as etcd.
 
 use std::io::{BufRead, BufReader, Lines, Read};
 use std::process::{Child, ChildStdout, Stdio};
@@ -35,7 +35,7 @@ fn entries(node: &Node) -> Vec<(String, String)> {
     listed.lines().map(entry).collect()
 }
 
-/// A running `dui migrate`. It ends together with the test.
+/// A running `dui migrate`. It is killed when the test ends.
 struct Migration {
     child: Child,
     /// The output. `None` if nobody reads it any more.

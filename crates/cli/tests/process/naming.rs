@@ -1,5 +1,4 @@
-//! Naming: which member a command means if the user gives a name, or a part of an
-//! id.
+//! Naming: tests which member a command selects if the user gives a name or an id prefix.
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -7,9 +6,8 @@ use serde_json::Value;
 use crate::cluster::{Cluster, Node, eventually, stderr, stdout};
 use crate::leading::json;
 
-/// Starts two nodes with the name bo, and a third one that sees both. The first bo
-/// is dead. The second bo has another address, because it starts before the first
-/// one ends.
+/// Starts two nodes with the name bo, and a third node that sees both. Then kills the first bo.
+/// The second bo has a different address, because it starts while the first bo is still running.
 fn two_called_bo(story: &str) -> (Cluster, Node, Node, String) {
     let cluster = Cluster::new(story);
     let ann = cluster.start("ann", &[]);

@@ -1,5 +1,5 @@
-//! On the leader: `deploy/on-leader.sh` runs a command only on the machine whose
-//! node leads.
+//! On the leader: tests that `deploy/on-leader.sh` runs a command only on the machine
+//! whose node is the leader.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -10,13 +10,13 @@ use nix::unistd::Pid;
 use crate::cluster::{Cluster, Node, dui, eventually};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/on-leader.sh");
-/// The command. It writes its name and its token to a file when it starts, and
-/// again when it must end.
+/// The command that the script runs. When it starts, it writes its name and its token
+/// to a file. When it gets SIGTERM, it writes its name and `ends`.
 const WORK: &str = "echo \"$0 $DUI_FENCING_TOKEN\" >>work
     trap 'echo \"$0 ends\" >>work; exit' TERM
     while :; do sleep 0.05; done";
 
-/// The running script of one machine. It ends together with the test.
+/// The running script of one machine. It is stopped when the test ends.
 struct Script(Child);
 
 impl Script {

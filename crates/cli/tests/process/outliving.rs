@@ -1,7 +1,7 @@
-//! Outliving: what clients of consistent entries notice when the managers are
+//! Outliving: tests what clients of consistent entries notice when the managers are
 //! restarted, replaced, recovered or restored.
 //!
-//! All clients use a worker, which runs all the time.
+//! All clients connect to one worker node, which runs during the whole test.
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{ChildStdout, Output};
@@ -13,8 +13,7 @@ use tempfile::TempDir;
 use crate::cluster::{Cluster, Node, dui, eventually, output, stderr, stdout};
 use crate::locking::{Running, command};
 
-/// How much the revision increases, at least, when a new cluster continues from a
-/// copy.
+/// The minimum jump of the revision when a new cluster is created by a recovery or a restore.
 const RAISE: u64 = 1 << 40;
 
 /// A cluster whose managers have data directories.
@@ -71,7 +70,7 @@ fn queue(node: &Node, name: &str, count: u64) -> Value {
     })
 }
 
-/// Writes an entry, with the condition that this process still has its lock.
+/// Writes an entry, on the condition that `holder` still holds its lock.
 fn write(node: &Node, holder: &Value, value: &str) -> Output {
     let arguments = ["put", "n/1", value, "--consistent", "--guarded"];
     let mut put = command(&node.field("client"), &arguments);
@@ -86,9 +85,9 @@ struct Clients {
     worker: Node,
     holder: Running,
     waiter: Running,
-    /// The place of the first process in the queue.
+    /// The queue entry of the first process, which holds the lock.
     held: Value,
-    /// The process of the watch. It ends together with the test.
+    /// The process of the watch. It is killed when the test ends.
     _watch: Running,
     changes: Lines<BufReader<ChildStdout>>,
     lease: String,
@@ -151,8 +150,8 @@ impl Clients {
         assert!(renewed.status.success(), "{value}: {}", stderr(&renewed));
     }
 
-    /// Stops both processes of the queue, one after the other. Then another process
-    /// gets the lock, and this returns its token.
+    /// Stops the holder of the lock, and then the waiting process. Then a third process
+    /// gets the lock. Returns the token of that third process.
     fn next_token(self) -> u64 {
         let token = |holder: &Value| holder["token"].as_u64().unwrap();
         self.holder.signal(Signal::SIGTERM);
@@ -223,7 +222,7 @@ fn clients_go_on_when_the_last_manager_recovers_their_cluster() {
     let recovered = cy.ask(&["recover", "--quorum", "--yes"]);
     assert!(recovered.status.success(), "{}", stderr(&recovered));
 
-    // This manager might not have received all changes, and the others are lost.
+    // The watch reports a gap: this manager might have missed changes, and the others are lost.
     assert_eq!(clients.told()["event"], "compacted");
     clients.go_on("after");
     assert!(clients.revision > RAISE);

@@ -1,4 +1,4 @@
-//! Recovering: commands for managers that are lost for good, and for backups.
+//! Recovering: tests the commands for permanently lost managers and for backups.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -1,4 +1,4 @@
-//! Rotation: key files change while their nodes run.
+//! Rotation: tests changes to the key files of running nodes.
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
@@ -17,7 +17,7 @@ fn write(path: &Path, text: &str) {
     std::fs::set_permissions(path, PermissionsExt::from_mode(0o600)).unwrap();
 }
 
-/// Waits until the node knows the keys of all members.
+/// The key list of this node. Returns `None` until the node knows the keys of both members.
 fn keys(node: &Node) -> Option<Value> {
     let list: Value = serde_json::from_slice(&node.ask(&["keys", "--json"]).stdout).unwrap();
     let members = list["members"].as_array().unwrap();
@@ -25,7 +25,7 @@ fn keys(node: &Node) -> Option<Value> {
     (members.len() == 2 && known).then_some(list)
 }
 
-/// Reads a field of a key in the list: `may_be_first` or `may_be_removed`.
+/// Whether the field `what` (`may_be_first` or `may_be_removed`) is true for this key in the list.
 fn holds(list: &Value, what: &str, key: &Value) -> bool {
     let keys = list["keys"].as_array().unwrap();
     keys.iter().any(|it| it["key"] == *key && it[what] == true)

@@ -118,7 +118,7 @@ fn a_node_killed_at_any_moment_keeps_all_that_it_acknowledged() {
         );
         let address = ann.field("client");
         let stop = AtomicBool::new(false);
-        // Each round stops at another moment, while writes are being sent.
+        // Each round kills the node at a different moment, while writes are being sent.
         let moment = Duration::from_micros(20_000 + 7_919 * (kills % 29));
         (acknowledged, asked) = std::thread::scope(|scope| {
             let writer = scope.spawn(|| write_numbers(&address, found, &stop));
@@ -160,7 +160,7 @@ fn a_full_disk_refuses_writes_keeps_what_is_there_and_recovers() {
     let cluster = Cluster::new("full");
     let directory = tempfile::tempdir().unwrap();
     let ann = node_on_a_small_disk(&cluster, directory.path());
-    // The path of the directory, as other processes can use it.
+    // The path through which other processes reach the directory in the node's mount namespace.
     let seen = format!("/proc/{}/root{}", ann.pid(), directory.path().display());
     let ballast = format!("{seen}/ballast");
     let file = tempfile::NamedTempFile::new().unwrap();

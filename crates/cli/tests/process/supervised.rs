@@ -1,5 +1,4 @@
-//! Supervised: what a node tells the program that has started it. systemd defines
-//! these messages.
+//! Supervised: tests the systemd notifications that a node sends to the program that started it.
 
 use std::os::unix::net::UnixDatagram;
 

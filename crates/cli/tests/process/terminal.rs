@@ -1,5 +1,5 @@
-//! Terminal: the output is safe for any text of other programs, and for any height
-//! of the terminal.
+//! Terminal: tests that the output is safe for a terminal, even if it contains hostile
+//! text from other programs, and that it works with any terminal height.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -28,7 +28,7 @@ fn on_a_terminal(command: &mut Command) -> String {
         .stdout(Stdio::from(ends.slave.try_clone().unwrap()))
         .stderr(Stdio::from(ends.slave));
     let mut child = command.spawn().unwrap();
-    // Close the copies of this process. Otherwise, the read below would never end.
+    // Close this process's copies of the terminal. Otherwise, the read below would never return.
     command.stdout(Stdio::null()).stderr(Stdio::null());
     let mut seen = Vec::new();
     // On Linux, this returns EIO when no other process has the terminal open.

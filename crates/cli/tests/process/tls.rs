@@ -1,4 +1,5 @@
-//! TLS: a node with certificates, commands that trust it, and new files.
+//! TLS: tests a node with certificates, commands that trust these certificates, and the
+//! reload of changed files.
 
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -32,7 +33,7 @@ impl Files {
         self.0.join(name).to_str().unwrap().to_owned()
     }
 
-    /// Replaces a file by the same file of `others`.
+    /// Overwrites the file `name` with the file of the same name from `others`.
     fn replace(&self, name: &str, others: &Self) {
         std::fs::copy(others.path(name), self.path(name)).unwrap();
     }
@@ -49,8 +50,8 @@ impl Files {
     }
 }
 
-/// Runs `dui members`. The command trusts the authority in these files. `client`
-/// has a flag for each file of the client.
+/// Runs `dui members`. The command trusts the certificate authority in `believed`.
+/// `client` has the flags for the client's own files, as pairs of a flag and a path.
 fn members(node: &Node, believed: &Files, client: &[(&str, String)]) -> Output {
     let address = node.field("client");
     let (_, port) = address.rsplit_once(':').unwrap();

@@ -1,4 +1,4 @@
-//! Tokens: a node that requires them, and commands that send them.
+//! Tokens: tests nodes that require API tokens, and commands that send them.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -29,7 +29,7 @@ impl Tokens {
         self.path("tokens").to_str().unwrap().to_owned()
     }
 
-    /// Replaces the token file in one step. So the node never sees a part of it.
+    /// Replaces the token file atomically. So the node never sees a partly written file.
     fn write(&self, lines: &[&str]) {
         std::fs::write(self.path("next"), lines.concat()).unwrap();
         std::fs::rename(self.path("next"), self.list()).unwrap();
@@ -167,7 +167,7 @@ fn a_command_finds_its_token_in_the_environment_and_not_in_the_list_of_a_node() 
     for (variables, served) in [
         (&[("DUI_TOKEN", &*token)][..], true),
         (&[("DUI_TOKEN_FILE", &*file)], true),
-        // The variables are set in this way in the container of a node.
+        // In a node's container, `DUI_TOKEN_FILE` points to the node's own token file, as here.
         (&[list], false),
         (&[list, ("DUI_TOKEN", &*token)], true),
         (&[("DUI_TOKEN", "guess")], false),

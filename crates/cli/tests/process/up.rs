@@ -1,5 +1,5 @@
-//! Up: `dui up` without a terminal prints one picture after another, and ends
-//! properly.
+//! Up: tests that `dui up` without a terminal prints the state of the cluster after
+//! each change, and exits cleanly.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 
 use crate::cluster::{PATIENCE, dui, eventually};
 
-/// A running `dui up`. Its nodes end together with it.
+/// A running `dui up`. Its nodes stop when it stops.
 struct Up {
     child: std::process::Child,
     lines: Receiver<String>,

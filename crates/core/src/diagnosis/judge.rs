@@ -1,9 +1,9 @@
 //! Judge: the rules that turn observations into findings.
 //!
-//! The report of the peer itself counts most. For example, a peer can report by
-//! stream that our packets do not arrive. If a peer does not answer, only three
-//! results are possible: a reset, a refusal, or nothing. If one problem hides
-//! others, this module does not guess, and marks the hidden checks as skipped.
+//! The peer's own report is the strongest evidence. For example, a peer can report by
+//! stream that our packets do not arrive. If a peer does not answer, only three results
+//! are possible: a reset, a refusal, or nothing. If one problem hides others, this module
+//! does not guess, and marks the hidden checks as skipped.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(super) const HEADER_BYTES: u32 = 28;
 /// An interface with a smaller MTU cannot send the longest packets of dui.
 pub(super) const MTU_MIN: u32 = PACKET_BYTES_MAX as u32 + HEADER_BYTES;
 
-/// Every check in display order, with its subject.
+/// Every check in display order, with its description.
 const CHECKS: &[(&str, &str)] = &[
     ("sockets", "this node's ports and settings"),
     ("names", "names and lists of peers"),
@@ -75,7 +75,7 @@ struct Point {
     remedy: String,
 }
 
-/// Points, each with all of its subjects.
+/// Findings, each with all subjects that it applies to.
 type Points = Vec<(Point, Vec<String>)>;
 
 #[derive(Debug, Default)]
@@ -102,7 +102,7 @@ impl Judge {
         add(&mut self.points, point, subject.into());
     }
 
-    /// Adds a fact that the operator may have intended.
+    /// Adds a note about a condition that the operator may have intended.
     pub(super) fn note(
         &mut self,
         code: Code,
@@ -239,9 +239,9 @@ impl Judge {
         }
     }
 
-    /// Checks the links if no peer answers, but refused nodes are near. Refused
-    /// nodes send beacons, too. So if no beacon arrives on a link, the link
-    /// does not work.
+    /// Checks multicast and broadcast if no peer answers, but refused nodes are
+    /// on the local network. Refused nodes send beacons, too. So if no beacon
+    /// arrives on a link, the link does not work.
     fn silent_links(&mut self, seen: &Examination, local: &Local) {
         let strangers: Vec<&PeerSeen> = seen
             .peers
@@ -364,7 +364,8 @@ impl Judge {
         }
     }
 
-    /// Lists the checks that passed, and what an open port proves.
+    /// Lists the causes that are ruled out, either by a passed check or by the fact that the port
+    /// is open.
     fn ruled_out(&self) -> String {
         let failed = |check: &str| self.points.iter().any(|(it, _)| it.code.check() == check);
         let mut out = vec!["a closed port there".to_owned(), "a cut network".to_owned()];
@@ -427,7 +428,7 @@ impl Judge {
     }
 }
 
-/// Adds a subject to a point. Each point is reported once, with all of its
+/// Adds a subject to a finding. Each finding is reported once, with all of its
 /// subjects.
 fn add(points: &mut Points, point: Point, subject: String) {
     match points.iter_mut().find(|(known, _)| *known == point) {

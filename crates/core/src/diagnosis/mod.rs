@@ -2,8 +2,8 @@
 //!
 //! An examination ([`crate::peer`]) sends packets of several lengths, streams
 //! and beacons to the known peers, and asks each peer to do the same. This
-//! module judges the results. It needs neither clock nor network, so a test can
-//! check each rule alone.
+//! module evaluates the results. It needs neither clock nor network, so a test
+//! can check each rule separately.
 
 mod judge;
 mod peers;
@@ -25,14 +25,14 @@ use crate::wire::{Way, Ways};
 pub struct Examination {
     /// Our own peer address, as advertised.
     pub own: SocketAddr,
-    /// Whether a running node makes the examination. If so, every peer that
-    /// answers should be a member.
+    /// Whether the examination runs in a running node, and not in a standalone
+    /// examiner. If so, every peer that answers should be a member.
     pub member: bool,
     /// The examined peers.
     pub peers: Vec<PeerSeen>,
     /// The number of peers left out because there were too many.
     pub left_out: usize,
-    /// Recent refusals that name a node.
+    /// Recent refusals whose sender is a node.
     pub refusals: Vec<Refusal>,
     /// The links on which anything has arrived, even from nodes of other
     /// clusters.
@@ -40,13 +40,13 @@ pub struct Examination {
 }
 
 impl Examination {
-    /// Whether a peer belongs to a cluster that is separate from ours on
-    /// purpose.
+    /// Whether a peer belongs to a cluster that is intentionally separate from
+    /// ours.
     ///
-    /// This is so if three conditions hold. The peer's cluster has another
-    /// name. No member list or provider names the peer. And another node of our
-    /// own cluster answers: if none answers, this node itself may have the
-    /// wrong name or key.
+    /// Three conditions must hold: (1) The peer's cluster has a different name.
+    /// (2) The peer is in no member list, and no provider has found it.
+    /// (3) Another node of our own cluster answers. If no such node answers,
+    /// this node itself may have the wrong name or key.
     pub fn is_foreign(&self, peer: &PeerSeen) -> bool {
         let other_name = match &peer.refusal {
             Some(Refusal::OtherCluster { .. }) => true,
@@ -58,8 +58,8 @@ impl Examination {
         other_name && !peer.expected && self.has_friends()
     }
 
-    /// Whether the first packet of a node with another key has come during the examination.
-    /// Only an examination of that node can show whether its cluster is separate on purpose.
+    /// Whether a node with a different key first appeared while the examination was running. To
+    /// find out whether its cluster is intentionally separate, that node must be examined, too.
     pub fn has_late_stranger(&self) -> bool {
         let mut examined = vec![self.own.ip()];
         examined.extend(self.peers.iter().map(|peer| peer.address.ip()));
@@ -68,8 +68,8 @@ impl Examination {
         self.left_out == 0 && senders.any(|from| !examined.contains(&from.ip()))
     }
 
-    /// Drops the refusals for a key of a cluster that is separate on purpose. The nodes of that
-    /// cluster take turns to send beacons. So an examination cannot know all of them.
+    /// Drops each refusal whose cause is the key of an intentionally separate cluster. The nodes of
+    /// that cluster take turns to send beacons. So an examination cannot know all of these nodes.
     pub fn drop_explained(&mut self) {
         let foreign = self.peers.iter().filter(|peer| self.is_foreign(peer));
         let refusals = foreign.filter_map(|peer| peer.refusal.as_ref());
@@ -98,12 +98,12 @@ pub struct PeerSeen {
     pub name: Option<String>,
     /// The peer's state as this node sees it, if the peer is a member.
     pub state: Option<MemberState>,
-    /// Whether a member list or a provider names the peer, so that it should
-    /// answer.
+    /// Whether the peer is in a member list, or a provider has found it. Such a
+    /// peer should answer.
     pub expected: bool,
-    /// The ways by which our messages reached the peer, as the peer reports.
+    /// The transports over which our messages reached the peer, as the peer reports.
     pub there: Ways,
-    /// The ways by which the peer's messages reached us.
+    /// The transports over which the peer's messages reached us.
     pub back: Ways,
     /// The links on which the peer listens. Empty until the peer has answered.
     pub links: Ways,
@@ -111,10 +111,10 @@ pub struct PeerSeen {
     pub stream: StreamSeen,
     /// Whether a packet was answered with the ICMP message *port unreachable*.
     pub refused: bool,
-    /// Whether our own system refused to send a packet.
+    /// Whether the local operating system refused to send a packet.
     pub denied: bool,
-    /// Whether the peer's packets arrive, although its address refuses ours or
-    /// does not answer.
+    /// Whether the peer's packets arrive here, although its address refuses our
+    /// packets or does not answer them.
     pub speaks: bool,
     /// The peer's wall clock minus ours, in ms.
     pub clock_ahead_ms: Option<i64>,
@@ -129,7 +129,7 @@ pub struct PeerSeen {
 /// The answer of a peer that refused us because it has another key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TurnedAway {
-    /// The ways by which this answer came: [`Way::Packet`], [`Way::Stream`].
+    /// The transports over which this answer came: [`Way::Packet`], [`Way::Stream`].
     pub by: Ways,
     /// Whether the peer's cluster seems to have the same name as ours.
     pub same_name: bool,
@@ -275,8 +275,8 @@ impl CheckState {
 
 macro_rules! codes {
     ($($name:ident = $word:literal, $check:literal: $doc:literal;)*) => {
-        /// Kinds of findings. Their words are stable, because programs match
-        /// them.
+        /// Kinds of findings. Their string forms are stable, because programs
+        /// match on them.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[non_exhaustive]
         pub enum Code { $(#[doc = $doc] $name,)* }
@@ -285,7 +285,7 @@ macro_rules! codes {
             /// Every code, the most informative first.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
-            /// The word for this code in JSON.
+            /// The string for this code in JSON.
             pub fn as_str(self) -> &'static str {
                 match self { $(Self::$name => $word),* }
             }
@@ -318,5 +318,5 @@ codes! {
     Unknown = "unknown", "answers": "Something is wrong, and it is none of the above.";
 }
 
-/// The ways that are links.
+/// The transports that are links: multicast and broadcast.
 pub(crate) const LINKS: [Way; 2] = [Way::Multicast, Way::Broadcast];

@@ -1,4 +1,4 @@
-//! Peers: the rules about one peer.
+//! Peers: the diagnosis rules that apply to a single peer.
 
 use super::judge::{HEADER_BYTES, HIDDEN, Judge, MTU_MIN, clock_remedy, in_use, label, near};
 use super::text::{link_remedy, of_link};
@@ -51,15 +51,15 @@ impl Judge {
         }
     }
 
-    /// Notes a peer of a cluster that is separate on purpose. `theirs`: the
-    /// name of that cluster.
+    /// Adds a note about a peer whose cluster is intentionally separate.
+    /// `theirs`: the name of that cluster.
     pub(super) fn foreign(&mut self, label: &str, theirs: &str) {
         let detail = format!("it belongs to another cluster, '{theirs}'");
         self.note(Code::OtherCluster, label, detail, APART);
     }
 
-    /// The same as `foreign`, for a cluster with another key, whose name we
-    /// cannot read.
+    /// The same as `foreign`, for a cluster with a different key. We cannot
+    /// read the name of such a cluster.
     fn foreign_by_key(&mut self, label: &str) {
         let detail = "it belongs to a cluster with another name and another key";
         self.note(Code::OtherCluster, label, detail, APART);
@@ -84,8 +84,8 @@ impl Judge {
         self.find(code, label, detail, remedy);
     }
 
-    /// Judges a peer that has another key and told us so. The answer may also
-    /// show other problems.
+    /// Evaluates a peer that has answered that its key is different. The answer
+    /// may also show other problems.
     fn turned_away(&mut self, seen: &Examination, peer: &PeerSeen, told: TurnedAway, label: &str) {
         if told.same_name {
             self.pass("cluster", label);

@@ -156,7 +156,7 @@ fn what_the_own_firewall_does_is_told_of_strangers_too() {
     assert_eq!(found(vec![stranger, well(3)]), ["other_key", "udp_blocked"]);
 }
 
-/// A peer with another key that refused us by these ways.
+/// A peer with a different key that refused us over these transports.
 fn outsider(n: u8, by: &[Way]) -> PeerSeen {
     let mut peer = mute(n, StreamSeen::Silent);
     peer.refusal = Some(other_key(n));
@@ -221,7 +221,7 @@ fn a_peer_of_another_cluster_is_examined_under_its_own_name() {
     );
 }
 
-/// A peer of a foreign cluster that no member list or provider names.
+/// A peer of a foreign cluster. It is in no member list, and no provider has found it.
 fn foreign(n: u8) -> PeerSeen {
     let mut peer = outsider(n, &[Way::Packet, Way::Stream]);
     peer.expected = false;
@@ -257,8 +257,8 @@ fn a_foreign_cluster_beside_ours_is_a_note_and_nothing_wrong() {
     );
     assert!(diagnosis.notes[1].detail.contains("'blue'"));
 
-    // If a provider names the peer, or no node of our cluster answers, our own
-    // name may be wrong.
+    // If a provider has found the peer, or no node of our cluster answers, our
+    // own cluster name may be wrong.
     same_key.expected = true;
     let named = diagnose(&seen(vec![well(2), same_key.clone()]), &here());
     assert!(codes(&named).contains(&"other_cluster"), "{named:?}");

@@ -40,8 +40,8 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 const RETRY_ALONE: Duration = Duration::from_millis(250);
 /// For a greeting that is not repeated.
 const ONCE: Duration = Duration::MAX;
-/// Once in this time, each node tries a lost peer with probability lost /
-/// alive.
+/// Once per interval, each node tries to reach a lost peer. It does so with the
+/// probability (number of lost peers) / (number of live members).
 const LOST_INTERVAL: Duration = Duration::from_secs(1);
 /// On average, one of this many attempts to reach a lost peer also uses a
 /// stream.
@@ -53,11 +53,11 @@ pub(crate) const WINDOW: Duration = Duration::from_secs(1);
 const LATEST: usize = 8;
 /// Maximum number of addresses from one provider.
 const NAMED_MAX: usize = 1_024;
-/// Limits on greetings and comparisons that packets of other nodes can cause:
-/// for one address, and for all addresses. Anybody can cause greetings with a
-/// recorded beacon. Without a cluster key, forged beacons cause them, too. The
-/// limits leave room for a normal start: a newcomer sends three beacons, and
-/// thousands of nodes may start at once.
+/// Rate limits for the greetings and comparisons that packets of other nodes can trigger.
+/// The first limit is per address, and the second is for all addresses together. Anybody
+/// can trigger greetings by replaying a recorded beacon. Without a cluster key, forged
+/// beacons trigger them, too. The limits leave room for a normal start: a newcomer sends
+/// three beacons, and thousands of nodes may start at once.
 const CAUSED: [Rate; 2] = [
     Rate {
         per_second: 2,
@@ -101,7 +101,7 @@ enum Plan {
     /// A member's beacon showed another view. Compare, if the views still
     /// differ.
     Difference(NodeId),
-    /// A provider named the address. Greet it until a member is there.
+    /// A provider reported the address. Greet it until a member is there.
     Candidate { wait: Duration },
 }
 
@@ -123,11 +123,11 @@ pub(crate) struct Discovery {
     /// Known peers, the latest contact last.
     known: VecDeque<Known>,
     known_changed: bool,
-    /// The addresses that each provider names now.
+    /// The addresses that each provider currently reports.
     named: BTreeMap<&'static str, BTreeSet<SocketAddr>>,
     lost_at: Mono,
-    /// The lost addresses, with the value of `departures` for which they are
-    /// valid.
+    /// A cached list of the lost addresses, and the value of `departures` for which the
+    /// list is valid.
     seen_lost: Option<(u64, Vec<SocketAddr>)>,
     caught: BTreeMap<&'static str, Catch>,
     caused: Quota,
@@ -145,7 +145,8 @@ struct Strangers {
 }
 
 impl Strangers {
-    /// Counts a beacon. Returns the higher count of the last two seconds.
+    /// Counts a beacon if its sender is unknown. Returns the count of the current second
+    /// or of the previous second, if that is higher.
     fn heard(&mut self, now: Mono, stranger: bool) -> usize {
         let seconds = now.saturating_sub(self.since).as_secs();
         if seconds > 0 {
@@ -202,7 +203,7 @@ impl Discovery {
         std::mem::take(&mut self.known_changed)
     }
 
-    /// A summary for each provider that has named an address.
+    /// A summary for each provider that has reported an address.
     pub(crate) fn providers(&self) -> Vec<ProviderInfo> {
         let line = |(name, catch): (&&'static str, &Catch)| ProviderInfo {
             name,
@@ -214,7 +215,8 @@ impl Discovery {
         self.caught.iter().map(line).collect()
     }
 
-    /// Addresses of known or named peers at which there is no live member now.
+    /// Returns the lost addresses. An address is lost if it belongs to a known peer or
+    /// comes from a provider, and no live member has it now.
     pub(crate) fn lost(&self, mut lives: impl FnMut(SocketAddr) -> bool) -> Vec<SocketAddr> {
         let all = self.known.iter().map(|peer| peer.address);
         let all: BTreeSet<SocketAddr> = all.chain(self.named.values().flatten().copied()).collect();
@@ -284,8 +286,8 @@ impl Discovery {
         self.greet_latest(now);
     }
 
-    /// A provider reports all addresses that it names now. The node stops
-    /// greeting addresses that the provider no longer names.
+    /// A provider reports its complete current list of addresses. The node stops greeting
+    /// addresses that are no longer in the list.
     pub(crate) fn candidates(
         &mut self,
         now: Now,
@@ -362,9 +364,9 @@ impl Discovery {
         plan.into_iter().chain(lost).fold(beacon, Ord::min)
     }
 
-    /// The tasks that are due now. `departures` grows whenever an address may
-    /// have lost its live member. `lives`: whether a live member has this
-    /// address.
+    /// Returns the tasks that are due now. `departures` is a counter that grows whenever
+    /// an address may have lost its live member. `lives` returns whether a live member
+    /// has a given address.
     pub(crate) fn on_time(
         &mut self,
         now: Mono,
@@ -409,8 +411,8 @@ impl Discovery {
             }
         }
         if now >= self.lost_at {
-            // Each node keeps its own moment within the interval. One beacon wakes up
-            // many nodes, and they must not all try at the same time.
+            // Each node keeps its own offset within the interval. One beacon wakes up
+            // many nodes, and they must not all try lost peers at the same time.
             let late = (now - self.lost_at).as_nanos() % LOST_INTERVAL.as_nanos();
             self.lost_at = now + LOST_INTERVAL - Duration::from_nanos(late as u64);
             calls.extend(self.try_lost(departures, alive, lives, rng));
@@ -431,8 +433,8 @@ impl Discovery {
     ) -> Vec<Call> {
         let seen = self.seen_lost.take().filter(|(of, _)| *of == departures);
         let lost = match seen {
-            // Since that search, no member has gone. So no further address can
-            // be lost.
+            // No member has left or failed since the cached list was computed. So no
+            // further address can be lost.
             Some((_, mut lost)) => {
                 lost.retain(|address| !lives(*address));
                 lost
@@ -453,8 +455,8 @@ impl Discovery {
         calls
     }
 
-    /// Greets the peers with the latest contacts: they are most likely still
-    /// there.
+    /// Greets the peers with which this node had contact most recently. They are the most
+    /// likely to be still running.
     fn greet_latest(&mut self, now: Mono) {
         let latest = self.known().take(LATEST);
         let latest: Vec<SocketAddr> = latest.map(|peer| peer.address).collect();

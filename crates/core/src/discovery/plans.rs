@@ -1,4 +1,4 @@
-//! Plans: the next step for each address, and its time.
+//! Plans: the next scheduled step for each address, and the time when it is due.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,19 +1,19 @@
-//! Trickle: decides when a node sends a beacon, so that many nodes together
-//! send few.
+//! Trickle: the algorithm that decides when a node sends a beacon. It keeps the total
+//! number of beacons low, even with many nodes.
 //!
-//! In each interval, a node sends one beacon, at a random moment of the second
-//! half. It sends none if enough beacons of others have arrived in this
-//! interval. Each interval is twice as long as the one before, up to a second.
-//! At its start a node sends a burst of beacons. The burst ends when the node
-//! receives a beacon or meets a member.
+//! In each interval, a node sends one beacon, at a random moment in the second half of
+//! the interval. It skips the beacon if enough beacons from other nodes have arrived in
+//! this interval. Each interval is twice as long as the one before, up to a second. At
+//! startup, a node sends a burst of beacons. The burst ends when the node receives a
+//! beacon or meets a member.
 //!
 //! A node does not wake up only to begin an interval. It begins the interval when
 //! the next beacon arrives, or when its own beacon could be due.
 //!
-//! Source: RFC 6206. There, a message with different content shortens the
-//! interval. Here, a beacon with another view does not, because its receivers
-//! greet the sender. Otherwise all nodes would send beacons all the time while
-//! hundreds join.
+//! Source: RFC 6206. In the RFC, a message with different content shortens the interval.
+//! In dui, a beacon with a different view does not shorten it, because the receivers
+//! greet the sender instead. Otherwise all nodes would send beacons all the time while
+//! hundreds of nodes join.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(1);
 const LATE: Duration = Duration::from_millis(20);
 /// If this many beacons arrive in an interval, our own beacon is not needed.
 const ENOUGH: u32 = 2;
-/// When the beacons after a start are sent.
+/// The times of the first beacons, measured from the start of the node.
 const BURST: [Duration; 3] = [
     Duration::ZERO,
     Duration::from_millis(60),

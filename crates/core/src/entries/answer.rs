@@ -1,8 +1,8 @@
-//! Answer: sends a peer entries that this node holds.
+//! Answer: sends entries of this node to a peer.
 //!
-//! An answer has a limited size, and this node keeps no state about it. It ends
-//! with [`Given`], which says where the next answer continues. If an entry does
-//! not fit, the answer has only its name or its range.
+//! An answer has a limited size, and this node keeps no state about it. It ends with
+//! [`Given`], which says where the next answer continues. If an entry does not fit, the
+//! answer contains only the entry's name (its hash), or a range that includes this name.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +14,12 @@ use crate::reconcile::{
 };
 use crate::wire::{self, Given, NAME_BYTES, Part, PartOf, Path, Span, section};
 
-/// Frames in one answer. 256 KiB take a few milliseconds.
+/// Maximum number of frames in one answer. Their 256 KiB take a few milliseconds.
 const ANSWER_FRAMES: usize = 4;
 /// Frames that a node sends without a request. A peer that needs more asks for
 /// it.
 const PUSHED_FRAMES: usize = 1;
-/// Packets of entries in answer to one packet.
+/// Maximum number of packets with entries that answer one received packet.
 const ANSWER_PACKETS: usize = 24;
 /// Entries in one frame: a list has at most 1,024 items.
 const FRAME_ENTRIES: usize = 1_000;
@@ -73,8 +73,8 @@ pub(super) fn give_ranges(
     }
 }
 
-/// Sends the entries with these names. `ends`: this is the whole answer to a
-/// question.
+/// Sends the entries with these names. `ends` is `true` if these entries are the complete
+/// answer to a request.
 pub(super) fn give_named(
     state: &mut State,
     now: Now,
@@ -158,7 +158,7 @@ pub(super) fn describe(state: &State, Span { lo, hi }: Span) -> Range {
     Range { lo, hi, body }
 }
 
-/// Whether this node holds almost nothing in a range, and the peer holds much.
+/// Whether this node has very few entries in a range in which the peer has many.
 pub(super) fn lacks_most_of(state: &State, range: &Range) -> bool {
     let RangeBody::Fingerprint(Fingerprint { count, .. }) = range.body else {
         return false;
@@ -167,7 +167,8 @@ pub(super) fn lacks_most_of(state: &State, range: &Range) -> bool {
     count > 4 * KEYS_MAX as u64 && range.lo <= range.hi && few((&range.lo, &range.hi))
 }
 
-/// Whether these ranges start a comparison, if they are not part of an answer.
+/// Whether these ranges are the first message of a comparison. The caller must also check
+/// that they are not part of an answer.
 pub(super) fn is_opening(ranges: &[Range]) -> bool {
     let [Range { lo, hi, body }] = ranges else {
         return false;

@@ -1,17 +1,17 @@
 //! Budget: limits the memory for entries, and decides which entries are
 //! refused.
 //!
-//! Values have one budget, and tombstones have another. A write of this node
-//! has to fit its own budget, so tombstones never prevent a write of a value. A
-//! value with a ttl also reserves memory for its later tombstone, because its
-//! expiry cannot be refused.
+//! Values have one budget, and tombstones have another. A local write is checked against
+//! the budget for its kind, so tombstones never prevent a write of a value. A value with
+//! a ttl also reserves memory for its future tombstone, because the node cannot refuse
+//! the expiry.
 //!
-//! The writes of peers were already acknowledged. If this node refused them, it
-//! would differ from all others. So it accepts them beyond both budgets, up to
-//! one bound for all entries. This bound has room for two sides of a partition
-//! that have both filled their budget of tombstones. A tombstone that replaces
-//! a value frees memory, so it is always accepted. So no deleted value stays
-//! because of missing memory.
+//! The writes of peers were already acknowledged. If this node refused them, it would
+//! differ from all other nodes. So it accepts them even if both budgets are full, up to
+//! one overall limit. This limit is large enough to merge two sides of a partition that
+//! have both filled their tombstone budget. A tombstone that replaces a value frees
+//! memory, so it is always accepted. So a lack of memory never keeps a deleted value in
+//! the store.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ impl Budget {
     /// entry that the write replaces.
     ///
     /// # Errors
-    /// Names the budget that is full.
+    /// The error says which budget is full.
     pub(super) fn check(&self, used: Cost, before: Cost, after: Cost) -> Result<(), WriteError> {
         let (bytes, max) = (used.values, self.values_max);
         let grows = after.values.saturating_sub(before.values);
@@ -74,8 +74,8 @@ impl Budget {
         }
     }
 
-    /// Whether there is memory for a peer's entry, and an event for the
-    /// application.
+    /// Returns whether there is memory for a peer's entry. Also returns an event if a
+    /// full budget must be reported to the application.
     pub(super) fn admits(
         &mut self,
         now: Mono,
@@ -100,8 +100,8 @@ impl Budget {
         self.values_overfull(used) || used.total() > self.bound()
     }
 
-    /// The event that reports full tombstones. `None` if the last report is
-    /// recent.
+    /// Returns the event that reports that the tombstone budget is full. Returns `None`
+    /// if this was reported recently.
     pub(super) fn tell_tombstones(&mut self, now: Mono, used: Cost) -> Option<Event> {
         is_due(now, &mut self.tombstones_told).then_some(Event::TombstonesFull {
             bytes: used.tombstones,
@@ -131,7 +131,7 @@ impl Budget {
     }
 }
 
-/// Whether another report is due. If so, its time is stored.
+/// Whether another report is due. If so, stores `now` in `told`.
 fn is_due(now: Mono, told: &mut Option<Mono>) -> bool {
     let due = told.is_none_or(|at| now >= at + TELL_EVERY);
     if due {

@@ -1,10 +1,9 @@
 //! Clock gate: decides what time it is, and which timestamps are acceptable.
 //!
-//! The hybrid clock orders writes and events. A node refuses a timestamp that
-//! is too far ahead of its own clock and of its peers' clocks. Otherwise a
-//! write with this timestamp would replace all other writes until that time has
-//! come. For decisions that nobody can undo, the node uses the median of all
-//! clocks.
+//! The hybrid clock orders writes and events. A node refuses a timestamp that is too far
+//! ahead of its own clock and of its peers' clocks. Otherwise a write with this timestamp
+//! would win against all other writes until the clocks reach the timestamp. For
+//! irreversible decisions, the node uses the median of all clocks.
 
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use crate::clock::{HybridClock, Mono, Now, Timestamp};
 use crate::entry::Version;
 use crate::id::NodeId;
 
-/// How long a restarted node waits for a peer to tell the time.
+/// How long a restarted node waits for a peer to send its time.
 const DOUBT: Duration = Duration::from_secs(60);
 /// Number of members that are asked for the time at the first contact.
 const ASK_TIME_MAX: usize = 3;
@@ -27,13 +26,13 @@ pub(crate) struct ClockGate {
     ahead_max: Duration,
     clock: HybridClock,
     clocks: Clocks,
-    /// Finds jumps of the clock that decides when entries expire.
+    /// Detects jumps of the clock that is used for the expiry of entries.
     steady: Steady,
     /// Before this time, no loaded or received entry expires, because our own
     /// clock may be wrong. The wait ends early if a peer sends its time.
     doubt_until: Option<Mono>,
-    /// The latest timestamp of this node in the data directory. Writes of this
-    /// run have later ones.
+    /// This node's latest timestamp in the data directory. Writes of this run have later
+    /// timestamps.
     loaded: Timestamp,
     started: Mono,
     /// Number of members that were asked for the time at the first contact.
@@ -89,8 +88,8 @@ impl ClockGate {
         Some(Duration::from_millis(ahead_ms)).filter(|ahead| !ahead.is_zero())
     }
 
-    /// The same as [`Self::ahead`], but only if this node must not make
-    /// timestamps because of the difference.
+    /// The same as [`Self::ahead`], but returns `None` unless the difference exceeds
+    /// `ahead_max`. With such a difference, this node must not create timestamps.
     pub(crate) fn too_far_ahead(&self, now: Now) -> Option<Duration> {
         self.ahead(now).filter(|ahead| *ahead > self.ahead_max)
     }
@@ -109,9 +108,9 @@ impl ClockGate {
             .saturating_add(self.ahead_max_ms())
     }
 
-    /// The time for decisions that nobody can undo. It is limited by the
-    /// median. Without this limit, a jump of our own clock could make this node
-    /// drop a month of tombstones, or part it from all others.
+    /// The time for irreversible decisions. It is at most `ahead_max` ahead of the
+    /// median. Without this limit, a jump of our own clock could make this node drop a
+    /// month of tombstones, or become parted from all other nodes.
     pub(super) fn sober_ms(&self, now: Now) -> u64 {
         let median_ms = self.clocks.median_ms(now);
         let bound_ms = median_ms.map_or(u64::MAX, |ms| ms.saturating_add(self.ahead_max_ms()));
@@ -125,8 +124,8 @@ impl ClockGate {
         self.steady.bound(now.mono, at_ms, most_ms)
     }
 
-    /// The same as [`Self::life_ms`], for one entry. It is 0 while the entry
-    /// must not expire.
+    /// The same as [`Self::life_ms`], for one entry. Returns 0 while the expiry of this
+    /// entry is suspended.
     pub(super) fn life_ms_of(&self, now: Now, version: Version) -> u64 {
         let Version { timestamp, origin } = version;
         let of_this_run = origin == self.me && timestamp > self.loaded;
@@ -134,8 +133,8 @@ impl ClockGate {
         if doubted { 0 } else { self.life_ms(now) }
     }
 
-    /// An entry that expired before this time is replaced by a stub. It is 0
-    /// while loaded entries must not expire.
+    /// Returns the time for expiry processing: an entry that expired before this time is
+    /// replaced by a stub. Returns 0 while the expiry of loaded entries is suspended.
     pub(super) fn running_out_ms(&self, now: Now) -> u64 {
         match self.doubts(now) {
             Some(_) => 0,
@@ -143,25 +142,29 @@ impl ClockGate {
         }
     }
 
-    /// If it is too early to remove expired entries: until when.
+    /// If expiry is suspended because our clock may be wrong, returns the time until
+    /// which it is suspended.
     pub(super) fn doubts(&self, now: Now) -> Option<Mono> {
         let until = self.doubt_until.filter(|until| now.mono < *until);
         until.filter(|_| self.clocks.median_ms(now).is_none())
     }
 
-    /// A moment on the monotonic clock and its time, to be persisted.
+    /// A reading of the monotonic clock, and the wall time in ms at that moment. The
+    /// caller persists this pair.
     pub(super) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.steady.reckoning()
     }
 
     // --- inputs ---
 
-    /// A timestamp above all that this node has made or received.
+    /// Returns a timestamp that is higher than all timestamps that this node has created
+    /// or received.
     pub(crate) fn tick(&mut self, now: Now) -> Timestamp {
         self.clock.tick(now)
     }
 
-    /// A version above all that this node has made or received.
+    /// Returns a version that is higher than all versions that this node has created or
+    /// received.
     pub(super) fn next_version(&mut self, now: Now) -> Version {
         Version {
             timestamp: self.clock.tick(now),
@@ -189,23 +192,23 @@ impl ClockGate {
         self.clocks.forget(id);
     }
 
-    /// Forgets clocks whose time arrived too long ago.
+    /// Forgets the clocks of peers that have not sent their time for too long.
     pub(crate) fn on_time(&mut self, now: Mono) {
         self.clocks.tend(now);
     }
 
-    /// This node has its first contact with a member. `true`: ask the member
-    /// for the time now. Only the first few members are asked, until one has
-    /// sent its time.
+    /// Called at the first contact with a member. Returns `true` if this node should ask
+    /// the member for the time now. Only the first few members are asked, and only until
+    /// one of them has sent its time.
     pub(crate) fn asks(&mut self, id: NodeId) -> bool {
         let asks = self.clocks.is_empty() && self.asked < ASK_TIME_MAX && id != self.me;
         self.asked += usize::from(asks);
         asks
     }
 
-    /// Goes back to the wall clock, if the hybrid clock is too far ahead and
-    /// the wall clock is right. Returns the latest acceptable time. Whatever
-    /// has a later timestamp of this node needs a new one.
+    /// Resets the hybrid clock to the wall clock, if the hybrid clock is too far ahead
+    /// and the wall clock is right. Then returns the latest acceptable time. All data to
+    /// which this node gave a later timestamp needs a new timestamp.
     pub(crate) fn rewind(&mut self, now: Now) -> Option<u64> {
         let bound_ms = self.bound_ms(now);
         if self.clock.ms(now) <= bound_ms {
@@ -220,8 +223,8 @@ impl ClockGate {
         Some(bound_ms)
     }
 
-    /// Returns the jump, if the clock that decides when entries expire has
-    /// jumped since the last call.
+    /// Returns the jump if the expiry clock has jumped since the last call. The expiry
+    /// clock decides when entries expire.
     pub(super) fn jumped(&mut self, now: Now) -> Option<Jump> {
         let (at_ms, most_ms) = (self.sober_ms(now), self.jump_ms());
         self.steady.jumped(now.mono, at_ms, most_ms)
@@ -233,7 +236,8 @@ impl ClockGate {
         self.loaded = last;
     }
 
-    /// Continues from a known time, even if the clocks show another one.
+    /// Sets the current time to the known value `ms`, even if the clocks show a different
+    /// time.
     pub(super) fn reckoned(&mut self, now: Mono, ms: u64) {
         self.steady = Steady::reckoned(now, ms);
     }
@@ -245,8 +249,8 @@ impl ClockGate {
         self.steady = Steady::default();
     }
 
-    /// An entry came from another node. For a while after the start, such
-    /// entries do not expire either.
+    /// An entry came from another node. Like loaded entries, such entries do not expire
+    /// for a while after the start.
     pub(super) fn doubt_foreign(&mut self) {
         self.doubt_until.get_or_insert(self.started + DOUBT);
     }
@@ -257,8 +261,8 @@ impl ClockGate {
         self.ahead_max.as_millis() as u64
     }
 
-    /// A smaller step does not count as a jump. So after one such step back and
-    /// one ahead, the time is wrong by at most `ahead_max`.
+    /// The largest clock change that does not count as a jump. After one such change
+    /// backward and one forward, the time is wrong by at most `ahead_max`.
     fn jump_ms(&self) -> u64 {
         self.ahead_max_ms() / 2
     }

@@ -1,12 +1,12 @@
-//! Clocks: the time on other nodes, which shows whose clock is wrong.
+//! Clocks: tracks the wall clocks of other nodes, to find out which clock is wrong.
 //!
-//! The version of a write contains the time of its writer's clock. If this
-//! clock is an hour ahead, the write would replace all other writes for an
-//! hour. So nodes use the median of all clocks, including their own: one wrong
-//! clock does not change it. The peers' clocks are stored as offsets from the
-//! monotonic clock, so a change of our wall clock does not affect them. If
-//! there are only two clocks and they differ, no node knows which one is right.
-//! Then the earlier time counts, because it does less harm.
+//! The version of a write contains the time of its writer's clock. If this clock is an
+//! hour ahead, the write would win against all other writes for an hour. So each node
+//! uses the median of all clocks, including its own. One wrong clock does not change the
+//! median. The peers' clocks are stored as offsets from the monotonic clock, so a change
+//! of our wall clock does not affect them. If there are only two clocks and they differ,
+//! no node knows which one is right. Then the node uses the earlier time, because that
+//! does less harm.
 //!
 //! A clock counts only if a live member has sent its time in answer to our own
 //! probe. Otherwise anybody with the key could send times under many ids. A
@@ -21,9 +21,9 @@ use crate::id::NodeId;
 /// Maximum number of peers whose clocks are stored. More would not make the
 /// median better.
 const CLOCKS_MAX: usize = 256;
-/// A clock is forgotten this long after its last answer. In a cluster of two,
-/// the other node sends its time every 8 s. In a large cluster, 75 members send
-/// theirs within this time.
+/// A peer's clock is forgotten if the peer has not sent its time for this long. In a
+/// cluster of two, the other node sends its time every 8 s. In a large cluster, 75
+/// members send their time within this period.
 const AGE_MAX: Duration = Duration::from_secs(600);
 
 /// See the [module](self).
@@ -32,7 +32,7 @@ pub(crate) struct Clocks {
     told: BTreeMap<NodeId, Told>,
     /// All offsets, in ascending order.
     sorted: Vec<i64>,
-    /// When the clock with the oldest answer is forgotten.
+    /// When the oldest clock reading expires.
     ages_at: Option<Mono>,
 }
 

@@ -1,16 +1,16 @@
 //! Contacts: when this node last exchanged entries with each other node.
 //!
-//! Nodes drop a tombstone after 30 days. A node that was away for longer may
-//! still hold entries that were deleted meanwhile, and would bring them back.
-//! Such a node is *lost*: the two exchange nothing until an operator has chosen
-//! a side. A node without an earlier contact is not lost, because it holds
-//! nothing that was deleted here. A node without entries has nothing to bring
-//! back. A newcomer copies the entries of the node through which it joins, so
-//! it copies that node's list of lost nodes, too.
+//! Nodes drop a tombstone after 30 days. A node that was away for longer may still hold
+//! entries that were deleted meanwhile, and would bring them back. Such a node is *lost*.
+//! This node exchanges no entries with a lost node until an operator has chosen which
+//! side keeps its entries. If this node has never had contact with a node, that node is
+//! not lost, because it holds nothing that was deleted here. A node without entries has
+//! nothing to bring back. A newcomer copies the entries of the node through which it
+//! joins, so it copies that node's list of lost nodes, too.
 //!
-//! An operator can make a node drop its entries and change sides. The nodes of
-//! its former side still hold these entries, and would send them all back. So
-//! the node treats them as lost. This ends when they drop the entries, too, or
+//! An operator can make a node drop its entries and join the other side. The nodes of its
+//! former side still hold these entries, and would send them all back. So the node treats
+//! those nodes as lost. They stay lost until they also drop their entries, or until they
 //! hold the same entries as this node.
 
 use std::collections::BTreeMap;
@@ -24,8 +24,8 @@ const CONTACTS_MAX: usize = 4_096;
 /// Maximum number of lost contacts in a message to a peer.
 const LOST_MAX: usize = 16;
 
-/// Stored instead of the time of the last contact, if this node has left the
-/// other one's side.
+/// A marker that is stored instead of the time of the last contact. It means that this
+/// node has dropped its entries and left the side of the other node.
 const RENOUNCED_MS: u64 = 0;
 
 /// See the [module](self).
@@ -48,20 +48,19 @@ impl Contacts {
         Self { at_ms, life_ms, me }
     }
 
-    /// Whether the last contact was before the oldest tombstones that are still
-    /// kept.
+    /// Whether the last contact with node `id` is older than the lifetime of a tombstone.
     pub(crate) fn is_lost(&self, now_ms: u64, id: NodeId) -> bool {
         let last = self.at_ms.get(&id);
         last.is_some_and(|last| now_ms.saturating_sub(*last) >= self.life_ms)
     }
 
-    /// Whether this node has left the other one's side.
+    /// Whether this node has dropped its entries and left the side of node `id`.
     pub(crate) fn has_renounced(&self, id: NodeId) -> bool {
         self.at_ms.get(&id) == Some(&RENOUNCED_MS)
     }
 
-    /// This node exchanges entries with another one now. `true`: persist the
-    /// contacts.
+    /// Records that this node is exchanging entries with node `id` now. Returns `true` if
+    /// the contacts must be persisted.
     pub(crate) fn touch(&mut self, now_ms: u64, id: NodeId) -> bool {
         let last = self.at_ms.get(&id).copied();
         if last.is_some_and(|last| now_ms.saturating_sub(last) < self.life_ms / 128) {
@@ -93,15 +92,15 @@ impl Contacts {
         }
     }
 
-    /// For our peers: the nodes that are lost, and the latest decision of an
-    /// operator here.
+    /// Returns the contacts to send to our peers: the lost nodes, and the time of the
+    /// latest operator decision on this node.
     pub(crate) fn lost(&self, now_ms: u64) -> Vec<Contact> {
         let lost = self.at_ms.iter().map(|(id, at_ms)| Contact {
             id: *id,
             at_ms: *at_ms,
         });
         let long_ago = |at_ms| now_ms.saturating_sub(at_ms) >= self.life_ms / 2;
-        // Send the decision here only as long as a peer may need it.
+        // Send the time of our operator's decision only as long as a peer may need it.
         lost.filter(|contact| (contact.id == self.me) != long_ago(contact.at_ms))
             .take(LOST_MAX)
             .collect()

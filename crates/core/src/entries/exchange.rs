@@ -1,10 +1,11 @@
-//! Exchange: the questions of one node to another, one at a time.
+//! Exchange: the requests that this node sends to one peer to get its entries, one at a
+//! time.
 //!
-//! The node that opened the stream asks. The other node answers from the
-//! entries that it holds at that moment, and keeps no state. So an interrupted
-//! exchange can continue where it stopped. Only one question is open at a time,
-//! and an answer has a maximum size. So neither node receives more than it can
-//! handle, and both can answer probes in time.
+//! The node that opened the stream sends the requests. The other node answers from the
+//! entries that it holds at that moment, and keeps no state. So an interrupted exchange
+//! can continue where it stopped. Only one request is in flight at a time, and an answer
+//! has a maximum size. So neither node receives more than it can handle, and both can
+//! answer probes in time.
 //!
 //! ```text
 //! which ranges differ? ─▶  ◀─ smaller ranges, or names    until the differences are found
@@ -23,14 +24,15 @@ use crate::wire::{Part, PartOf, Span};
 
 /// If an answer takes longer than this, the node closes the stream.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// Maximum number of names in one question.
+/// Maximum number of entry names in one request.
 const ASK_NAMES: usize = 1_000;
-/// Maximum number of waiting questions. The next reconciliation finds the rest.
+/// Maximum number of queued ranges, names and spans. Further ones are dropped, and the
+/// next reconciliation finds them again.
 const RANGES_WAIT_MAX: usize = 8_192;
 const NAMES_WAIT_MAX: usize = 65_536;
 const SPANS_WAIT_MAX: usize = 256;
 
-/// The next question.
+/// The next request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ask {
     Compare(Vec<Range>),
@@ -74,8 +76,8 @@ impl Exchange {
         self.peer
     }
 
-    /// Whether this exchange searches for differences, and not only asks for
-    /// known names.
+    /// Whether this exchange is searching for differences. It is not searching if it only
+    /// requests entries whose names are already known.
     pub(crate) fn searches(&self) -> bool {
         let asks = matches!(self.asked, Some((Ask::Compare(_) | Ask::Span(_), _)));
         asks || !self.ranges.is_empty() || !self.spans.is_empty()
@@ -92,7 +94,7 @@ impl Exchange {
         self.asked.as_ref().map(|(_, at)| *at + ANSWER_MAX)
     }
 
-    // --- questions ---
+    // --- requests ---
 
     pub(crate) fn compare(&mut self, ranges: impl IntoIterator<Item = Range>) {
         let room = RANGES_WAIT_MAX.saturating_sub(self.ranges.len());
@@ -121,8 +123,9 @@ impl Exchange {
         self.large.extend(names.take(room));
     }
 
-    /// The next question, if no other one is open. Known names come before a
-    /// search, because a search would make their list longer.
+    /// Returns the next request, unless a request is in flight. Requests for known names
+    /// have priority over a search, because a search would add even more names to the
+    /// queue.
     pub(crate) fn ask(&mut self, now: Mono) -> Option<Ask> {
         if self.asked.is_some() {
             return None;
@@ -158,7 +161,7 @@ impl Exchange {
 
     // --- answers ---
 
-    /// A part of the answer has arrived. The next part may take as long again.
+    /// A part of the answer has arrived. Restarts the timeout.
     pub(crate) fn heard(&mut self, now: Mono) {
         if let Some((_, since)) = &mut self.asked {
             *since = now;
@@ -186,8 +189,9 @@ impl Exchange {
         self.part.take().map(|(_, bytes)| bytes)
     }
 
-    /// The answer has ended. `next`: where to continue. Returns the span that
-    /// is now complete, if any, because the caller should compare it again.
+    /// The answer is complete. `next` is the name at which the next request continues. If
+    /// a requested span has now been received completely, returns this span. The caller
+    /// should compare it again.
     pub(crate) fn given(&mut self, next: Option<Key>) -> Option<Span> {
         let (ask, _) = self.asked.take()?;
         match ask {

@@ -1,11 +1,11 @@
 //! Gossip: spreads entries to all nodes, and returns acknowledgements.
 //!
-//! A write spreads as a rumor. The rumor contains a small entry in full, and
-//! only the name of a large one. A node that receives a new name asks for the
-//! entry over a stream. It passes the rumor on when it has the entry. If the
-//! writer waits for acknowledgements, the rumor says so. Then every receiver
-//! tells the writer's node when the write is durable. If members have not
-//! acknowledged the write, the writer's node asks them again.
+//! A write spreads as a rumor. The rumor contains a small entry in full, and only the
+//! name of a large entry. If a node receives an unknown name, it requests the entry over
+//! a stream. It forwards the rumor when it has the entry. If the writer waits for
+//! acknowledgements, the rumor says so. Then every receiver sends an ack to the writer's
+//! node when the write is durable. If members have not acknowledged the write, the
+//! writer's node asks them again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,10 +21,10 @@ use crate::reconcile::Key;
 use crate::types::Output;
 use crate::wire::{self, EntryNews, ITEMS_MAX, NAME_BYTES, RUMOR_BYTES, Rumor, section};
 
-/// After a rumor of writes, the next writes wait this long, so that they share
-/// a rumor.
+/// After this node has sent a rumor with writes, further writes wait this long, so that
+/// they are batched into one rumor.
 const BATCH: Duration = Duration::from_micros(500);
-/// Number of members to ask in addition to the missing acknowledgements.
+/// To get n missing acknowledgements, this node asks n members plus this many.
 const ASK_SPARE: usize = 2;
 
 /// Writes of this node that have not been sent yet.
@@ -93,10 +93,10 @@ impl Gossip {
     }
 }
 
-/// A member that exchanges entries with this node has sent a rumor of entries.
-/// Returns whether the rumor contained a new entry, and the names of entries to
-/// ask that member for. A rumor of a large entry is passed on only when the
-/// entry has arrived.
+/// Handles a rumor with entries from a member that is not parted from this node. Returns
+/// whether the rumor contained a new entry. Also returns the names of the entries that
+/// must be requested from that member. A rumor about a large entry is forwarded only
+/// after the entry has arrived.
 pub(super) fn handle_rumor(
     state: &mut State,
     at: Moment<'_>,
@@ -120,7 +120,7 @@ pub(super) fn handle_rumor(
     (is_news, lacking)
 }
 
-/// These writes of this node are durable at a peer.
+/// Handles a peer's acknowledgement that it has durably stored these writes of this node.
 pub(super) fn handle_stored(state: &mut State, from: NodeId, stored: &[Key]) {
     for name in stored {
         for (ticket, written) in state.tickets.confirmed(name, from) {
@@ -131,7 +131,8 @@ pub(super) fn handle_stored(state: &mut State, from: NodeId, stored: &[Key]) {
     }
 }
 
-/// Tells the writers' nodes that these writes are durable here.
+/// Sends acknowledgements to the writers' nodes for writes that are now durable on this
+/// node.
 pub(super) fn confirm(state: &mut State, durable: Vec<(NodeId, Key)>) {
     let mut by_origin: BTreeMap<NodeId, Vec<Key>> = BTreeMap::new();
     for (origin, name) in durable {
@@ -145,8 +146,8 @@ pub(super) fn confirm(state: &mut State, durable: Vec<(NodeId, Key)>) {
     }
 }
 
-/// Asks members that have not acknowledged a write of this node. Ends the wait
-/// for writes whose time is over.
+/// Requests missing acknowledgements for the writes of this node. If a write has timed
+/// out, reports it as unacknowledged.
 pub(super) fn tend_tickets(state: &mut State, at: Moment<'_>, rng: &mut ChaCha12Rng) {
     let mut ask: BTreeMap<NodeId, Vec<Key>> = BTreeMap::new();
     for due in state.tickets.on_time(at.now.mono) {

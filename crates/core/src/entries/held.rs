@@ -1,11 +1,13 @@
-//! Held: an entry in memory. Tombstones and stubs take less space than values.
+//! Held: the in-memory form of an entry. Tombstones and stubs are packed, so they take
+//! less space than values.
 //!
-//! Tombstones exist longer than values. For example, if programs write and
-//! delete entries all day, the store holds the tombstones of a month. A
-//! tombstone contains its key and not a hash of it, because the previous
-//! version of dui and all data directories need the key. Few nodes write many
-//! tombstones, so each origin is stored once, and a tombstone has only its
-//! number. Lists show no tombstones, so tombstones are sorted by name only.
+//! Tombstones exist longer than values. For example, if programs write and delete entries
+//! all day, the store holds the tombstones of a month. A tombstone contains its key and
+//! not a hash of the key, because the previous version of dui and all data directories
+//! need the key. There are many tombstones, but only few nodes that write them. So the id
+//! of each origin (the writing node) is stored once in a table, and a tombstone contains
+//! only an index into this table. Listings never show tombstones, so tombstones are
+//! sorted only by name, and not by key.
 //!
 //! ```text
 //! in the tree   name 24 │ kind, number of the origin, pointer, length 24
@@ -19,17 +21,18 @@ use crate::clock::Timestamp;
 use crate::entry::{Entry, HEAD, Kind, Version, Write};
 use crate::id::NodeId;
 
-/// Memory of a value besides its bytes and a second copy of its key: its nodes
-/// in both trees, and the overhead of the allocations. Measured with a million
-/// values of 133 bytes (`bench/shows/entries-memory`): 304 bytes for each, and
-/// 330 after loading.
+/// Memory overhead of a value, in addition to its bytes and a second copy of its key. It
+/// consists of the value's nodes in both trees, and the overhead of the allocations.
+/// Measured with a million values of 133 bytes (`bench/shows/entries-memory`): each value
+/// takes 304 bytes in total, or 330 after loading.
 const VALUE_OVERHEAD_BYTES: u64 = 160;
 
-/// Memory of a tombstone besides its key: its times, its node in the tree, and
-/// the overhead of the allocation. Measured in `entries/store/tests.rs`.
+/// Memory overhead of a tombstone, in addition to its key. It consists of the timestamp
+/// and ttl, the node in the tree, and the overhead of the allocation. Measured in
+/// `entries/store/tests.rs`.
 const TOMBSTONE_OVERHEAD_BYTES: u64 = 80;
 
-/// Memory for the number of one origin.
+/// Memory for one origin in the table of origins.
 const ORIGIN_BYTES: u64 = 96;
 
 /// One entry in the tree; see the [module](self).
@@ -50,13 +53,13 @@ pub(crate) struct Gone {
 #[cfg(target_pointer_width = "64")]
 const _: () = assert!(size_of::<Held>() == 24, "a tombstone is counted so");
 
-/// Numbers for the nodes that wrote tombstones and stubs. A number is reused
-/// when its last tombstone is gone. So there are never more numbers than
-/// tombstones.
+/// A table that assigns a small index to each node that wrote tombstones or stubs. An
+/// index is reused when the last tombstone with this index is gone. So there are never
+/// more indexes than tombstones.
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
     by_id: BTreeMap<NodeId, u32>,
-    /// For each number: the id, and the count of its tombstones.
+    /// For each index: the node id, and how many tombstones this node has written.
     known: Vec<(NodeId, u32)>,
     free: Vec<u32>,
 }
@@ -67,8 +70,8 @@ pub(crate) struct Origins {
 pub(crate) struct Cost {
     /// Memory of values.
     pub(crate) values: u64,
-    /// Memory of tombstones. It includes the later tombstones of values with a
-    /// ttl, because their expiry cannot be refused.
+    /// Memory of tombstones. It includes a reserve for the future tombstone of each value
+    /// with a ttl, because the node cannot refuse the expiry.
     pub(crate) tombstones: u64,
 }
 
@@ -97,8 +100,8 @@ impl Held {
         }
     }
 
-    /// When the entry changes, in ms of the hybrid clock. A value with a ttl
-    /// expires. A tombstone or stub is dropped after `life_ms`.
+    /// When the entry is due, in ms of the hybrid clock. A value with a ttl is due when
+    /// it expires. A tombstone or stub is due to be dropped when it is `life_ms` old.
     pub(crate) fn due_ms(&self, life_ms: u64) -> Option<u64> {
         match self {
             Held::Value(entry) => entry.expires_ms(),
@@ -163,7 +166,7 @@ impl Origins {
         })
     }
 
-    /// Returns an entry that the store no longer holds, unpacked.
+    /// Unpacks an entry that was removed from the store, and releases its origin index.
     pub(crate) fn release(&mut self, held: &Held) -> Entry {
         let entry = held.entry(self);
         if let Held::Gone(gone) = held {
@@ -172,7 +175,7 @@ impl Origins {
         entry
     }
 
-    /// Memory for the numbers of all origins.
+    /// Memory of the table of origins.
     pub(crate) fn bytes(&self) -> u64 {
         self.by_id.len() as u64 * ORIGIN_BYTES
     }

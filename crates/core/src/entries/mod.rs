@@ -1,5 +1,5 @@
-//! Entries: the data that all nodes share. Any node writes them, and every node
-//! holds all.
+//! Entries: the data that all nodes share. Any node can write entries, and every node
+//! holds all entries.
 //!
 //! [`Entries`] receives inputs, and returns [acts](Act):
 //!
@@ -97,8 +97,8 @@ impl Entries {
         self.state.store.contents(after, limit)
     }
 
-    /// The time that decides when entries expire, in ms of the hybrid clock.
-    /// With `entry`: the time that counts for this entry.
+    /// The time that decides when entries expire, in ms of the hybrid clock. If `entry`
+    /// is given, the time is corrected for clock jumps that affect this entry.
     pub(crate) fn life_ms(&self, now: Now, entry: Option<&Entry>) -> u64 {
         let at_ms = self.state.gate.life_ms(now);
         entry.map_or(at_ms, |entry| self.state.store.time_of(at_ms, entry))
@@ -132,7 +132,8 @@ impl Entries {
         self.state.parting.contacts()
     }
 
-    /// A moment on the monotonic clock and its time, to be persisted.
+    /// A reading of the monotonic clock, and the wall time in ms at that moment. The
+    /// caller persists this pair.
     pub(crate) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.state.gate.reckoning()
     }
@@ -142,7 +143,7 @@ impl Entries {
         &self.state.gate
     }
 
-    /// The same as [`Self::gate`], to report another clock, or to make a
+    /// Mutable access to the clock gate, to report a peer's clock or to create a
     /// timestamp.
     pub(crate) fn gate_mut(&mut self) -> &mut ClockGate {
         &mut self.state.gate
@@ -153,7 +154,8 @@ impl Entries {
         let (store, gate) = (&self.state.store, &self.state.gate);
         let due = store.due_ms().map(|due_ms| {
             let wait_ms = due_ms.saturating_sub(gate.life_ms(now));
-            // If the time is further away, it is computed again within an hour.
+            // If the due time is more than an hour away, wake up after an hour and
+            // compute it again.
             let at = now.mono + Duration::from_millis(wait_ms.min(3_600_000));
             gate.doubts(now).map_or(at, |until| at.max(until))
         });
@@ -168,8 +170,9 @@ impl Entries {
 
     // --- commands ---
 
-    /// Loads the entries of a data directory. `reckoned_ms`: the present time,
-    /// if a clock that nobody can set has run since the last run.
+    /// Loads the entries of a data directory. `reckoned_ms` is the current time, computed
+    /// from a clock that cannot be set. It is `None` unless such a clock has kept running
+    /// since the previous run of the node.
     pub(crate) fn load(&mut self, now: Now, entries: Vec<Entry>, reckoned_ms: Option<u64>) {
         let State {
             me, gate, store, ..
@@ -244,8 +247,8 @@ impl Entries {
         self.sync.begin_with(&mut self.state, at, with);
     }
 
-    /// Gives new timestamps to all entries with a later one than `bound_ms`,
-    /// after the clock was [rewound](ClockGate::rewind).
+    /// Gives a new timestamp to each entry whose timestamp is later than `bound_ms`.
+    /// Called after the clock was [rewound](ClockGate::rewind).
     pub(crate) fn stamp_anew(&mut self, now: Now, bound_ms: u64) {
         writes::stamp_anew(&mut self.state, &mut self.gossip, now, bound_ms);
     }
@@ -262,7 +265,7 @@ impl Entries {
         writes::handle_failed(&mut self.state, now.mono, batch, reason, full);
     }
 
-    /// A member has sent a rumor of entries. `true`: it contained a new entry.
+    /// Handles a member's rumor with entries. Returns `true` if it contained a new entry.
     pub(crate) fn handle_rumor(
         &mut self,
         at: Moment<'_>,
@@ -316,12 +319,12 @@ impl Entries {
         }
     }
 
-    /// The digests of a member and of this node are equal, or they differ.
+    /// Handles the result of comparing a member's digest with the digest of this node.
     pub(crate) fn handle_digest(&mut self, at: Moment<'_>, from: NodeId, equal: bool) {
         self.state.compares(at, from, equal);
     }
 
-    /// Whether this node exchanges entries with another one.
+    /// Whether this node may exchange entries with node `id`.
     pub(crate) fn shares_with(&mut self, at: Moment<'_>, id: NodeId) -> bool {
         self.state.shares_with(at, id)
     }

@@ -1,8 +1,8 @@
-//! Parting: decides with which nodes this node exchanges entries.
+//! Parting: decides which nodes this node may exchange entries with.
 //!
-//! This node exchanges no entries with another one if their last contact is too
-//! long ago: the other node could bring deleted entries back. See
-//! [`contacts`](super::contacts).
+//! If the last contact with a node was too long ago, this node does not exchange entries
+//! with it, because that node could bring deleted entries back. The two nodes are then
+//! *parted*. See [`contacts`](super::contacts).
 
 use std::collections::BTreeSet;
 
@@ -43,34 +43,32 @@ impl Parting {
         &self.parted
     }
 
-    /// For our peers: the nodes that are lost, and the latest decision of an
-    /// operator here.
+    /// Returns the contacts to send to our peers: the lost nodes, and the time of the
+    /// latest operator decision on this node.
     pub(super) fn lost(&self, at_ms: u64) -> Vec<Contact> {
         self.contacts.lost(at_ms)
     }
 
-    /// Whether an exchange with this node could bring deleted entries back.
-    /// `holds`: whether we have entries. Without entries, we can bring none
-    /// back.
+    /// Whether an exchange with node `id` could bring deleted entries back. `holds` says
+    /// whether this node has entries. A node without entries cannot bring any back.
     pub(super) fn parts(&self, at_ms: u64, id: NodeId, holds: bool) -> bool {
         (holds || self.contacts.has_renounced(id)) && self.contacts.is_lost(at_ms, id)
     }
 
     // --- inputs ---
 
-    /// This node exchanges entries with another one again.
+    /// Marks node `id` as no longer parted.
     pub(super) fn meet(&mut self, id: NodeId) {
         self.parted.remove(&id);
     }
 
-    /// This node exchanges no entries with another one from now on. `true`:
-    /// this is new.
+    /// Marks node `id` as parted. Returns `true` if it was not parted before.
     pub(super) fn part(&mut self, id: NodeId) -> bool {
         self.parted.insert(id)
     }
 
-    /// This node exchanges entries with another one now. `true`: persist the
-    /// contacts.
+    /// Records that this node is exchanging entries with node `id` now. Returns `true` if
+    /// the contacts must be persisted.
     pub(super) fn touch(&mut self, at_ms: u64, id: NodeId) -> bool {
         self.contacts.touch(at_ms, id)
     }
@@ -80,8 +78,8 @@ impl Parting {
         self.seemed_equal.remove(&id);
     }
 
-    /// The digest of another node is equal to ours. `true`: the one before was
-    /// equal, too.
+    /// Records that the digest of node `id` is equal to ours. Returns `true` if its
+    /// previous digest was equal, too.
     pub(super) fn is_equal_again(&mut self, id: NodeId) -> bool {
         !self.seemed_equal.insert(id)
     }

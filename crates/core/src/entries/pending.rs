@@ -14,7 +14,7 @@ use crate::entry::{Acks, Entry, Ticket};
 use crate::id::NodeId;
 use crate::reconcile::Key;
 
-/// Wait before a failed store is repeated.
+/// Delay before a failed write to the disk is retried.
 const RETRY: Duration = Duration::from_secs(1);
 /// A write of this node that is not durable yet.
 #[derive(Debug)]
@@ -105,21 +105,22 @@ impl Pending {
         self.next.foreign.push(entry);
     }
 
-    /// Another node wants to know when a write is durable here. It gets the
-    /// answer after the next batch, so all earlier batches are durable by then.
+    /// Node `to` wants an ack when a write is durable on this node. The ack is sent after
+    /// the next batch, because all earlier batches are durable by then.
     pub(crate) fn confirm(&mut self, to: NodeId, name: Key) {
         self.next.confirm.push((to, name));
     }
 
-    /// Adds an entry that the store no longer holds.
+    /// Schedules the removal of an entry from the disk. The store no longer holds this
+    /// entry.
     pub(crate) fn drop(&mut self, entry: Entry) {
         self.next.gone.push(entry);
     }
 
-    /// The next batch, if there is one: its number, the entries to store, and
-    /// the entries to remove. `held` tells whether the store still holds an
-    /// entry. An entry that failed and was replaced meanwhile must not
-    /// overwrite the newer one.
+    /// Returns the next batch, if there is one: its sequence number, the entries to
+    /// store, and the entries to remove. `held` returns whether the store still holds an
+    /// entry. A failed entry is retried only if it is still held, so that it cannot
+    /// overwrite a newer entry.
     pub(crate) fn next_batch(
         &mut self,
         now: Mono,
@@ -149,7 +150,7 @@ impl Pending {
         Some((self.batches, entries, gone))
     }
 
-    /// This batch is durable, and all earlier ones.
+    /// Called when this batch and all earlier batches are durable.
     pub(crate) fn stored(&mut self, batch: u64) -> Durable {
         let mut durable = Durable::default();
         for done in self.up_to(batch) {
@@ -157,8 +158,8 @@ impl Pending {
             durable.own.extend(done.own);
             durable.confirm.extend(done.confirm);
         }
-        // These entries failed in an earlier batch. The nodes that want to know
-        // will ask again.
+        // Do not acknowledge entries that failed in an earlier batch. The nodes that wait
+        // for these acks will ask again.
         let failed = &self.failed;
         durable
             .confirm
@@ -166,8 +167,8 @@ impl Pending {
         durable
     }
 
-    /// This batch has failed, and all earlier ones. Returns this node's writes
-    /// in them.
+    /// Called when this batch and all earlier pending batches have failed. Returns this
+    /// node's own writes from these batches.
     pub(crate) fn failed(&mut self, now: Mono, batch: u64) -> Vec<Taken> {
         let mut lost = Vec::new();
         for done in self.up_to(batch) {
@@ -192,7 +193,8 @@ impl Pending {
         std::mem::replace(&mut self.stored, later).into_values()
     }
 
-    /// Subtracts entries that are durable or lost.
+    /// Subtracts entries from the memory counters, after they have become durable or have
+    /// failed.
     fn forget(&mut self, own: &[Taken], foreign: &[Entry]) {
         for Taken { entry, .. } in own {
             self.own = self.own - Cost::of(entry);
@@ -232,7 +234,7 @@ mod tests {
         let (k, peer) = (entry("k", 1), NodeId(7));
         writes.keep(k.clone());
         assert_eq!(batch(&mut writes, Mono::ZERO), Some((1, vec![k.clone()])));
-        // The question comes while the entry is being stored, so the answer
+        // The request for an ack arrives while the entry is being stored, so the ack
         // waits for the next batch.
         writes.confirm(peer, k.name());
         assert_eq!(batch(&mut writes, Mono::ZERO), Some((2, vec![])));

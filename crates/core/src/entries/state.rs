@@ -1,4 +1,4 @@
-//! State: what `writes`, `gossip` and `sync` have in common.
+//! State: the data that the modules `writes`, `gossip` and `sync` share.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,8 +19,8 @@ use crate::reconcile::Key;
 use crate::types::{Event, Output, StreamId};
 use crate::wire::{Body, EntryNews, Path, Room, Rumor, section};
 
-/// Maximum number of remembered names of entries that were refused because
-/// their timestamp is too far ahead.
+/// Maximum number of refused entries whose names are remembered. These entries were
+/// refused because their timestamps are too far ahead.
 const AHEAD_MAX: usize = 4_096;
 /// Maximum number of rumors whose large entry has not arrived yet.
 const LARGE_MAX: usize = 1_024;
@@ -30,16 +30,17 @@ const LARGE_MAX: usize = 1_024;
 pub(crate) enum Act {
     /// Pass this on to the shell or the application.
     Output(Output),
-    /// Tell this member that this node exchanges no more entries with it.
+    /// Report to the application that this node is now parted from this member: they
+    /// exchange no more entries.
     Parted(NodeId),
     /// Send this section to a member's address.
     SendTo(NodeId, Box<section::Entries>),
     /// Send this section to a member on this path.
     Send(Path, NodeId, Box<section::Entries>),
-    /// Open a stream to this member with this question. Report the stream to
+    /// Open a stream to this member, and send this request on it. Report the stream to
     /// [`Entries::handle_opened`](super::Entries::handle_opened).
     Open(NodeId, Box<section::Entries>),
-    /// Send the next question on an open stream.
+    /// Send the next request on an open stream.
     Ask(StreamId, NodeId, Box<section::Entries>),
     /// This stream is in use.
     Use(StreamId),
@@ -55,7 +56,7 @@ pub(crate) enum Act {
     Persist,
 }
 
-/// The member view, as far as entries need it.
+/// The part of the member view that the entries module needs.
 pub(crate) trait Members {
     /// All live members, sorted, this node included.
     fn live(&self) -> &[NodeId];
@@ -63,7 +64,8 @@ pub(crate) trait Members {
     fn is_live(&self, id: NodeId) -> bool;
     /// Whether a member is listed, in any state.
     fn is_listed(&self, id: NodeId) -> bool;
-    /// Random live members, except this node and those that `skip` names.
+    /// Chooses random live members. Excludes this node, and each member for which `skip`
+    /// returns `true`.
     fn choose(
         &self,
         count: usize,
@@ -84,8 +86,8 @@ pub(crate) struct Moment<'a> {
 pub(crate) struct Source {
     pub(crate) from: NodeId,
     pub(crate) path: Path,
-    /// Whether the path is a stream that the peer opened for an exchange. On
-    /// such a stream the peer asks, and this node answers.
+    /// Whether the path is a stream that the peer opened for an exchange. On such a
+    /// stream, the peer sends requests and this node answers.
     pub(crate) asks: bool,
 }
 
@@ -179,8 +181,8 @@ impl State {
         self.large.insert(name, (rumor.clone(), told_by));
     }
 
-    /// A peer has sent an entry. `true`: it is new. `waits`: the node that
-    /// wants to know when the entry is durable here.
+    /// Handles an entry from a peer. Returns `true` if the entry is new. `waits` is the
+    /// node that wants an ack when the entry is durable on this node.
     pub(super) fn handle_entry(&mut self, now: Now, entry: Entry, waits: Option<NodeId>) -> bool {
         let version = entry.version();
         let found = self.store.search(entry.key_bytes());
@@ -233,8 +235,7 @@ impl State {
                 Kind::Tombstone => Change::Deleted,
                 Kind::Expired => Change::Expired,
             };
-            // The application never had this value, so it needs no report of
-            // the delete.
+            // Report a delete or an expiry only if the key had a value on this node.
             if change == Change::Put || was_live {
                 let entry = entry.clone();
                 self.tell(Event::SharedChanged { change, entry });
@@ -245,8 +246,8 @@ impl State {
 
     // --- which nodes share entries ---
 
-    /// Whether this node exchanges entries with another one. It does not if
-    /// their last contact is too long ago: deleted entries could come back.
+    /// Whether this node may exchange entries with node `id`. It must not if their last
+    /// contact was too long ago, because deleted entries could come back.
     pub(super) fn shares_with(&mut self, at: Moment<'_>, id: NodeId) -> bool {
         if !self.is_parted_from(self.gate.sober_ms(at.now), id) {
             self.parting.meet(id);
@@ -258,7 +259,7 @@ impl State {
         false
     }
 
-    /// This node is exchanging entries with another one.
+    /// Records that this node is exchanging entries with node `id` now.
     pub(super) fn in_contact(&mut self, at: Moment<'_>, id: NodeId) {
         let at_ms = self.gate.sober_ms(at.now);
         if !self.is_parted_from(at_ms, id) {
@@ -266,10 +267,10 @@ impl State {
         }
     }
 
-    /// A digest shows whether another node has the same entries and tombstones
-    /// as this one. If so, it cannot bring deleted entries back, even after a
-    /// long absence. A digest is short and may be equal by chance, so two equal
-    /// digests in a row are needed.
+    /// Handles the comparison of the digest of node `id` with ours. Equal digests show
+    /// that both nodes have the same entries and tombstones. Then that node cannot bring
+    /// deleted entries back, even after a long absence. A digest is short and may be
+    /// equal by chance, so a parted node needs two equal digests in a row.
     pub(super) fn compares(&mut self, at: Moment<'_>, id: NodeId, equal: bool) {
         if !equal {
             return self.parting.differs(id);
@@ -281,7 +282,7 @@ impl State {
         }
     }
 
-    /// The nodes that are lost, for our peers.
+    /// Returns the list of lost nodes that this node sends to its peers.
     pub(super) fn lost_contacts(&self, now: Now) -> Vec<crate::wire::Contact> {
         self.parting.lost(self.gate.sober_ms(now))
     }
@@ -315,8 +316,8 @@ impl State {
         fits
     }
 
-    /// Refuses an entry whose timestamp is too far ahead. Otherwise it would
-    /// replace all other writes until that time has come.
+    /// Refuses an entry whose timestamp is too far ahead. Otherwise the entry would win
+    /// against all other writes until the clocks reach its timestamp.
     fn hold_ahead(&mut self, now: Now, name: Key, entry: &Entry) {
         let bound_ms = self.gate.bound_ms(now);
         let version = entry.version();

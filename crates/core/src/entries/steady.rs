@@ -1,10 +1,10 @@
 //! Steady: keeps entries from expiring early when a clock jumps.
 //!
-//! Wall clocks decide when a ttl ends, and they can be set: by an operator, by
-//! NTP after a boot, or by a mistake on all hosts at once. Nobody can set the
-//! monotonic clock. If the two clocks advance by different amounts, the wall
-//! clock has jumped. Then entries that were written before the jump exist
-//! longer by the length of the jump:
+//! Wall clocks decide when a ttl expires. But a wall clock can be set: by an operator, by
+//! NTP after a boot, or by a mistake on all hosts at once. Nobody can set the monotonic
+//! clock. If the two clocks advance by different amounts, the wall clock has jumped. Then
+//! the expiry of each entry that was written before the jump is postponed by the length
+//! of the jump:
 //!
 //! ```text
 //! put, ttl 24 h        clock set 48 h ahead            due, 48 h later
@@ -14,19 +14,21 @@
 //!
 //! Entries that are written after the jump expire by the new time.
 //!
-//! A node does not persist these extensions, but it persists a
-//! [reckoning](Steady::reckoning). If a clock that nobody can set runs between
-//! two runs of the node, the next run detects the jump itself.
+//! A node does not persist the postponed expiry times. Instead it persists a
+//! [reckoning](Steady::reckoning), which is a pair of monotonic time and wall time. If a
+//! clock that cannot be set keeps running between two runs of the node, the next run uses
+//! this pair to detect the jump again.
 
 use crate::clock::Mono;
 
-/// The time that decides when entries expire, and what it should be by the
-/// monotonic clock.
+/// Detects clock jumps. It compares the time that decides when entries expire with the
+/// time that the monotonic clock predicts.
 #[derive(Debug, Default)]
 pub(crate) struct Steady {
-    /// A moment on the monotonic clock, and its time (ms), after all jumps.
+    /// A reading of the monotonic clock, and the wall time in ms at that moment. The pair
+    /// is updated at each jump.
     seen: Option<(Mono, u64)>,
-    /// The same, but without jumps ahead.
+    /// Like `seen`, but forward jumps do not update it.
     reckoned: Option<(Mono, u64)>,
 }
 
@@ -39,7 +41,7 @@ pub(crate) struct Jump {
 }
 
 impl Steady {
-    /// Starts with a known time, even if the clocks show another one.
+    /// Starts with the known time `ms`, even if the clocks show a different time.
     pub(crate) fn reckoned(at: Mono, ms: u64) -> Self {
         Self {
             seen: Some((at, ms)),
@@ -52,10 +54,10 @@ impl Steady {
         self.reckoned.get_or_insert((at, ms));
     }
 
-    /// A moment on the monotonic clock, and the time at that moment by the
-    /// first accepted clock. If a later clock shows an earlier time than that,
-    /// the first clock was wrong, and the time of the later clock replaces this
-    /// one.
+    /// A reading of the monotonic clock, and the wall time at that moment. The pair comes
+    /// from the first accepted clock reading. If the clock later jumps back behind the
+    /// time that this pair predicts, the first reading was wrong. Then the new reading
+    /// replaces the pair.
     pub(crate) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.reckoned
     }
@@ -82,8 +84,8 @@ impl Steady {
         })
     }
 
-    /// Limits a time to at most `most_ms` above the expected one, until
-    /// [`Self::jumped`] has checked it.
+    /// Limits `ms` to at most `most_ms` above the expected time. This hides a jump until
+    /// [`Self::jumped`] has detected it.
     pub(crate) fn bound(&self, now: Mono, ms: u64, most_ms: u64) -> u64 {
         let expected = self.expected(now);
         expected.map_or(ms, |expected| ms.min(expected.saturating_add(most_ms)))

@@ -1,11 +1,11 @@
 //! Sync: finds the entries that differ between two nodes, and sends them.
 //!
-//! One packet in each direction shows whether two nodes differ. That is enough
-//! for a few entries. For more, one node opens a stream and asks one question
-//! at a time (see [`Exchange`]). The other node answers from the entries that
-//! it holds at that moment. A node searches for differences with one peer at a
-//! time. Otherwise a newcomer that meets a hundred nodes would receive a
-//! million entries a hundred times.
+//! One packet in each direction shows whether two nodes differ. Packets are also enough
+//! to repair a few entries. For more entries, one node opens a stream and sends one
+//! request at a time (see [`Exchange`]). The other node answers from the entries that it
+//! holds at that moment. A node searches for differences with one peer at a time.
+//! Otherwise a newcomer that meets a hundred nodes would receive a million entries a
+//! hundred times.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) struct Sync {
     opening: Vec<Exchange>,
     /// When a comparison with each peer began. `true`: this node began it.
     begun: BTreeMap<NodeId, (Mono, bool)>,
-    /// When this node last asked although it had no free memory.
+    /// When this node last sent a request although it had no free memory.
     asked_overfull: Option<Mono>,
 }
 
@@ -136,8 +136,8 @@ impl Sync {
         }
     }
 
-    /// A peer names entries, or ranges of entries, that may be new to this
-    /// node.
+    /// Handles names and ranges of entries that a peer has announced. These entries may
+    /// be new to this node.
     fn handle_names(
         &mut self,
         state: &mut State,
@@ -151,8 +151,9 @@ impl Sync {
         let lacking: Vec<Key> = large.into_iter().filter(|name| state.lacks(name)).collect();
         if !lacking.is_empty() {
             self.ask_for(state, at, from, |exchange| {
-                // On an exchange, a named entry is too large for a frame.
-                // Otherwise it is too large for a packet.
+                // On an exchange stream, the peer sends only the name if the entry is too
+                // large for a frame. On other paths, it does so if the entry is too large
+                // for a packet.
                 if on_exchange {
                     exchange.want_large(lacking);
                 } else {
@@ -179,11 +180,11 @@ impl Sync {
     ) {
         let (Source { from, path, asks }, now) = (source, at.now);
         let asked_by_us = self.is_ours(path);
-        // This includes a stream that replaces packets.
+        // `by_packet` is also true for a stream that is used instead of packets.
         let by_packet = !asked_by_us && !asks;
         if by_packet && opens {
-            // If both nodes began at once, only the question of the node with
-            // the lower id is answered.
+            // If both nodes started a comparison at the same time, only the request of
+            // the node with the lower id is answered.
             if self.begun(now.mono, from) == Some(true) && state.me < from {
                 return;
             }
@@ -247,7 +248,7 @@ impl Sync {
 
     // --- asking ---
 
-    /// Adds questions for a peer. Opens an exchange if there is none.
+    /// Queues requests for a peer. Opens an exchange with the peer if there is none.
     pub(super) fn ask_for(
         &mut self,
         state: &mut State,
@@ -296,7 +297,8 @@ impl Sync {
         self.open.remove(&stream);
     }
 
-    /// Sends the next questions of all exchanges.
+    /// Closes exchanges that have timed out, and sends the next request of each other
+    /// exchange.
     pub(super) fn on_time(&mut self, state: &mut State, now: Mono) {
         let late = |exchange: &Exchange| exchange.deadline().is_some_and(|at| at <= now);
         let open = self.open.iter();
@@ -331,7 +333,7 @@ impl Sync {
         state.acts.push_back(Act::Close(stream));
     }
 
-    /// Whether this path is a stream on which this node asks.
+    /// Whether this path is an exchange stream on which this node sends the requests.
     fn is_ours(&self, path: Path) -> bool {
         path.stream()
             .is_some_and(|stream| self.open.contains_key(&stream))
@@ -348,8 +350,8 @@ impl Sync {
         all.any(|exchange| exchange.peer() != peer && exchange.searches())
     }
 
-    /// Whether a comparison with this peer began a short time ago. `true`: this
-    /// node began it.
+    /// Returns `Some` if a comparison with this peer began a short time ago. The value is
+    /// `true` if this node began it.
     fn begun(&self, now: Mono, with: NodeId) -> Option<bool> {
         let (at, by_us) = self.begun.get(&with)?;
         (now < *at + OPEN_AGAIN).then_some(*by_us)

@@ -1,9 +1,8 @@
 //! Tickets: writes of this node whose callers wait for an answer.
 //!
-//! A ticket is open until enough members have stored the write durably, or
-//! until its time is over. Meanwhile the node asks members that have not
-//! acknowledged the write. Each wait between two questions is longer than the
-//! one before.
+//! A ticket is open until enough members have stored the write durably, or until it times
+//! out. Meanwhile the node requests acks from members that have not acknowledged the
+//! write. The delay between two requests grows, up to a second.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,8 +12,8 @@ use crate::entry::{Entry, Ticket, Written};
 use crate::id::NodeId;
 use crate::reconcile::Key;
 
-/// A member that has not acknowledged a write is asked after this time, and
-/// then again.
+/// Delay before a missing ack is requested for the first time. The request is then
+/// repeated.
 const ASK_FIRST: Duration = Duration::from_millis(100);
 const ASK_MAX: Duration = Duration::from_secs(1);
 
@@ -23,7 +22,8 @@ const ASK_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Tickets {
     last: u64,
     open: BTreeMap<Ticket, Open>,
-    /// When to ask members about each write, or to end the wait for it.
+    /// The next deadline of each ticket: either missing acks are requested, or the ticket
+    /// times out.
     due: BTreeSet<(Mono, Ticket)>,
     by_name: BTreeMap<Key, BTreeSet<Ticket>>,
     /// Number of writes that wait for other members.
@@ -42,8 +42,8 @@ struct Open {
 #[derive(Debug)]
 struct Waiting {
     key: Box<str>,
-    /// The names of the write and of later writes of its key. A member that
-    /// stores a newer one satisfies the ack.
+    /// The name of this write, and the names of later writes to the same key. An ack for
+    /// a later write also counts as an ack for this write.
     names: Vec<Key>,
     written: Written,
     wanted: usize,
@@ -58,8 +58,8 @@ struct Waiting {
 pub(super) enum Due {
     /// Ask members whether they have stored the write.
     Ask(Missing),
-    /// The time is over, and the ticket is closed. `acked`: how many members
-    /// have stored the write. 0: not even this node has.
+    /// The ticket has timed out and is closed. `acked` is the number of members that have
+    /// stored the write. It is 0 if even this node has not stored it.
     Over { ticket: Ticket, acked: usize },
 }
 
@@ -90,7 +90,7 @@ impl Tickets {
 
     // --- inputs ---
 
-    /// A write was accepted.
+    /// Opens a ticket for an accepted write.
     pub(super) fn open(&mut self, give_up_at: Mono) -> Ticket {
         self.last += 1;
         let ticket = Ticket(self.last);
@@ -153,8 +153,8 @@ impl Tickets {
         self.asked(ticket, entry.name());
     }
 
-    /// Members are asked about the write by this name, so their answers will
-    /// contain the name.
+    /// Registers an entry name for this ticket. Members are asked about this name, so
+    /// their acks will contain it.
     pub(super) fn asked(&mut self, ticket: Ticket, name: Key) {
         let open = self.open.get_mut(&ticket);
         if let Some(waiting) = open.and_then(|open| open.waiting.as_mut())
@@ -218,8 +218,8 @@ impl Tickets {
         due
     }
 
-    /// Plans the next step of a ticket for this time, or for the end of its
-    /// time if that is earlier.
+    /// Schedules the next step of a ticket for `at`, or for the ticket's timeout if that
+    /// is earlier.
     fn plan(&mut self, ticket: Ticket, at: Mono) {
         if let Some(open) = self.open.get_mut(&ticket) {
             self.due.remove(&(open.due, ticket));
@@ -241,8 +241,8 @@ mod tests {
         Mono::from_millis(ms)
     }
 
-    /// A ticket for a write that is durable here and needs one more member, and
-    /// the entry.
+    /// Opens a ticket for a write that is durable on this node and needs one more ack.
+    /// Returns the ticket and the entry.
     fn durable_here(tickets: &mut Tickets, give_up_at: Mono) -> (Ticket, Entry) {
         let version = Version {
             timestamp: Timestamp::from_ms(1),

@@ -24,8 +24,8 @@ const WAITING_MAX: usize = 65_536;
 /// Maximum number of entries that expire or are removed in one call, so that
 /// other work does not wait too long.
 const DUE_MAX: usize = 1_000;
-/// Maximum number of writes whose searches are prepared together. Their data fits
-/// into the smallest cache of a CPU.
+/// Maximum number of writes whose lookups are prefetched together. Their data fits into
+/// the L1 cache of a CPU.
 const PRELOADED_MAX: usize = 32;
 
 /// Accepts a write, or refuses it. Readers see the write when it is durable.
@@ -59,9 +59,10 @@ pub(super) fn accept(
     Ok(PendingWrite { ticket, version })
 }
 
-/// Whether the node must search the entry that a write replaces before it accepts the
-/// write. The entry may have a later timestamp than the clock, or the write may need its
-/// memory. Usually neither is possible.
+/// Whether the node must look up the existing entry before it accepts a write. The lookup
+/// is needed in two cases. The existing entry may have a timestamp that is ahead of the
+/// clock. Or the write may fit only if the memory of the existing entry is freed. Usually
+/// both cases can be ruled out.
 fn replaced_entry_matters(state: &State, write: &Write<'_>) -> bool {
     let used = state.store.cost() + state.pending.own();
     let fits = state
@@ -207,8 +208,8 @@ pub(super) fn store_next(state: &mut State, now: Mono) {
     }
 }
 
-/// The clock was wrong and is right now. Gives new timestamps to the writes
-/// from the wrong time.
+/// Called after a wrong clock was corrected. Gives new timestamps to the writes that were
+/// made while the clock was wrong.
 pub(super) fn stamp_anew(state: &mut State, gossip: &mut Gossip, now: Now, bound_ms: u64) {
     for entry in state.store.ahead_of(bound_ms) {
         let version = state.gate.next_version(now);

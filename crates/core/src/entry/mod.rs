@@ -1,11 +1,10 @@
 //! Entry: one item of shared data, and the order of its writes.
 //!
-//! Each write has a [`Version`]: the hybrid time of the write, and the id of
-//! the node that made it. If a key has two writes, the one with the higher
-//! version stays, even if it arrives first. So merging takes the maximum, which
-//! is commutative, associative and idempotent. A delete is a write, too. It
-//! leaves a tombstone. The tombstone is kept until no node can hold an older
-//! write any more.
+//! Each write has a [`Version`]: the hybrid time of the write, and the id of the node
+//! that made it. If a key has two writes, the one with the higher version wins, in any
+//! order of arrival. So merging takes the maximum, which is commutative, associative and
+//! idempotent. A delete is a write, too. It leaves a tombstone. The tombstone is kept
+//! until no node can hold an older write any more.
 //!
 //! An entry is one allocation, with the same layout as on disk, and all clones
 //! share it. So a million small entries need almost no memory besides their
@@ -40,24 +39,24 @@ pub const CONTENT_TYPE_BYTES_MAX: usize = 254;
 const LAYOUT: u8 = 1;
 /// Bytes before the key.
 pub(crate) const HEAD: usize = 37;
-/// Length of the part of a name that depends on the key.
+/// How many bytes of an entry's name are a hash of its key.
 const NAME_OF_KEY: usize = 16;
 
 /// The key of an entry: 1 to 1,024 bytes of UTF-8, ordered by its bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct EntryKey(Box<str>);
 
-/// Orders the writes of one key. The write with the higher version stays.
+/// Orders the writes of one key. The write with the higher version wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Version {
     /// The time of the write, by the writer's hybrid clock.
     pub timestamp: Timestamp,
-    /// The node that made the write. It decides if two timestamps are equal.
+    /// The node that made the write. It breaks the tie if two timestamps are equal.
     pub origin: NodeId,
 }
 
-/// A text that sorts in the same order as the versions: sixteen digits of the
-/// timestamp first.
+/// The strings sort in the same order as the versions, because they begin with the
+/// timestamp as sixteen hexadecimal digits.
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let digits = hex(self.timestamp.0.to_be_bytes());
@@ -74,8 +73,7 @@ pub enum Kind {
     /// The key was deleted. This tombstone is kept until no older write can
     /// come back.
     Tombstone = 1,
-    /// The ttl of the value has ended. This stub counts as the same write, but
-    /// the value is gone.
+    /// The value has expired. This stub counts as the same write, but the value is gone.
     Expired = 2,
 }
 
@@ -103,7 +101,7 @@ impl EntryKey {
         Self::new(text)
     }
 
-    /// Makes a key from a text.
+    /// Makes a key from a string.
     ///
     /// # Errors
     /// See [`KeyProblem`].
@@ -115,7 +113,7 @@ impl EntryKey {
         }
     }
 
-    /// The key as text.
+    /// The key as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -127,7 +125,7 @@ impl fmt::Display for EntryKey {
     }
 }
 
-/// Why a text or bytes cannot be a key.
+/// Why a string or a byte slice is not a valid key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyProblem {
     /// The key is empty.
@@ -175,7 +173,7 @@ impl Entry {
         Self::expired_of(self.key(), self.version(), self.ttl_ms())
     }
 
-    /// Makes the stub of a write whose ttl has ended.
+    /// Makes the stub of a write that has expired.
     pub(crate) fn expired_of(key: &str, version: Version, ttl_ms: u64) -> Self {
         Self::lay_out(Kind::Expired, key, version, ttl_ms, None, &[])
     }
@@ -250,13 +248,13 @@ impl Entry {
 
     /// The key of the entry.
     pub fn key(&self) -> &str {
-        // The bytes are valid text: every constructor has checked that.
+        // The bytes are valid UTF-8: every constructor has checked that.
         str::from_utf8(self.key_bytes()).unwrap_or_default()
     }
 
-    /// The bytes of the key, for comparisons. Bytes have the same order as the
-    /// text. To check at each comparison that they are valid text would take
-    /// longer than the comparison itself.
+    /// The bytes of the key, for comparisons. The bytes sort in the same order as the
+    /// string. Validating UTF-8 for each comparison would take longer than the comparison
+    /// itself.
     pub(crate) fn key_bytes(&self) -> &[u8] {
         &self.0[HEAD..HEAD + self.key_len()]
     }
@@ -322,9 +320,9 @@ impl Entry {
         name
     }
 
-    /// Whether this write replaces the other one of the same key. The order is
-    /// total. Two different entries can have the same version only if somebody
-    /// copied a data directory. Then their kinds decide, and after that their
+    /// Whether this write wins against `other`, a write of the same key. The order is
+    /// total. Two different entries can have the same version only if somebody copied a
+    /// data directory. Then the tie is broken by their kinds, and after that by their
     /// bytes.
     pub fn beats(&self, other: &Entry) -> bool {
         let rank = |entry: &Entry| (entry.version(), entry.kind());

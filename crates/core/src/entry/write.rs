@@ -12,12 +12,12 @@ pub struct SharedConfig {
     /// MiB. A put that does not fit is refused with [`WriteError::Full`]. For
     /// values that peers have accepted, the limit is a quarter higher.
     pub bytes_max: u64,
-    /// Maximum memory for tombstones, including the later tombstones of values
-    /// with a ttl. Default 128 MiB, which is enough for 1.2 million keys of 32
-    /// bytes. If the tombstone of a write does not fit, the write is refused
-    /// with [`WriteError::TombstonesFull`]. Tombstones that peers have accepted
-    /// have another limit: all entries together may take 5/4 of `bytes_max`
-    /// plus twice this number.
+    /// Maximum memory for tombstones, including the future tombstones of values with a
+    /// ttl. Default 128 MiB, which is enough for 1.2 million keys of 32 bytes. If the
+    /// tombstone of a write does not fit, the write is refused with
+    /// [`WriteError::TombstonesFull`]. For tombstones that come from peers, another limit
+    /// applies: all entries together may take 5/4 of `bytes_max` plus twice
+    /// `tombstone_bytes_max`.
     pub tombstone_bytes_max: u64,
     /// How long a tombstone is kept. If two nodes have no contact for this
     /// time, an operator has to decide which entries stay. Default 30 days.
@@ -30,9 +30,9 @@ pub struct SharedConfig {
     /// For each node: when an earlier run last exchanged entries with it, in ms
     /// of the hybrid clock.
     pub contacts: Vec<(NodeId, u64)>,
-    /// The present time in ms. Set it if an earlier run has persisted its
-    /// [reckoning](crate::Record::reckoning), and a clock that nobody can set
-    /// has run since then. Default `None`.
+    /// The current time in ms, computed from the [reckoning](crate::Record::reckoning)
+    /// that an earlier run has persisted. Set it only if a clock that cannot be set has
+    /// kept running since then. Default `None`.
     pub reckoned_ms: Option<u64>,
 }
 
@@ -154,7 +154,7 @@ pub struct Written {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the write could not be stored: {reason}")]
 pub struct Lost {
-    /// The reason from the shell, as text for people.
+    /// A human-readable reason from the shell.
     pub reason: String,
     /// `true`: the disk is full. `false`: the disk failed, or is gone.
     pub full: bool,
@@ -190,19 +190,18 @@ pub enum WriteError {
         /// Limit in bytes.
         max: u64,
     },
-    /// There is no memory left for the tombstone. A delete leaves one at once,
-    /// and a value with a ttl leaves one at its end.
+    /// There is no memory left for the tombstone. A delete creates a tombstone at once. A
+    /// value with a ttl creates one when it expires.
     #[error(
         "tombstones, by which deleted and expired entries are remembered, take {bytes} of {max} bytes, and this write would leave one more: give all nodes more memory for them, or have them forgotten sooner"
     )]
     TombstonesFull {
-        /// Memory in use, in bytes, including the later tombstones of values
-        /// with a ttl.
+        /// Memory in use, in bytes, including the future tombstones of values with a ttl.
         bytes: u64,
         /// Limit in bytes.
         max: u64,
     },
-    /// This node's clock is too far ahead. Its writes would replace all others.
+    /// This node's clock is too far ahead. Its writes would win against all other writes.
     #[error(
         "this node's clock is {} s ahead of its peers', and {} s are allowed: set it right",
         ahead.as_secs(), max.as_secs()
@@ -231,7 +230,7 @@ pub enum Change {
     Put,
     /// The value was deleted.
     Deleted,
-    /// The ttl of the value has ended. Each node reports this by itself.
+    /// The value has expired. Each node reports this by itself.
     Expired,
 }
 
@@ -257,8 +256,7 @@ pub struct SharedInfo {
     pub bytes: u64,
     /// The limit of `bytes`.
     pub bytes_max: u64,
-    /// Memory of tombstones, including the later tombstones of values with a
-    /// ttl.
+    /// Memory of tombstones, including the future tombstones of values with a ttl.
     pub tombstone_bytes: u64,
     /// The limit of `tombstone_bytes`.
     pub tombstone_bytes_max: u64,
@@ -267,8 +265,8 @@ pub struct SharedInfo {
     /// How far this node's clock is ahead of its peers' median. `None`: it is
     /// not ahead, or no peer has sent its time.
     pub clock_ahead: Option<Duration>,
-    /// Members with which this node exchanges no entries. Their last contact is
-    /// longer ago than tombstones are kept.
+    /// Members with which this node exchanges no entries, because the last contact is
+    /// older than the lifetime of a tombstone.
     pub parted: Vec<NodeId>,
     /// Number of entries that are not durable yet.
     pub unstored: usize,
@@ -276,8 +274,8 @@ pub struct SharedInfo {
 
 const _: () = assert!(KEY_BYTES_MAX <= u16::MAX as usize && VALUE_BYTES_MAX <= u32::MAX as usize);
 
-/// Which entries stay if two sides had no contact for longer than tombstones
-/// are kept.
+/// The operator's choice of which entries to keep, after two sides had no contact for
+/// longer than the lifetime of a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharedChoice {
     /// The entries of both sides stay. An entry that only one side has deleted

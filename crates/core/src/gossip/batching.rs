@@ -1,11 +1,11 @@
 //! Batching: decides how long a rumor waits, so that several rumors share a packet.
 //!
-//! Each packet costs its receiver more time than the rumors in it. There are three cases:
+//! A packet costs its receiver more time than the rumors in it. There are three cases:
 //!
 //! - A *storm* is many rumors of any kind. All rumors wait a short time.
 //! - A *wave* is many arrivals, one after another. Arrivals wait longer in a larger cluster.
-//! - A *mass start* is hundreds of nodes that start each second. It is no wave: packets are
-//!   full without a long wait, and the wait would only delay the last members.
+//! - In a *mass start*, hundreds of nodes start each second. This does not count as a wave:
+//!   packets are full without a long wait, and the wait would only delay the last members.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -18,12 +18,14 @@ use crate::id::Incarnation;
 const MANY: usize = 8;
 const STORM_SPAN: Duration = Duration::from_millis(100);
 const WAVE_SPAN: Duration = Duration::from_secs(1);
-/// In a wave, arrivals wait one batch for each 40 members.
+/// In a wave, the delay for arrivals grows by one `batch` duration for every 40 members.
 const MEMBERS_FOR_BATCH: usize = 40;
 pub(super) const BATCHES_MAX: usize = 15;
-/// A newcomer in a wave may need this many waits of arrivals to read the whole view.
+/// In a wave, the time that a newcomer may need to read the whole view. It is a multiple of the
+/// delay for arrivals.
 const BUSY_WAITS: u32 = 32;
-/// This many starts within [`MASS_SPAN`] are a mass start. It ends after the same time.
+/// This many starts within [`MASS_SPAN`] are a mass start. The mass start then lasts for the same
+/// duration.
 const MASS_STARTS: usize = 512;
 const MASS_SPAN: Duration = Duration::from_secs(2);
 
@@ -34,7 +36,8 @@ pub(super) struct Batching {
     batch: Duration,
     rumors: VecDeque<Mono>,
     arrivals: VecDeque<Mono>,
-    /// Number of members that had just started when they appeared, since `starts_since`.
+    /// Number of new members since `starts_since`. A member counts only if it had just started when
+    /// it appeared.
     starts: usize,
     starts_since: Mono,
     mass_start_until: Mono,
@@ -55,8 +58,8 @@ impl Batching {
         }
     }
 
-    /// How long arrivals wait for one another. `None` if there is no wave, or if its
-    /// last arrival is older than two such waits.
+    /// How long arrivals are delayed for batching. `None` if there is no wave,
+    /// or if the last arrival is older than twice this delay.
     pub(super) fn wave(&self, now: Mono, members: usize) -> Option<Duration> {
         let wait = self.batch * BATCHES_MAX.min(members / MEMBERS_FOR_BATCH) as u32;
         let last = self.arrivals.back();
@@ -65,15 +68,15 @@ impl Batching {
         (goes_on && is_wave).then_some(wait)
     }
 
-    /// Whether many nodes are starting now. A newcomer sees this in its first records,
-    /// before it has received many arrivals. A mass start does not count.
+    /// Whether many nodes are starting now. A newcomer sees this in the first member records that
+    /// it receives, even before it has received many arrivals. A mass start does not count.
     pub(super) fn many_start(&self, now: Mono) -> bool {
         let many_named = self.starts >= MANY && now < self.starts_since + WAVE_SPAN;
         (many_named || are_many(&self.arrivals, now, WAVE_SPAN)) && now >= self.mass_start_until
     }
 
-    /// Whether another node may see that many nodes are starting. It can know of more starts
-    /// than this one, so half as many are enough.
+    /// Whether `many_start` may be true on another node. That node can know of
+    /// more starts than this node, so the threshold here is half as high.
     pub(super) fn several_start(&self, now: Mono) -> bool {
         let named = self.starts * usize::from(now < self.starts_since + MASS_SPAN);
         let arrived = self.arrivals.iter().filter(|at| now < **at + MASS_SPAN);
@@ -87,7 +90,7 @@ impl Batching {
         busy * u32::from(now < at + busy)
     }
 
-    /// Counts a new rumor, and returns how long it waits. `arrives`: it is an arrival.
+    /// Counts a new rumor, and returns how long to delay it. `arrives`: the rumor is an arrival.
     pub(super) fn wait(&mut self, now: Mono, arrives: bool, members: usize) -> Duration {
         note(&mut self.rumors, now);
         let in_storm = self.batch * u32::from(are_many(&self.rumors, now, STORM_SPAN));
@@ -103,7 +106,7 @@ impl Batching {
     }
 
     /// Counts a new member if it has just started. Its incarnation shows the time of its
-    /// start. If the clocks differ, a mass start is only slower.
+    /// start. If the clocks differ, the only harm is that a mass start takes longer.
     pub(super) fn appeared(&mut self, now: Now, incarnation: Incarnation) {
         if !incarnation.is_within(MASS_SPAN, now.wall_ms) {
             return;
@@ -118,7 +121,7 @@ impl Batching {
     }
 }
 
-/// Notes one more of the latest rumors.
+/// Records the time of a rumor, and keeps only the latest `MANY` times.
 fn note(latest: &mut VecDeque<Mono>, now: Mono) {
     latest.push_back(now);
     if latest.len() > MANY {

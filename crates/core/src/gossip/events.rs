@@ -1,14 +1,14 @@
 //! Events: the latest user events, in the same order on all nodes.
 //!
-//! Events are sorted by (timestamp, origin). The log keeps the 1,024 highest
-//! ones. So two nodes that received the same events keep the same ones. The sum
-//! of the events' hashes is part of the digest on probes, and shows whether two
-//! nodes differ.
+//! Events are sorted by (timestamp, origin). The log keeps the last 1,024
+//! events in this order. So two nodes that received the same events keep the
+//! same ones. The sum of the events' hashes is part of the digest in probes,
+//! and shows whether two nodes have different events.
 //!
 //! A node that starts receives events from before its start. It recognizes them
 //! by their age. The age is sent with the event, because wall clocks differ
-//! between nodes. While a node holds an event, its monotonic clock increases
-//! the age.
+//! between nodes. While a node holds an event, the node adds the time from its
+//! monotonic clock to the age.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

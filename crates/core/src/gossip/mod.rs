@@ -1,10 +1,10 @@
 //! Gossip: sends rumors to all nodes quickly, and repairs lost ones.
 //!
-//! A node sends a rumor in full, at once, to its neighbours on three rings. A
-//! node that receives the rumor for the first time does the same. Later, at
+//! A node immediately sends a complete rumor to its neighbours on three rings.
+//! A node that receives the rumor for the first time does the same. Later, at
 //! 10·2^k ms, each node sends the id of the rumor to its successors on six
-//! further rings. A node that lacks the rumor pulls it. There is no periodic
-//! gossip, so an idle cluster sends only probes.
+//! further rings. A node that lacks the rumor pulls it. This is called
+//! *repair*. There is no periodic gossip, so an idle cluster sends only probes.
 //!
 //! An arrival goes to fewer neighbours, and is not repaired here. Each node
 //! still gets several copies, and a probe shows if a node has missed it. While
@@ -40,13 +40,14 @@ const KEPT: Duration = Duration::from_secs(5);
 /// Maximum number and bytes of kept rumors. The oldest ones are dropped first.
 const KEPT_MAX: usize = 1_024;
 const KEPT_BYTES_MAX: usize = 8 << 20;
-/// How many times a pull without an answer is repeated. Each repetition asks
-/// the next node that has named the rumor, because one node may be blocked or
-/// reachable only by stream. To wait for the next id would take longer.
+/// How many times an unanswered pull is repeated. Each repetition goes to the next node
+/// that has announced the rumor's id, because one node may be blocked or reachable only
+/// by stream. Waiting for the next announcement would take longer.
 const PULLS_AGAIN: u32 = 4;
 /// Maximum number of other nodes to pull a rumor from.
 const NAMERS_MAX: usize = 6;
-/// A pull by stream ends after this time. Then the node may ask another one.
+/// A pull by stream times out after this duration. Then the node may pull the rumor from another
+/// node.
 const PULL_BY_STREAM: Duration = Duration::from_millis(500);
 const PULLS_MAX: usize = 4_096;
 /// Limits the bytes of rumors sent in full: bytes per second, and the maximum
@@ -86,7 +87,7 @@ pub(crate) enum What {
 #[derive(Debug)]
 struct Pull {
     of: NodeId,
-    /// Other nodes that have named the rumor. The first one is asked next.
+    /// Other nodes that have announced the rumor's id. The first one is asked next.
     others: VecDeque<NodeId>,
     wait: Duration,
     again_at: Mono,
@@ -163,7 +164,7 @@ impl Gossip {
         self.rings.full().contains(&id)
     }
 
-    /// How long arrivals wait for one another. `None` if there is no wave.
+    /// How long arrivals are delayed for batching. `None` if there is no wave.
     pub(crate) fn wave(&self, now: Mono) -> Option<Duration> {
         self.batching.wave(now, self.rings.members())
     }
@@ -179,7 +180,7 @@ impl Gossip {
         self.batching.many_start(now)
     }
 
-    /// Whether another node may see that many nodes are starting.
+    /// Whether `many_start` may be true on another node.
     pub(crate) fn several_start(&self, now: Mono) -> bool {
         self.batching.several_start(now)
     }
@@ -191,7 +192,8 @@ impl Gossip {
         self.rings.joined(id);
     }
 
-    /// The record of another node has named a new member with this incarnation.
+    /// Called when a member record from another node contains a member that we did not know.
+    /// `incarnation` is the incarnation of that member.
     pub(crate) fn named(&mut self, now: Now, incarnation: Incarnation) {
         self.batching.appeared(now, incarnation);
     }
@@ -240,7 +242,7 @@ impl Gossip {
         self.trim(now);
     }
 
-    /// A member has sent or named a rumor, so it has that rumor.
+    /// A member has sent a rumor or its id, so the member has that rumor.
     pub(crate) fn had(&mut self, id: RumorId, who: NodeId) {
         if let Some(held) = self.held.get_mut(&id)
             && !held.had_by.contains(&who)
@@ -249,9 +251,9 @@ impl Gossip {
         }
     }
 
-    /// Whether to pull a rumor now: this node lacks it, and no other pull of it
-    /// is open. `wait`: when to repeat the pull if there is no answer. `None`:
-    /// the pull uses a stream, so it is not repeated.
+    /// Whether to pull a rumor now. This is true if this node lacks the rumor, and no
+    /// other pull for it is pending. `wait`: when to repeat the pull if there is no
+    /// answer. If `wait` is `None`, the pull uses a stream, so it is not repeated.
     pub(crate) fn wants(
         &mut self,
         now: Mono,
@@ -318,8 +320,8 @@ impl Gossip {
 
     // --- helpers ---
 
-    /// If several rumors of a member about itself wait to be sent, drops all
-    /// but the latest.
+    /// A member may have created several rumors about itself that still wait to
+    /// be sent. Drops all of them except the latest.
     fn drop_outdated(&mut self, newer: RumorId) {
         let about_itself = |id: RumorId| {
             let body = self.held.get(&id).map(|held| &held.rumor.body);
@@ -411,8 +413,8 @@ impl Gossip {
             let Some(mut pull) = self.pulls.remove(&id) else {
                 continue;
             };
-            // Otherwise the pull ends. If another node names the rumor later,
-            // this node pulls the rumor from that node.
+            // If no repetitions are left, the pull ends. If another node announces the
+            // rumor's id later, this node pulls the rumor from that node.
             if pull.left > 0 {
                 pull.left -= 1;
                 if let Some(next) = pull.others.pop_front() {
@@ -490,7 +492,7 @@ mod tests {
         Gossip::new(Mono::ZERO, NodeId(1), &Tuning::default(), Bugs::default())
     }
 
-    /// The same in a cluster of this many members, and their ids.
+    /// A `Gossip` in a cluster of this many members, and the ids of the members.
     fn gossip_among(members: u128) -> (Gossip, Vec<NodeId>) {
         let live: Vec<NodeId> = (1..=members).map(NodeId).collect();
         let mut gossip = gossip();

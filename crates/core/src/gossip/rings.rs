@@ -1,16 +1,16 @@
 //! Rings: choose the members to which a node sends a rumor.
 //!
-//! Every member has a place on several rings. Each ring sorts the ids by a hash
-//! of its own. A node sends a rumor to both neighbours on three rings, but not
-//! back to the sender. So each node sends the rumor five times. The neighbours
-//! form a random regular graph of degree six. It stays connected even if some
-//! members are dead, and its diameter is about log5 N. There are six further
-//! rings. On these, a node later sends the id of the rumor to its successor. A
-//! successor that lacks the rumor pulls it.
+//! Every member has a position on several rings. Each ring sorts the ids by a
+//! different hash function. A node sends a rumor to both neighbours on three
+//! rings, but not back to the sender. So each node sends the rumor five times.
+//! The neighbours form a random regular graph of degree six. The graph stays
+//! connected even if some members are dead, and its diameter is about log5 N.
+//! There are six further rings. On these, a node later sends the id of the
+//! rumor to its successor. A successor that lacks the rumor pulls it.
 //!
-//! A node stores only its own neighbours on each ring. It compares them with
-//! each new member. When a neighbour is gone, the node searches the whole view
-//! for the next one.
+//! A node stores only its own neighbours on each ring. For each new member, it
+//! checks whether the member is nearer than a neighbour. When a neighbour is
+//! gone, the node searches the whole view for a replacement.
 
 use crate::id::NodeId;
 use crate::tuning::Tuning;
@@ -22,8 +22,8 @@ const FEW_RINGS: usize = 2;
 #[derive(Debug)]
 pub(crate) struct Rings {
     me: NodeId,
-    /// The rings for rumors in full are first. Such a rumor goes to both
-    /// neighbours. The rings for ids follow. An id goes only to the successor.
+    /// The first rings are for complete rumors, which go to both neighbours.
+    /// The remaining rings are for rumor ids, which go only to the successor.
     next: Vec<Next>,
     full_rings: usize,
     /// Number of live members at the last call of [`Rings::look`].
@@ -99,7 +99,7 @@ impl Rings {
         &self.full[..self.few]
     }
 
-    /// The member that gets the id in this step of the repair, from 0 on.
+    /// The member that gets the rumor's id in this step of the repair. The first step is 0.
     pub(crate) fn repair(&self, step: usize) -> Option<NodeId> {
         self.next
             .get(self.full_rings + step)?
@@ -130,8 +130,8 @@ struct Next {
 }
 
 impl Next {
-    /// Makes a member a neighbour if it is nearer than the present one. Returns
-    /// `true` if so.
+    /// Makes a member a neighbour if it is nearer than the current neighbour.
+    /// Returns `true` if the member became a neighbour.
     fn consider(&mut self, ring: usize, me: NodeId, id: NodeId) -> bool {
         if id == me {
             return false;
@@ -156,8 +156,8 @@ impl Next {
     }
 }
 
-/// The place of an id on a ring: a hash of the id, made with the finalizer of
-/// MurmurHash3.
+/// The position of an id on a ring: a hash of the id, made with the finalizer
+/// of MurmurHash3.
 fn place(ring: usize, id: NodeId) -> u64 {
     let mut z = (id.0 as u64) ^ ((id.0 >> 64) as u64).rotate_left(32);
     z ^= (ring as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -190,8 +190,8 @@ mod tests {
         rings_of(who, live).full
     }
 
-    /// How many nodes a flood from the first node reaches along the full rings,
-    /// and in how many hops.
+    /// Floods a rumor from the first node over the rings for complete rumors.
+    /// Returns the number of nodes reached, and the number of hops.
     fn flood(live: &[NodeId], dead: &BTreeSet<NodeId>) -> (usize, usize) {
         let mut reached = BTreeSet::from([live[0]]);
         let mut front = vec![live[0]];

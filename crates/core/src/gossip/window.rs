@@ -5,10 +5,10 @@
 //! finds it. Each run counts from 1 again, so each run has its own window.
 //! Otherwise the first rumors of a restarted node would seem old.
 //!
-//! Any member can forge a rumor of another node. A forged rumor with a very
-//! high counter would make all later rumors of the real origin seem old. So a
-//! node drops a rumor whose counter is higher than any origin can reach. If the
-//! counter is lower than that, the origin continues above it.
+//! Any member can forge a rumor of another node. A forged rumor with a very high counter
+//! would make all later rumors of the real origin seem old. So a node drops a rumor whose
+//! counter is higher than any origin can reach. If a forged counter is below this limit,
+//! the real origin continues to count from the forged counter.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,13 @@ use crate::bugs::{Bug, Bugs};
 use crate::id::RunId;
 use crate::wire::RumorId;
 
-/// Bits for an origin that sends few rumors. Nearly all origins send few.
+/// Number of bits that a window stores inline. They are enough for an origin that sends few rumors,
+/// and nearly all origins send few.
 const RECENT: u64 = u64::BITS as u64;
 const OLDER_WORDS: usize = 3;
 const WIDTH: u64 = RECENT * (1 + OLDER_WORDS as u64);
-/// Maximum number of windows. Above it, the least recently used eighth is
-/// dropped.
+/// Maximum number of windows. If there are more, the least recently used eighth
+/// of the windows is dropped.
 const WINDOWS_MAX: usize = 16_384;
 /// Maximum difference between the counters of two rumors that arrive one after
 /// the other.
@@ -147,8 +148,8 @@ impl Windows {
     }
 }
 
-/// A short key for origin and run. Both have 128 random bits. A mix of them
-/// with 128 bits is as unique as both, and takes half the memory.
+/// A short key for origin and run. Each of them has 128 random bits. A 128-bit
+/// mix of the two is as unique as the pair, and takes half the memory.
 fn voice(id: RumorId) -> u128 {
     const ODD: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
     id.run.0.wrapping_mul(ODD).wrapping_add(id.origin.0)

@@ -1,5 +1,5 @@
-//! Act: the tasks that membership has for its caller, and its answers to
-//! messages.
+//! Act: the actions that membership asks its caller to carry out, and the
+//! results of handling a message.
 
 use std::net::SocketAddr;
 
@@ -71,7 +71,7 @@ pub(crate) enum Heard {
     News,
     /// The message changed nothing.
     Old,
-    /// The id was forgotten. Its node must learn that.
+    /// The id was forgotten. The node with this id must be informed.
     Forgotten,
     /// The incarnation is too far ahead of our clock.
     Ahead,
@@ -80,8 +80,8 @@ pub(crate) enum Heard {
 /// How the cluster knows that a member has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// No node got an answer before the suspicion ended. The member may be cut
-    /// off or stopped, and may come back.
+    /// No node got an answer before the suspicion timed out. The member may be
+    /// cut off or stopped, and may come back.
     Silence,
     /// Every witness agrees that the process is dead: its address refused
     /// packets, or its streams ended.

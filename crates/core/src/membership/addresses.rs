@@ -1,10 +1,10 @@
 //! Addresses: finds the members that are listed at an address.
 //!
 //! A node uses this index for each packet from or to an unknown address, and
-//! once a second for each lost peer. An entry has 8 bytes: half a hash of the
-//! address, and the first quarter of an id. Entries are sorted. Two addresses
-//! may have the same hash, and two ids may begin with the same bytes. So the
-//! caller has to check the results.
+//! once a second for each lost peer. An index entry has 8 bytes: a 32-bit hash
+//! of the address, and the first 32 bits of an id. The entries are sorted. Two
+//! addresses may have the same hash, and two ids may begin with the same bytes.
+//! So the caller has to check the results.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;

@@ -1,9 +1,9 @@
 //! Awareness: a score of this node's own health.
 //!
-//! If a node gets too little CPU time, its peers seem slow. Three events raise
-//! the score. A probe failed, and no relay sent a nack. The node had to refute
-//! a suspicion of itself. Or it got no CPU for as long as an answer may take.
-//! Each answered probe lowers the score. Probe timeouts are multiplied by
+//! If a node gets too little CPU time, its peers seem slow. Three events raise the score:
+//! (1) A probe failed, and no relay sent a nack. (2) The node had to refute a suspicion
+//! of itself. (3) The node got no CPU time for as long as it normally waits for an
+//! answer. Each answered probe lowers the score. Probe timeouts are multiplied by
 //! `1 + score`, so an unhealthy node waits longer before it accuses a member.
 //!
 //! Source: Lifeguard (Dadgar et al., arXiv:1707.00788), section IV-A, "Local

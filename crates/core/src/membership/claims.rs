@@ -1,8 +1,8 @@
-//! Claims: nodes that claim an address or an id of another node.
+//! Claims: tracks nodes that claim the address or the id of another node.
 //!
-//! Reports of third nodes never decide which node has an address. Each claim
-//! waits here until the node at the address has answered, or until the claim
-//! expires.
+//! A report from a third node never decides which node has an address. Each
+//! claim waits here until the node at the address has answered, or until the
+//! claim expires.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -56,7 +56,7 @@ impl Claims {
         claim.is_some_and(|claim| claim.expires > now)
     }
 
-    /// Ends the claim of a newcomer, and returns the newcomer's announcement.
+    /// Removes the claim of a newcomer, and returns the newcomer's announcement.
     pub(super) fn take(&mut self, id: NodeId) -> Option<MemberInfo> {
         self.newcomers.remove(&id).map(|claim| claim.info)
     }
@@ -72,7 +72,7 @@ impl Claims {
         self.rival.insert(info).address
     }
 
-    /// Ends the claim to our id.
+    /// Removes and returns the other node's claim to our id.
     pub(super) fn take_rival(&mut self) -> Option<MemberInfo> {
         self.rival.take()
     }

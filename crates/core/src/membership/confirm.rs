@@ -1,12 +1,12 @@
 //! Confirm: checks with other nodes whether a member has crashed.
 //!
-//! If an idle stream ends without a goodbye, or a port refuses packets, the
-//! member may have crashed. But the fault may also be on this node. So this
-//! node pings the member, and asks min(2, N - 2) others to do the same. The
-//! member counts as crashed when all of these nodes agree. A node agrees in two
-//! cases: the member's address refused it, or its own stream was lost and its
-//! ping got no answer. One answer to any of these nodes proves that the member
-//! is alive. If the nodes do not agree in time, an ordinary suspicion begins.
+//! If an idle stream closes without a goodbye, or a port refuses packets, the member may
+//! have crashed. But the fault may also be on this node. So this node pings the member,
+//! and asks min(2, N - 2) other nodes (*witnesses*) to do the same. The member counts as
+//! crashed when all of these nodes agree. A node agrees in two cases: (1) The member's
+//! address refused the node's ping. (2) The node's own stream to the member was lost, and
+//! its ping got no answer. If the member answers any of these nodes, it is alive. If the
+//! nodes do not agree in time, an ordinary suspicion begins.
 //!
 //! Source of the idle streams: FD_SOCK in JGroups.
 
@@ -32,12 +32,12 @@ pub(crate) enum Outcome {
     Alive,
     /// All needed witnesses agree that the member has crashed.
     Crashed,
-    /// The time is over. If our own ping got no answer, this node accuses the
-    /// member.
+    /// The check has timed out. If our own ping got no answer, this node
+    /// accuses the member.
     Undecided,
 }
 
-/// The question whether one member has crashed.
+/// The state of the check whether one member has crashed.
 #[derive(Debug)]
 pub(crate) struct Confirmation {
     subject: Subject,
@@ -180,8 +180,8 @@ mod tests {
         assert_eq!(crash.outcome(Mono::ZERO), Outcome::Alive);
     }
 
-    /// If a router rejects packets of half the cluster, that must not declare a
-    /// member failed. So silence counts only together with a lost stream.
+    /// If a router rejects the packets of half the cluster, the member must not be
+    /// declared failed. So a missing answer counts only together with a lost stream.
     #[test]
     fn silence_alone_is_left_to_suspicion() {
         let mut crash = asked_two(10);

@@ -1,4 +1,5 @@
-//! Crashes: members that may have crashed, and the witnesses for each.
+//! Crashes: tracks the members that may have crashed, and the witnesses that are asked to check
+//! each member.
 //!
 //! Each of these members has a [`Confirmation`]. This module chooses the
 //! witnesses, and passes each report on to the right confirmation.
@@ -20,7 +21,7 @@ use crate::wire::{Subject, Verdict};
 /// Further silent members become suspects.
 const OPEN_MAX: usize = 128;
 
-/// The present result for a member that may have crashed.
+/// The current result for a member that may have crashed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Judgement {
     pub(super) subject: Subject,
@@ -138,7 +139,7 @@ impl Crashes {
         witnesses.map(ask).collect()
     }
 
-    /// The present result of a check. If it is final, the check ends.
+    /// The current result of a check. If the result is final, the check ends.
     pub(super) fn judge(&mut self, now: Mono, id: NodeId) -> Option<Judgement> {
         let crash = self.open.get(&id)?;
         let judgement = Judgement {
@@ -158,13 +159,13 @@ impl Crashes {
         self.streams_lost.remove(&id);
     }
 
-    /// Ends all checks. Lost streams stay evidence.
+    /// Cancels all checks. Lost streams still count as evidence.
     pub(super) fn close_all(&mut self) {
         self.open.clear();
     }
 
-    /// This node has a new address. That ended its streams, so they are no
-    /// evidence.
+    /// This node has a new address. The change has closed its streams, so the
+    /// lost streams are not evidence of a crash.
     pub(super) fn clear(&mut self) {
         self.open.clear();
         self.streams_lost.clear();

@@ -1,25 +1,25 @@
-//! Damping: ignores evidence against a member that has contradicted such
-//! evidence before.
+//! Damping: ignores evidence that a member is dead, if such evidence against
+//! this member has been wrong before.
 //!
-//! Some members can send packets, but receive none at their address. The
-//! address may be wrong, or a NAT or firewall may block incoming packets.
-//! Others then declare the member failed. The member learns this from the nodes
-//! that it probes, and refutes. The next packet to its address starts the same
-//! again. Without damping, this would repeat without a pause.
+//! Some members can send packets, but receive none at their address. The address may be
+//! wrong, or a NAT or firewall may block incoming packets. Other nodes then declare the
+//! member failed. The member learns this from the nodes that it probes, and refutes the
+//! failure. The next packet to its address starts the cycle again. Without damping, the
+//! cycle would repeat without a pause.
 //!
 //! So this module counts how often a member has contradicted evidence. There
-//! are two kinds of contradiction: a refutation, and an answer after the
-//! address had refused. After a contradiction, evidence of the same kind does
-//! not count while the member sends packets. It counts again when the member
-//! has been silent for 10 s. Each further contradiction doubles this wait, up
-//! to 60 s. After four waits without a contradiction, the count begins again at
-//! zero. If a member crashes without an earlier contradiction, the evidence
-//! counts at once. Evidence against the next process of the node also counts at
-//! once.
+//! are two kinds of contradiction: the member refutes a suspicion, or it
+//! answers after its address has refused a packet. After a contradiction,
+//! evidence of the same kind does not count while the member sends packets. The
+//! evidence counts again when the member has been silent for 10 s. Each further
+//! contradiction doubles this wait, up to 60 s. If four such waits pass without
+//! a contradiction, the count is reset to zero. If a member crashes without an
+//! earlier contradiction, the evidence counts at once. After the node restarts,
+//! evidence against its new process also counts at once.
 //!
-//! Only packets that this node has received from the member itself count.
-//! Reports of others do not count. Otherwise two nodes could keep a dead member
-//! alive through each other's reports.
+//! A packet counts only if this node has received it from the member itself.
+//! Reports of other nodes do not count. Otherwise two nodes could keep a dead
+//! member alive through each other's reports.
 //!
 //! Source: route flap damping (RFC 2439). There, too, a penalty grows with each
 //! change and decreases with time.
@@ -35,9 +35,9 @@ use crate::id::NodeId;
 /// been silent for this time. In a cluster of ten, each member probes each
 /// other member once in nine seconds.
 const WAIT_MIN: Duration = Duration::from_secs(10);
-/// The same after many contradictions. In a cluster of thousands, a member
-/// rarely sends packets to this node. So this node suspects a member with a
-/// wrong address once a minute.
+/// The upper limit of that wait, after many contradictions. In a cluster of
+/// thousands, a member rarely sends packets to this node. So if a member has a
+/// wrong address, this node suspects it once a minute.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// After this many waits without a contradiction, the count begins again at
 /// zero.
@@ -83,7 +83,7 @@ impl Damper {
     }
 }
 
-/// One process at one address.
+/// The damping state for one process at one address.
 #[derive(Debug, Default)]
 struct Voice {
     /// When this node last received a packet from the process. This is noted
@@ -112,7 +112,8 @@ impl Voice {
     }
 }
 
-/// Members whose address has refused, or that came back after a suspicion.
+/// Members whose address has refused a packet or stream, and members that came back after a
+/// suspicion.
 #[derive(Debug, Default)]
 pub(super) struct Damping {
     /// Has at most one entry for each listed member.
@@ -194,7 +195,8 @@ impl Damping {
         self.voices.get(&id)?.from
     }
 
-    /// The member has a new process or a new address, or is gone for good.
+    /// Drops the state of a member. Call this if the member has a new process or a new address, or
+    /// is gone permanently.
     pub(super) fn forget(&mut self, id: NodeId) {
         self.voices.remove(&id);
     }

@@ -25,8 +25,8 @@ pub(crate) struct Entry {
     /// [`GUESSED`], it may be far too long, because the ack may belong to a
     /// later ping.
     rtt_us: u32,
-    /// Identifies the salt of this node for which the member has a window. 0:
-    /// there is none. The parent module assigns these numbers.
+    /// The id of our salt for which the member has a replay window. 0: the
+    /// member has no window. The parent module assigns these ids.
     pub(crate) introduced: u16,
     pub(crate) state: MemberState,
     mark: Mark,
@@ -96,7 +96,7 @@ impl Entry {
         self.rtt_us & GUESSED != 0
     }
 
-    /// The round trip, if it is exact. A guessed one may be far too long.
+    /// The round-trip time, if it was measured exactly. A guessed value may be far too long.
     pub(crate) fn exact_rtt(&self) -> Option<Duration> {
         self.rtt().filter(|_| !self.is_guessed())
     }
@@ -144,8 +144,8 @@ impl Entry {
         }
     }
 
-    /// Stores the arrival in the history before the fields change on which it
-    /// depends.
+    /// Stores the arrival in the history. The arrival is derived from other
+    /// fields, so call this before those fields change.
     fn keep_arrival(&mut self) {
         if self.mark == Mark::Arrived {
             self.mark = Mark::None;

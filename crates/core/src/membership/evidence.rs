@@ -1,7 +1,7 @@
-//! Evidence: what this node observes of its peers by itself.
+//! Evidence: handles what this node itself observes about its peers.
 //!
-//! This module receives answers, timeouts, refusals and lost streams. Other
-//! modules collect them. This one decides what they mean for a member.
+//! This module receives answers, timeouts, refusals and lost streams. Other modules
+//! collect these observations. This module decides what they mean for a member.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -31,9 +31,9 @@ impl Membership {
         self.damping.heard(now.mono, id, from);
     }
 
-    /// An ack has arrived from a member or a relay. `from`: the authenticated
-    /// sender. Returns `true` if the member itself has answered our probe in
-    /// time. The ack needs the number of the probe, which no other node knows.
+    /// An ack has arrived from a member or a relay. `from`: the authenticated sender.
+    /// Returns `true` if the member itself has answered our probe in time. The ack must
+    /// contain the sequence number of the probe, which no other node knows.
     pub(crate) fn hear_ack(
         &mut self,
         now: Now,
@@ -159,8 +159,8 @@ impl Membership {
         }
     }
 
-    /// An address has refused a packet or stream of this node. `pause`: how long a live
-    /// member there may leave a ping unread.
+    /// An address has refused a packet or stream of this node. `pause`: how
+    /// long a live member at that address may wait before it reads a ping.
     pub(crate) fn refused(
         &mut self,
         now: Now,
@@ -188,8 +188,8 @@ impl Membership {
                 self.question(now, id, rng);
             }
         } else if let Some(id) = self.table.silent_at(address) {
-            // A failed member may only have been cut off. Its refusal now may
-            // prove that the process is dead.
+            // A failed member may only have been cut off. If its address now
+            // refuses us, that may prove that the process is dead.
             self.question(now, id, rng);
         }
     }
@@ -368,9 +368,9 @@ impl Membership {
         }
     }
 
-    /// Whether to ignore this evidence. This is so if the member still sends
-    /// packets, and has contradicted such evidence before. Then the member's
-    /// address is wrong.
+    /// Whether to ignore this evidence. It is ignored if the member still sends
+    /// packets, and has contradicted such evidence before. In that case, the
+    /// member's address is wrong.
     fn is_dismissed(&mut self, now: Now, id: NodeId, evidence: Evidence) -> bool {
         if self.bugs.has(Bug::Undamped) || !self.damping.dismisses(now.mono, id, evidence) {
             return false;
@@ -406,7 +406,7 @@ impl Membership {
         self.judge_crash(now, id, rng);
     }
 
-    /// Looks at all members that are being checked for a crash.
+    /// Evaluates all open crash checks.
     pub(super) fn judge_crashes(&mut self, now: Now, rng: &mut ChaCha12Rng) {
         for id in self.crashes.ids() {
             self.judge_crash(now, id, rng);

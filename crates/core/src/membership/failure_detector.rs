@@ -1,9 +1,9 @@
-//! Failure detector: probes members, and notes which of them answer.
+//! Failure detector: probes members, and records which of them answer.
 //!
-//! Each round has one member to probe. If the member does not answer, the probe
-//! goes on by itself: with another ping, then with relays and a stream, and
-//! then it ends with a verdict. The parent module decides what an answer or a
-//! missing answer means for the member.
+//! In each round, the node probes one member. If the member does not answer,
+//! the probe escalates: it sends another ping, then it tries relays and a
+//! stream, and then it ends with a verdict. The parent module decides what an
+//! answer or a missing answer means for the member.
 //!
 //! Source: SWIM (Das et al., DSN 2002); Lifeguard (arXiv:1707.00788).
 
@@ -62,8 +62,8 @@ pub(super) struct Silence {
 #[derive(Debug)]
 pub(super) struct FailureDetector {
     interval: Duration,
-    /// Within each round, this node sends its probe after this time, which is
-    /// random.
+    /// A random offset from the start of each round. This node sends its probe
+    /// at this offset.
     phase: Duration,
     round_at: Mono,
     /// Time between the steps of a probe, if the round trip is short.
@@ -77,7 +77,7 @@ pub(super) struct FailureDetector {
     last_rtt: Option<Duration>,
     /// The round trips of all probes that needed only one ping.
     round_trips: Histogram,
-    /// Whether our probes ask members for their time.
+    /// Whether our probes ask members for their wall clock.
     asks_time: bool,
     /// Whether this node is leaving and starts no more probes.
     stopped: bool,
@@ -146,8 +146,8 @@ impl FailureDetector {
         (self.round_trip_to(table, Some(id)) * 2).clamp(ANSWER_MIN, ANSWER_MAX)
     }
 
-    /// The round trip to a member. If it is unknown: the round trip to the
-    /// member that answered last.
+    /// The round-trip time to a member. If it is unknown, returns the
+    /// round-trip time to the member that answered last.
     fn round_trip_to(&self, table: &Table, id: Option<NodeId>) -> Duration {
         let entry = id.and_then(|id| table.get(id));
         entry
@@ -159,8 +159,8 @@ impl FailureDetector {
 
     // --- inputs ---
 
-    /// An ack has arrived from this node. Returns `None` if it answers no probe
-    /// of ours.
+    /// An ack has arrived from the node `from`. Returns `None` if it does not
+    /// answer one of our probes.
     pub(super) fn handle_ack(
         &mut self,
         now: Mono,
@@ -215,8 +215,8 @@ impl FailureDetector {
         by_packet: bool,
     ) {
         let exact = probe.again_at.is_none();
-        // An ack on the stream of a second attempt does not count, because the
-        // stream was opened after all pings.
+        // If the probe needed several pings, an ack on a stream is not used as a
+        // round-trip sample. The stream was opened later than the first pings.
         let tells = by_packet || exact;
         if let Some(entry) = table.get_mut(from).filter(|_| tells) {
             let rtt = probe.round_trip(now, entry.rtt());
@@ -238,8 +238,8 @@ impl FailureDetector {
     /// An address has refused us, and `member` is listed there. The refusal may
     /// be forged, or come from a firewall. So the member gets one more ping
     /// before the refusal confirms a crash. Returns `None` if no probe is
-    /// checking this address for a crash. `pause`: how long the member may leave
-    /// that ping unread.
+    /// checking this address for a crash. `pause`: how long the member may wait
+    /// before it reads that ping.
     pub(super) fn handle_refusal(
         &mut self,
         now: Mono,
@@ -276,14 +276,14 @@ impl FailureDetector {
 
     // --- commands ---
 
-    /// Sets whether the next probes ask members for their time.
+    /// Sets whether the next probes ask members for their wall clock.
     pub(super) fn ask_time(&mut self, asks: bool) {
         self.asks_time = asks;
     }
 
     /// Starts a probe, and returns its first ping. Returns `None` if there are
-    /// too many probes, or if this node is leaving. `hurried`: the steps do not
-    /// become slower with this node's awareness.
+    /// too many probes, or if this node is leaving. If `hurried` is true, the
+    /// awareness score does not lengthen the timeouts.
     pub(super) fn start(
         &mut self,
         now: Mono,
@@ -310,8 +310,8 @@ impl FailureDetector {
         Some(ping(table, seq, reason, address, false))
     }
 
-    /// Ends the probes that may accuse this member, because its state has
-    /// changed.
+    /// Cancels the probes that could lead to an accusation of this member. Call
+    /// this when the state of the member has changed.
     pub(super) fn settled(&mut self, id: NodeId) {
         let about =
             |probe: &Probe| matches!(probe.reason, Reason::Round(subject) if subject.id == id);

@@ -1,14 +1,14 @@
-//! Forgotten: ids that an operator has removed for good.
+//! Forgotten: the ids that an operator has removed permanently.
 //!
 //! A node refuses a forgotten id at every incarnation, so it must never drop an
 //! id from this list. If the list is full, the request of the operator fails.
-//! Operators can forget [`ASKED_MAX`] ids. From other nodes, a node accepts
-//! more, up to [`HELD_MAX`], because two operators may ask two nodes at the
-//! same time.
+//! Operators can forget up to [`ASKED_MAX`] ids. A node accepts more ids from
+//! other nodes, up to [`HELD_MAX`]. The reason is that two operators may send
+//! requests to two nodes at the same time.
 //!
-//! The ids are sorted by their keys, as [reconciliation](crate::reconcile)
-//! needs them. By reconciliation, a node that missed the rumor finds the ids
-//! that it lacks.
+//! The ids are sorted by their keys, because [reconciliation](crate::reconcile)
+//! needs this order. If a node has missed the rumor, it finds the missing ids
+//! by reconciliation.
 
 use crate::id::{Incarnation, NodeId};
 use crate::reconcile::{Fingerprint, Key};
@@ -44,7 +44,7 @@ impl Forgotten {
         self.keys.binary_search(&key(id)).is_ok()
     }
 
-    /// Whether operators can forget no more ids.
+    /// Whether the list has reached the limit for operators.
     pub(super) fn is_full(&self) -> bool {
         self.keys.len() >= ASKED_MAX
     }
@@ -64,9 +64,9 @@ impl Forgotten {
         self.print
     }
 
-    /// The part of the digest on probes that covers these ids. It is 0 if there
-    /// are none. It is also 0 if the list is full. Otherwise two nodes with
-    /// different full lists would compare without end.
+    /// The contribution of these ids to the digest in probes. It is 0 if there
+    /// are no ids. It is also 0 if the list is full. Otherwise two nodes with
+    /// different full lists would reconcile for ever.
     pub(crate) fn fingerprint(&self) -> u64 {
         if self.keys.len() < HELD_MAX {
             self.print.sum

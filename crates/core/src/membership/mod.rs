@@ -1,9 +1,9 @@
 //! Membership: decides which nodes are in the cluster, and which of them are
 //! alive.
 //!
-//! Membership uses SWIM with Lifeguard, and evidence of crashes in addition. It
-//! returns its decisions as [`Act`]s. The parent module turns them into
-//! packets, rumors and events. So membership needs no packets, rings or
+//! Membership uses SWIM with Lifeguard. In addition, it uses direct evidence of
+//! crashes. It returns its decisions as [`Act`]s. The parent module turns them
+//! into packets, rumors and events. So membership needs no packets, rings or
 //! sockets.
 //!
 //! [`Membership`] combines several components. Each component has one task, and
@@ -143,9 +143,9 @@ impl Membership {
         self.forgotten.has(id)
     }
 
-    /// Whether an operator can remove this member for good. `counts`: the
-    /// leader news names the member as a voter, so it can be removed even if it
-    /// is no longer listed.
+    /// Whether an operator can remove this member permanently. `counts` is true
+    /// if the leader news lists the member as a voter. Such a member can be
+    /// removed even if it is no longer in the member list.
     pub(crate) fn may_forget(
         &self,
         id: NodeId,
@@ -215,7 +215,7 @@ impl Membership {
         Subject { id, incarnation }
     }
 
-    /// Removes a member for good. Ask [`may_forget`](Self::may_forget) first.
+    /// Removes a member permanently. Call [`may_forget`](Self::may_forget) first.
     pub(crate) fn forget(&mut self, id: NodeId) -> (Option<Member>, Subject) {
         let member = self.snapshot(id);
         let incarnation = member.as_ref().map_or(Incarnation(0), |it| it.incarnation);
@@ -223,7 +223,8 @@ impl Membership {
         (member, Subject { id, incarnation })
     }
 
-    /// A member has got a window for a salt of this node, or has lost it.
+    /// Records that a member has created a replay window for a salt of this node, or has lost that
+    /// window.
     pub(crate) fn set_introduced(&mut self, id: NodeId, salt: u16) {
         if let Some(entry) = self.table.get_mut(id) {
             entry.introduced = salt;
@@ -254,14 +255,14 @@ impl Membership {
         }
     }
 
-    /// Sets whether this node's next probes ask members for their time.
+    /// Sets whether this node's next probes ask members for their wall clock.
     pub(crate) fn ask_time(&mut self, asks: bool) {
         self.detector.ask_time(asks);
     }
 
-    /// This process was suspended. Its probes end. Silence during the
-    /// suspension is no evidence against a member. After a long suspension,
-    /// this node refutes.
+    /// This process was suspended. Its open probes are dropped. A missing answer during
+    /// the suspension is not evidence against a member. After a long suspension, this
+    /// node announces a higher incarnation, to refute possible suspicions.
     pub(crate) fn thaw(&mut self, now: Now, gap: Duration) {
         if self.bugs.has(Bug::HastyWaking) {
             return;
@@ -271,10 +272,10 @@ impl Membership {
         self.claims.take_rival();
         self.suspects.be_quiet(now.mono);
         self.suspects.postpone(gap);
-        // After a shorter suspension, no other node can have declared this one
+        // After a shorter suspension, no other node can have declared this node
         // failed, and an accusation is refuted as usual. So no rumor is needed.
-        // That matters on an overloaded machine: rumors from many late nodes
-        // would make all of them later.
+        // That matters on an overloaded machine: if many delayed nodes sent
+        // rumors, they would delay each other even more.
         if !self.leaving && self.suspects.can_end_within(gap) {
             let mine = self.myself().incarnation;
             self.raise_incarnation(now, mine);
@@ -288,8 +289,8 @@ impl Membership {
         self.crashes.clear();
         self.damping.clear();
         self.suspects.be_quiet(now.mono);
-        // A member that is listed at this address and not alive is gone. A live
-        // one will announce its new address.
+        // If a member is listed at this address and is not live, it is gone. A
+        // live member will announce its new address.
         for old in self.table.others_at(address, self.table.me()) {
             if !self.is_live(old) {
                 self.drop_member(old, ForgetReason::Superseded);
@@ -333,8 +334,9 @@ impl Membership {
         first
     }
 
-    /// Does what is due. `round_ms`: the time of the hybrid clock, which
-    /// numbers the rounds. `spared`: rounds skip a member for this time after its start.
+    /// Runs the timers that are due. `round_ms`: the time of the hybrid clock, from which the round
+    /// number is computed. `spared`: probe rounds skip a member for this long after the member has
+    /// started.
     pub(crate) fn on_time(
         &mut self,
         now: Now,
@@ -373,8 +375,8 @@ impl Membership {
 
     // --- helpers ---
 
-    /// The state of a member has changed. Ends its probes, its suspicion, and
-    /// the check for a crash.
+    /// The state of a member has changed. Cancels its probes, its suspicion,
+    /// and its crash check.
     fn settle(&mut self, id: NodeId) {
         self.detector.settled(id);
         self.crashes.settled(id);

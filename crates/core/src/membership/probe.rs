@@ -5,16 +5,16 @@
 //!   ping ──▶ ping again ─▶ 3 indirect + stream ─▶ ping again ─▶ verdict
 //! ```
 //!
-//! Only a silent member gets more than one ping. So this costs nothing if all
-//! members answer. If a quarter of the packets is lost, five pings cause a
-//! tenth of the false suspicions that two pings cause.
+//! Only a silent member gets more than one ping. So the extra pings cost
+//! nothing if all members answer. If a quarter of the packets is lost, five
+//! pings cause only a tenth as many false suspicions as two pings.
 //!
 //! A unit is 100 ms. It is longer if the measured round trip is long, and it is
-//! multiplied by one plus this node's awareness. While a member is checked for
-//! a crash, the second ping follows after a tenth of a unit. The wait of each
-//! step begins when the step before it has run. So even if this node gets too
-//! little CPU time, the target has the full wait, and no healthy member is
-//! accused.
+//! multiplied by one plus this node's awareness score. While a member is
+//! checked for a crash, the second ping follows after a tenth of a unit. The
+//! timer for each step starts only when the previous step has run. So even if
+//! this node gets too little CPU time, the target has the full time to answer,
+//! and no healthy member is accused.
 //!
 //! Sources: SWIM (Das et al., DSN 2002), section 3.1. Lifeguard, section IV-A,
 //! for nacks. memberlist, for the attempt by stream.
@@ -50,8 +50,8 @@ pub(crate) enum Reason {
     /// The member is next in the schedule, or it is a suspect. If it does not
     /// answer, this node accuses it.
     Round(Subject),
-    /// The member may have crashed. The result goes to this node's own
-    /// confirmation.
+    /// The member may have crashed. The result goes to the crash check that
+    /// this node has started.
     Confirm(Subject),
     /// The same as `Confirm`, on request of another node.
     ConfirmFor {
@@ -96,9 +96,9 @@ impl Reason {
         matches!(self, Reason::Relay { .. } | Reason::ConfirmFor { .. })
     }
 
-    /// The wait after the first ping. A process that ends may close its streams
-    /// before its UDP socket. A ping between the two moments gets no answer,
-    /// and the next ping is refused.
+    /// The wait after the first ping. A process that exits may close its
+    /// streams before its UDP socket. If a ping arrives between these two
+    /// moments, it gets no answer. The next ping is then refused.
     fn first_wait(&self, unit: Duration) -> Duration {
         if self.confirms() { unit / 10 } else { unit }
     }
@@ -136,13 +136,13 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
-    /// The round trip, if an ack by packet comes now. After several pings, it
-    /// is unclear which one the ack answers (Karn). If the known round trip
-    /// fits the time since the last ping, the ack belongs to the last ping.
-    /// Otherwise it counts for the second ping, so that lost packets do not
-    /// make a fast link seem slow. If no round trip is known, it counts for the
-    /// first ping. That may be too long, but then the next probe waits long
-    /// enough for its ack, and measures the correct value.
+    /// The round-trip time for an ack that arrives now by packet. After several pings, it
+    /// is unclear which ping the ack answers (Karn). If the time since the last ping is
+    /// close to the known round-trip time, the ack counts for the last ping. Otherwise it
+    /// counts for the second ping, so that lost packets do not make a fast link seem
+    /// slow. If no round-trip time is known, the ack counts for the first ping. That
+    /// result may be too long. But then the next probe waits long enough for its ack, and
+    /// measures the correct value.
     pub(crate) fn round_trip(&self, now: Mono, known: Option<Duration>) -> Duration {
         let (Some(rtt), Some((second, last))) = (known, self.again_at) else {
             return now.saturating_sub(self.sent_at);
@@ -176,7 +176,7 @@ impl Probe {
     }
 }
 
-/// All open probes, by their numbers.
+/// All open probes, by sequence number.
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
     flying: BTreeMap<u32, Probe>,
@@ -267,7 +267,7 @@ impl Probes {
         self.judged.back().map(|(_, probe)| probe)
     }
 
-    /// The probe that this ack answers after the verdict.
+    /// Finds and removes the probe for an ack that has arrived after the verdict.
     pub(crate) fn too_late(&mut self, seq: u32, from: NodeId) -> Option<Probe> {
         let is_it =
             |(judged, probe): &(u32, Probe)| *judged == seq && probe.reason.target() == Some(from);
@@ -288,7 +288,7 @@ impl Probes {
         Some(probe)
     }
 
-    /// The numbers of the open probes that match a condition.
+    /// The sequence numbers of the open probes that match a condition.
     pub(crate) fn matching(&self, mut wanted: impl FnMut(&Probe) -> bool) -> Vec<u32> {
         let found = self.flying.iter().filter(|(_, probe)| wanted(probe));
         found.map(|(seq, _)| *seq).collect()
@@ -311,8 +311,8 @@ impl Probes {
     }
 }
 
-/// The unit for a member with this round trip. It is `quickest` to four times
-/// `quickest`.
+/// The time between the steps of a probe, for a member with this round-trip
+/// time. The result is between `quickest` and four times `quickest`.
 pub(crate) fn unit(quickest: Duration, rtt: Option<Duration>) -> Duration {
     rtt.map_or(quickest, |rtt| {
         (rtt * 2).clamp(quickest, quickest * SLOWER_MAX)
@@ -355,9 +355,9 @@ mod tests {
         }
     }
 
-    /// Suppose that a node gets no CPU for 400 ms. Without this rule, it would
-    /// then run all steps at once, and accuse a member whose ack is already in
-    /// the socket.
+    /// Suppose that a node gets no CPU for 400 ms. If the steps had fixed
+    /// deadlines, the node would then run all steps at once. It would accuse a
+    /// member whose ack is already in the socket.
     #[test]
     fn a_starved_node_still_gives_every_step_its_full_wait() {
         let mut probes = Probes::default();

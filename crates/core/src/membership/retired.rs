@@ -1,8 +1,8 @@
-//! Retired: members that have left. Old news must not bring them back.
+//! Retired: remembers the members that have left, so that old rumors do not bring them back.
 //!
 //! If a member leaves while a part of the cluster is cut off, that part still
-//! considers the member alive. So each node stores the (id, incarnation) of a
-//! member that has left for 7 days. It refuses this incarnation, and accepts a
+//! considers the member alive. So when a member leaves, each node stores its id
+//! and incarnation for 7 days. The node refuses this incarnation, but accepts a
 //! higher one.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -25,8 +25,8 @@ const MEMBERS_MAX: usize = 65_536;
 const AHEAD_MAX_MS: u64 = 24 * 3_600 * 1_000;
 
 impl Membership {
-    /// An announcement has arrived that a member is alive. Any node may have
-    /// sent it.
+    /// Handles an announcement that a member is alive. Any node may have sent
+    /// it.
     pub(crate) fn hear_alive(
         &mut self,
         now: Now,
@@ -103,9 +103,9 @@ impl Membership {
         }
     }
 
-    /// Another node declares this member failed. If a suspicion has already
-    /// ended, a later proof of the crash is still news, because it shows
-    /// whether the member can come back.
+    /// Another node declares this member failed. If the member is already
+    /// listed as failed, a later proof of a crash still counts as news. The
+    /// proof shows that the process cannot come back.
     pub(crate) fn hear_failed(
         &mut self,
         now: Now,
@@ -144,7 +144,7 @@ impl Membership {
         self.end_life(now, subject, None, subject.id)
     }
 
-    /// An operator has removed a member for good.
+    /// An operator has removed a member permanently.
     pub(crate) fn hear_forget(&mut self, id: NodeId) -> Heard {
         if !self.forgotten.add(id) {
             return Heard::Old;
@@ -262,10 +262,10 @@ impl Membership {
         self.admit(now, info);
     }
 
-    /// Whether the member that was listed at an address may have moved, now
-    /// that `heir` is there. Suppose that two nodes swap their addresses. This
-    /// node learns of one change first. The other node has moved, too, and will
-    /// announce that. If it does not, it fails as any silent member does.
+    /// Whether `old` may have moved to another address. `old` was listed at the address
+    /// that `heir` now uses. Suppose that two nodes swap their addresses. This node
+    /// learns of one change first. The other node has moved, too, and will announce its
+    /// new address. If it does not, it is declared failed, like any silent member.
     fn may_have_moved(&self, old: NodeId, heir: NodeId) -> bool {
         self.claims.has(old) || (self.is_live(old) && self.is_live(heir))
     }
@@ -291,7 +291,8 @@ impl Membership {
         }
         self.table
             .set_state(now, subject.id, subject.incarnation, state);
-        // The event must already have the proof, because managers decide by it.
+        // The event must already contain the proof of a crash, because the managers base their
+        // decisions on this proof.
         self.note_cause(subject, cause);
         self.settle(subject.id);
         let left = state == MemberState::Left;
@@ -364,7 +365,7 @@ fn is_ahead(now: Now, incarnation: Incarnation) -> bool {
 
 /// Whether an incarnation is new and too far ahead of our clock. No node
 /// accepts such an incarnation. If this node used it, or a higher one, all
-/// others would refuse this node for good.
+/// other nodes would refuse this node permanently.
 fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
     incarnation > held && is_ahead(now, incarnation)
 }

@@ -1,18 +1,18 @@
 //! Schedule: chooses the member to probe in each round, so that each is probed
 //! once.
 //!
-//! The view is sorted by id. In round `r`, the member at place `i` probes the
-//! one at place `(i + offset(r)) mod N`. All members with the same view and
-//! round use the same offset. So in each round, exactly one member probes each
-//! member. With SWIM's independent shuffles, some members would by chance wait
-//! long. The offsets are a shuffle of `1..N`, so each pair meets once in
-//! `N - 1` rounds. That holds even if views or rounds differ. Then the result
+//! The view is sorted by id. In round `r`, the member at index `i` probes the member at
+//! index `(i + offset(r)) mod N`. All members with the same view and round use the same
+//! offset. So in each round, each member is probed by exactly one other member. In SWIM,
+//! each node shuffles independently, so by chance some members are not probed for a long
+//! time. The offsets are a shuffle of `1..N`, so a member probes each other member once
+//! in `N - 1` rounds. That holds even if views or rounds differ. In that case, the result
 //! is the same as SWIM's shuffled round robin.
 //!
 //! Source: SWIM (Das et al., DSN 2002), section 4.3, with a common order for
 //! all members.
 
-/// The offsets for the present cycle of rounds.
+/// The offsets for the current cycle of rounds.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
     cycle: u64,
@@ -20,8 +20,8 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// The place to probe in `round`, from place `mine`. `None` if there is no
-    /// other member.
+    /// The index of the member to probe in `round`. `mine` is the index of this
+    /// node. Returns `None` if there is no other member.
     pub(crate) fn target(&mut self, round: u64, mine: usize, members: usize) -> Option<usize> {
         let others = members.checked_sub(1).filter(|others| *others > 0)?;
         let cycle = round / others as u64;

@@ -1,10 +1,10 @@
-//! Story: the history of a member, stored as facts.
+//! Story: the history of a member, which `dui why` shows. It is stored as a list of facts.
 //!
 //! In a cluster of thousands, each node stores the histories of thousands of
-//! members. Nearly all of them have one fact: the member joined. So this module
-//! stores facts and makes the texts later. If the arrival is the only fact, no
-//! history is stored, because the member's entry in the table already contains
-//! the arrival.
+//! members. Nearly all histories have one fact: the member joined. So this
+//! module stores compact facts, and formats them as strings only when they are
+//! requested. If the arrival is the only fact, no history is stored, because
+//! the member's entry in the table already contains the arrival.
 
 use std::net::SocketAddr;
 
@@ -21,11 +21,11 @@ pub(crate) enum Fact {
     Alive(Incarnation, SocketAddr),
     /// The member announced that it is alive while this node suspected it.
     Refuted(Incarnation, SocketAddr),
-    /// This node was the first to suspect the member.
+    /// The node with this id was the first to suspect the member.
     Suspected(NodeId),
-    /// This node accused the member, too.
+    /// The node with this id accused the member, too.
     Accused(NodeId),
-    /// This node declared the member failed.
+    /// The node with this id declared the member failed.
     Failed(NodeId),
     /// The member announced that it leaves.
     Left(NodeId),

@@ -1,8 +1,8 @@
-//! Suspects: the suspected members, and when the next suspicion ends.
+//! Suspects: tracks the suspected members, and the time when the next suspicion expires.
 //!
 //! After a suspension or a change of address, this node's view is out of date.
-//! So the node is quiet for a while: it accuses no member, and no suspicion
-//! ends.
+//! So the node is *quiet* for a while: it accuses no member, and no suspicion
+//! expires.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,9 +22,9 @@ pub(super) struct Suspects {
     interval: Duration,
     tuning: Tuning,
     suspicions: BTreeMap<NodeId, Suspicion>,
-    /// No suspicion ends before this time. Without it, each packet would make
-    /// the node check all suspicions, and that takes longer than the packet
-    /// itself.
+    /// No suspicion expires before this time. Without this field, the node
+    /// would have to check all suspicions after each packet. That takes longer
+    /// than handling the packet.
     due: Option<Mono>,
     quiet_until: Mono,
 }
@@ -63,7 +63,7 @@ impl Suspects {
         now < self.quiet_until
     }
 
-    /// Whether a suspicion can begin and end within this time.
+    /// Whether a suspicion can begin and expire within this time.
     pub(super) fn can_end_within(&self, time: Duration) -> bool {
         time >= self.tuning.suspicion_min
     }
@@ -75,7 +75,8 @@ impl Suspects {
         self.quiet_until = now + QUIET;
     }
 
-    /// A node is the first to suspect a member. `live`: number of live members.
+    /// Starts a suspicion of the member `id`. `by` is the first accuser. `live`: number of live
+    /// members.
     pub(super) fn suspect(&mut self, now: Mono, id: NodeId, by: NodeId, live: usize) {
         let suspicion = Suspicion::new(now, by, live, self.interval, &self.tuning);
         let suspicion = if by == self.me {
@@ -126,8 +127,8 @@ impl Suspects {
 
     /// When to call [`Suspects::expired`] next.
     pub(super) fn deadline(&self) -> Option<Mono> {
-        // While this node is quiet, no suspicion ends, so an earlier wake-up
-        // would only repeat.
+        // While this node is quiet, no suspicion expires. So an earlier wake-up
+        // would do nothing but schedule itself again.
         self.due.map(|at| at.max(self.quiet_until))
     }
 

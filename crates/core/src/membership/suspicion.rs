@@ -1,13 +1,13 @@
 //! Suspicion: how long a silent member has to refute before it is declared
 //! failed.
 //!
-//! Each independent accuser shortens the wait, logarithmically, from `max`
-//! toward `min`. One accuser may have a bad link. Four are evidence.
+//! Each independent accuser shortens the wait, logarithmically, from `max` toward `min`.
+//! A single accuser may just have a bad link. Four accusers are strong evidence.
 //!
-//! If a node is the only accuser, perhaps it receives nothing. So it probes the
-//! suspect again and again. Each answer restarts the wait, even if it comes
-//! through a relay. Until enough probes in a row have failed, the wait is twice
-//! as long.
+//! If a node is the only accuser, the fault may be that this node receives no
+//! packets. So it probes the suspect again and again. Each answer restarts the
+//! wait, even if it comes through a relay. The wait is twice as long until
+//! enough probes in a row have failed.
 //!
 //! Source: Lifeguard (Dadgar et al., arXiv:1707.00788), section IV-B.
 
@@ -18,8 +18,8 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// Number of failed probes in a row that end the longer wait of an only
-/// accuser.
+/// If this node is the only accuser, it waits twice as long until this many
+/// probes in a row have failed.
 const LOOKS: u32 = 8;
 
 /// A suspicion of one member in one incarnation.

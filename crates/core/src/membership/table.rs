@@ -1,12 +1,12 @@
 //! Table: the member list of this node, and the state of each member.
 //!
-//! If there are two claims about one id, the one with the higher incarnation
+//! If there are two records for one id, the record with the higher incarnation
 //! wins at once. Within one incarnation, a state can change only from alive to
 //! suspect, and from there to failed or left. Only the member itself can undo
-//! that, with a higher incarnation. The view fingerprint is the sum of a hash
-//! of (id, incarnation) over all members that are neither failed nor left. It
-//! does not depend on suspicions. It is the same on all nodes with the same
-//! view.
+//! that, with a higher incarnation. The view fingerprint is a sum of hashes:
+//! one hash of (id, incarnation) for each member that has neither failed nor
+//! left. The fingerprint does not depend on suspicions. It is the same on all
+//! nodes with the same view.
 //!
 //! Live members are in lists sorted by id. Probing, rings and reconciliation
 //! use these lists.
@@ -28,15 +28,15 @@ use crate::reconcile::{self, Fingerprint, Key};
 use crate::types::MemberState;
 use crate::wire::{MemberInfo, MemberRecord, member_key, member_of_key};
 
-/// Maximum number of version texts that members share. This is enough, because
-/// fewer versions run during an upgrade.
+/// Maximum number of interned version strings. This is enough, because even
+/// during an upgrade the cluster runs fewer versions.
 const VERSIONS_SHARED: usize = 8;
 
 /// All members, including this node.
 #[derive(Debug)]
 pub(crate) struct Table {
     me: NodeId,
-    /// Ids of live members, sorted. At the same place, `hashes` has the hash of
+    /// Ids of live members, sorted. At the same index, `hashes` has the hash of
     /// the member's key, and `entries` has the member's entry.
     live: Vec<NodeId>,
     hashes: Vec<u64>,
@@ -188,7 +188,7 @@ impl Table {
     ) -> Vec<NodeId> {
         let live = &self.live;
         let mut found = Vec::with_capacity(count.min(live.len()));
-        // A Fisher–Yates shuffle. It stores only the places that were swapped.
+        // A Fisher–Yates shuffle. It stores only the indices that were swapped.
         let mut swapped: BTreeMap<usize, usize> = BTreeMap::new();
         for place in 0..live.len() {
             if found.len() == count {
@@ -247,7 +247,7 @@ impl Table {
     }
 
     /// Changes the state of a member. `incarnation` must not be lower than the
-    /// present one.
+    /// current one.
     pub(crate) fn set_state(
         &mut self,
         now: Now,
@@ -335,7 +335,7 @@ impl Table {
         live.chain(gone).map(|entry| &**entry)
     }
 
-    /// All members with the same version share one text.
+    /// Interns a version string, so that all members with the same version share one allocation.
     fn shared(&mut self, version: Arc<str>) -> Arc<str> {
         if let Some(known) = self.versions.iter().find(|known| **known == version) {
             return known.clone();

@@ -1,4 +1,4 @@
-//! Act: the tasks that a component has for the peer.
+//! Act: the actions that a component asks the peer to carry out.
 
 use std::collections::VecDeque;
 

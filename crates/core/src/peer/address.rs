@@ -1,9 +1,9 @@
 //! Address: how a node changes its address and keeps its identity.
 //!
 //! The id of the node stays the same. Its incarnation grows, so all nodes
-//! accept the new address at once. Everything about the path to the old address
-//! is forgotten: round trips, detours and idle streams. This happens on the
-//! node that moved, and on every node that learns of the change.
+//! accept the new address at once. All state about the path to the old address
+//! is discarded: round-trip times, detours and idle streams. This happens on
+//! the node that moved, and on every node that learns of the change.
 
 use std::net::SocketAddr;
 
@@ -16,11 +16,11 @@ const ECHOES: Mono = Mono::from_secs(5);
 /// Facts about this node's own address.
 #[derive(Debug, Default)]
 pub(super) struct Whereabouts {
-    /// The address at which peers see this node, if it differs from the
-    /// advertised one and was reported.
+    /// The address at which peers see this node. It is set if it differs from
+    /// the advertised address and this mismatch was already reported.
     mismatch_told: Option<SocketAddr>,
-    /// The former address, and the time until which packets of others may still
-    /// contain it.
+    /// The former address, and the time until which packets from other nodes
+    /// may still contain this address.
     former: Option<(SocketAddr, Mono)>,
 }
 

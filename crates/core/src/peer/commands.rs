@@ -57,14 +57,14 @@ impl Peer {
 
     // --- forgetting ---
 
-    /// Whether an operator has removed this id for good.
+    /// Whether an operator has removed this id permanently.
     pub fn is_forgotten(&self, id: NodeId) -> bool {
         self.membership.forgotten().has(id)
     }
 
     /// Checks whether [`forget`](Self::forget) would succeed. Returns the
-    /// record that has to be durable before any node or client learns of the
-    /// success.
+    /// record to persist. This record must be durable before any node or client
+    /// learns of the success.
     ///
     /// # Errors
     /// See [`ForgetError`].
@@ -78,13 +78,13 @@ impl Peer {
         Ok(record)
     }
 
-    /// Removes a member for good: every node refuses its id at every
+    /// Removes a member permanently: every node refuses its id at every
     /// incarnation. Returns the last known state of the member, or `None` if it
     /// is not listed.
     ///
     /// If an id is not listed, it may be a typing error, so `force` is needed.
     /// There are two exceptions: the id is already forgotten, or the leader
-    /// news names it as a voter.
+    /// news lists it as a voter.
     ///
     /// # Errors
     /// See [`ForgetError`]. After an error, nothing has changed.
@@ -100,8 +100,8 @@ impl Peer {
         self.discovery.unmeet(id);
         self.persist(true);
         if let Some(member) = &member {
-            // The node itself has to learn of this, so send it a packet while
-            // its address is still known.
+            // The forgotten node must learn that it was removed. Send it a
+            // packet while its address is still known.
             let mut packet = self.outbox.packer.empty();
             packet.meeting.forgotten = Some(id);
             self.send(Path::Packet(member.address), Some(id), packet);
@@ -113,9 +113,9 @@ impl Peer {
 
     // --- keys ---
 
-    /// Sets the cluster keys. If the first key changes, this node opens its
-    /// idle streams again. Otherwise these streams would end when the old key
-    /// is removed, which looks like a crash.
+    /// Sets the cluster keys. If the first key changes, this node reopens its
+    /// idle streams. Otherwise these streams would close when the old key is
+    /// removed, and that would look like a crash.
     ///
     /// # Errors
     /// [`KeyError::Restart`] if one of the two keyrings is empty and the other
@@ -142,14 +142,14 @@ impl Peer {
         self.leading.news()
     }
 
-    /// Whether the leader news of this node is confirmed. That is so if a
-    /// manager has confirmed it, or if it follows from confirmed news.
+    /// Whether the leader news of this node is confirmed. News is confirmed if a manager
+    /// has confirmed it, or if it is a plausible successor of confirmed news.
     pub fn leader_is_confirmed(&self) -> bool {
         self.leading.is_confirmed()
     }
 
-    /// News that a manager has to confirm. If this node uses unconfirmed news,
-    /// that news is the first item. The others follow, the oldest first.
+    /// The leader news that a manager still has to confirm. If this node uses unconfirmed
+    /// news, that news is the first item. The other claims follow, the oldest first.
     pub fn leader_claims(&self) -> impl Iterator<Item = &LeaderNews> {
         self.leading.claims()
     }
@@ -160,15 +160,15 @@ impl Peer {
         self.leading.denied()
     }
 
-    /// Sets what this node has learned from the managers. If this is newer than
-    /// the present leader news, the node reports it to the application
-    /// ([`Event::LeaderNews`](crate::Event::LeaderNews)) and tells all nodes. A
-    /// node that is leaving does not tell other nodes.
+    /// Sets the leader news that this node has learned from the managers. If it
+    /// is newer than the current leader news, the node reports it to the
+    /// application ([`Event::LeaderNews`](crate::Event::LeaderNews)) and
+    /// gossips it to all nodes. A node that is leaving does not gossip it.
     ///
     /// Voters may be in any order. If there are more than [`VOTERS_MAX`], only
-    /// those with the lowest ids are sent. News that some versions cannot
-    /// decode is ignored (see [`LeaderNews::is_decodable`]), because their
-    /// nodes would drop every packet that contains it.
+    /// those with the lowest ids are sent. If some dui versions cannot decode
+    /// the news, it is ignored (see [`LeaderNews::is_decodable`]). Nodes with
+    /// these versions would drop every packet that contains the news.
     pub fn tell_leader(&mut self, now: Now, mut news: LeaderNews) {
         news.voters.sort_unstable();
         news.voters.dedup();
@@ -181,9 +181,9 @@ impl Peer {
         self.settle(now);
     }
 
-    /// A manager has confirmed this news in a call. This node uses the news if
+    /// A manager has confirmed this news in an RPC. This node uses the news if
     /// it has no newer confirmed news. If the news was a claim before, the node
-    /// also tells all others.
+    /// also gossips it to all other nodes.
     pub fn confirm_leader(&mut self, now: Now, news: LeaderNews) {
         let claimed = self.leading.is_claim(&news);
         let is_news = self.leading.handle_confirmed(&news);

@@ -38,12 +38,12 @@ impl Peer {
     }
 
     /// Sends a beacon by every provider that can reach all nodes.
-    /// `examination`: the number of this node's examination. `examined`: the
-    /// number of another node's examination.
+    /// `examination`: the id of this node's examination. `examined`: the id of
+    /// another node's examination.
     pub(super) fn send_beacon(&mut self, examination: Option<u64>, examined: Option<u64>) {
-        // A beacon of an examiner always contains a number. Otherwise other
-        // examiners would try to reach a node at its address after it has
-        // ended.
+        // A beacon of an examiner always contains an examination id. Otherwise
+        // other examiners would take it for a node, and would try to reach its
+        // address after it has exited.
         let examination = examination.or(self.examinations.examiner.then_some(CALL));
         let myself = self.membership.myself();
         let beacon = Beacon {
@@ -69,7 +69,7 @@ impl Peer {
     pub(super) fn handle_beacon(&mut self, now: Now, beacon: Beacon, provider: &'static str) {
         self.examinations.handle_beacon(now.mono, &beacon, provider);
         if self.examinations.examiner {
-            // Ignore the beacon of another examiner, because an examiner ends
+            // Ignore the beacon of another examiner, because an examiner exits
             // soon.
             if beacon.examination.is_none() {
                 self.examinations.overhear(beacon.address);
@@ -116,8 +116,8 @@ impl Peer {
         self.send(Path::Packet(address), to, packet);
     }
 
-    /// The same as [`Peer::greet`], but after a packet from another node.
-    /// Discovery limits how often packets can cause a greeting.
+    /// The same as [`Peer::greet`], but in reaction to a packet from another
+    /// node. Discovery limits how often packets can cause a greeting.
     pub(super) fn greet_back(&mut self, address: SocketAddr) {
         if self.discovery.may_greet(self.outbox.present, address) {
             self.greet(address);
@@ -170,7 +170,7 @@ impl Peer {
         let former = std::mem::replace(&mut self.config.address, address);
         if former == address {
             // If a NAT hides the change, the address may be the same. But the
-            // streams have ended in any case.
+            // streams are broken in any case.
             self.close_all(self.streams.ids());
             self.streams.view_changed(now.mono);
             return;
@@ -181,8 +181,8 @@ impl Peer {
             return;
         }
         // The shell still uses the old address. If that address still works,
-        // the goodbye reaches the others. Without a goodbye, the end of the
-        // streams looks like a crash.
+        // the goodbye reaches the other nodes. Without a goodbye, the closed
+        // streams would look like a crash.
         self.say_goodbye(self.streams.ring());
         self.close_all(self.streams.ids());
         self.outbox.detours.clear();

@@ -1,11 +1,11 @@
-//! Detour: sends everything for a member by stream if packets do not reach it.
+//! Detour: sends all traffic for a member over a TCP stream if UDP packets do not reach the member.
 //!
 //! Many firewalls pass TCP and drop UDP, and some paths work in only one
-//! direction. The sign is a probe that the member answers only by stream. After
-//! the first sign, rumors and other packets go by stream. After the second
-//! sign, probes go by stream, too, and the application gets a report. From time
-//! to time, the node also sends a probe by packet. If the member acks it by
-//! packet, the detour ends.
+//! direction. If a member answers a probe only by stream, that is a *sign* of
+//! this problem. After the first sign, rumors and other packets go by stream.
+//! After the second sign, probes go by stream, too, and the application gets a
+//! report. From time to time, the node also sends a probe by packet. If the
+//! member acks it by packet, the detour ends.
 //!
 //! ```text
 //! ann ── ping by packet ──✗  bo     no ack
@@ -53,8 +53,8 @@ impl Detours {
         self.to.remove(&id);
     }
 
-    /// Members with enough signs to be certain that packets do not reach them,
-    /// sorted by id.
+    /// The members that packets certainly do not reach, because there are
+    /// enough signs. They are sorted by id.
     pub(super) fn certain(&self) -> impl Iterator<Item = NodeId> {
         let certain = self.to.iter().filter(|(_, detour)| detour.signs >= CERTAIN);
         certain.map(|(id, _)| *id)
@@ -75,8 +75,8 @@ impl Detours {
         }
     }
 
-    /// A live member has answered a probe by stream, and not by packet. Returns
-    /// `true` if it has just become certain that packets do not reach it.
+    /// A live member has answered a probe by stream, and not by packet. Returns `true` if
+    /// this sign makes it certain that packets do not reach the member.
     pub(super) fn answered_by_stream(&mut self, now: Mono, from: NodeId) -> bool {
         if self.to.len() >= DETOURS_MAX && !self.is_taken(from) {
             return false;
@@ -88,7 +88,7 @@ impl Detours {
         detour.signs == CERTAIN
     }
 
-    /// A member has answered a packet by packet. Returns `true` if this node
+    /// A member has acked a UDP packet over UDP. Returns `true` if this node
     /// had been certain that packets do not reach the member.
     pub(super) fn answered_by_packet(&mut self, from: NodeId) -> bool {
         let ended = self.to.remove(&from);

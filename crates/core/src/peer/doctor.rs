@@ -1,4 +1,5 @@
-//! Doctor: tests the ways between this node and its peers.
+//! Doctor: connects examinations to the peer. An examination (`dui doctor`) tests the transports
+//! between this node and its peers.
 
 use std::net::SocketAddr;
 
@@ -17,7 +18,8 @@ const MEMBERS_TOLD: usize = 24;
 impl Peer {
     // --- commands ---
 
-    /// Sets the links on which this node listens. Examiners ask for them.
+    /// Sets the links (multicast, broadcast) on which this node listens. The node reports them to
+    /// examiners.
     pub fn set_links(&mut self, links: &[&str]) {
         self.examinations.set_links(links);
     }
@@ -29,7 +31,7 @@ impl Peer {
         self.settle(now);
     }
 
-    /// Whether this examiner has received a message of any node.
+    /// Whether this examiner has received a message from any node.
     pub fn overheard(&self) -> bool {
         !self.examinations.overheard().is_empty()
     }
@@ -43,10 +45,10 @@ impl Peer {
         self.settle(now);
     }
 
-    /// The result of the examination when it has ended, and `None` before. It
-    /// ends as soon as every message has got through, and after 2.8 s at the
-    /// latest. If packets get through and streams do not, it may take
-    /// [`EXAMINATION_LASTS`](crate::EXAMINATION_LASTS).
+    /// The result of the examination, or `None` while it is still running. The
+    /// examination ends as soon as every message has got through, and after 2.8
+    /// s at the latest. If packets get through and streams do not, it may take
+    /// as long as [`EXAMINATION_LASTS`](crate::EXAMINATION_LASTS).
     pub fn examination(&self, now: Now) -> Option<Examination> {
         let table = self.membership.table();
         self.examinations.result(
@@ -127,8 +129,8 @@ impl Peer {
             self.drain_examinations(now);
         }
         if let Some(answer) = said.examined {
-            // This is the address from which the question came. An examiner may
-            // use another port than the node.
+            // `seen` is the source address of our request. An examiner may use
+            // a different port than the node.
             let seen = packet.meeting.seen.take();
             let ours = path.stream().is_some_and(|it| self.streams.is_ours(it));
             self.examinations
@@ -137,8 +139,8 @@ impl Peer {
         }
     }
 
-    /// An examiner that is not a running node uses messages only to learn the
-    /// addresses of nodes.
+    /// Handles a packet if this process is an examiner and not a running node.
+    /// An examiner uses the packet only to learn the addresses of nodes.
     pub(super) fn handle_as_examiner(&mut self, path: Path, packet: &Packet) {
         if packet.meeting.greeting == Some(Greeting::Hello)
             && let Some(address) = greeter(path, packet)
@@ -152,7 +154,7 @@ impl Peer {
         }
     }
 
-    /// Does what is due.
+    /// Runs the steps of the examination that are due.
     pub(super) fn tend_examination(&mut self, now: Now) {
         let address = self.config.address;
         self.examinations.on_time(now, address, &self.streams);
@@ -232,8 +234,8 @@ impl Peer {
         match by {
             By::Packet(to) => self.send_padded(to, packet, answer.way),
             By::Path(path, from) => {
-                // If the sender is not a member, the answer names some members
-                // that it can examine.
+                // If the sender is not a member, the answer lists some members.
+                // The sender can then examine them, too.
                 if !self.membership.is_live(from) {
                     let (members, rng) = (&self.membership, &mut self.rng);
                     let some = members.sample(MEMBERS_TOLD, rng, |id| id == from);

@@ -1,9 +1,10 @@
-//! Ending: checks with other nodes whether this node was really forgotten.
+//! Ending: checks with other nodes whether this node was really forgotten (`dui forget`). If it
+//! was, the node must stop. This check is called an *inquiry*.
 //!
-//! A packet that says so may be forged or old. So the node opens streams to the
-//! sender of the packet and to a few members, and sends a probe on each. If a
-//! member has forgotten this id, it says so on the stream. Any other member
-//! acks the probe. Older versions do the same.
+//! A packet may claim that this node was forgotten, but the packet may be forged or old.
+//! So the node opens streams to the sender of the packet and to a few members, and sends
+//! a probe on each stream. If a member has forgotten this id, it reports that on the
+//! stream. Any other member acks the probe. Older versions answer in the same way.
 //!
 //! ```text
 //! the packet ─▶ round 1: ask its sender and 3 members ─▶ 2 confirm ─▶ the node stops
@@ -11,10 +12,10 @@
 //!                  ▼ round 2: ask 3 more members, and again those that denied it
 //! ```
 //!
-//! An answer counts for the address to which the stream was opened, even if it
-//! names another id. If a node reaches only one member, that member's
-//! confirmation is enough. While the rumor of a *forget* travels, some members
-//! do not know it yet. So the node asks them again.
+//! An answer counts for the address to which the stream was opened, even if the
+//! answer contains another id. If a node reaches only one member, that member's
+//! confirmation is enough. While the *forget* rumor is still spreading, some
+//! members have not received it yet. So the node asks these members again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -36,9 +37,10 @@ const ASKED_EACH: usize = 3;
 const ROUND: Duration = Duration::from_secs(1);
 /// Maximum number of rounds. After them the node continues to run.
 const ROUNDS: u32 = 5;
-/// Maximum number of senders to ask in one inquiry.
+/// Maximum number of senders to ask in one inquiry. These are the nodes whose packets claimed that
+/// this node was forgotten.
 const TELLERS_MAX: usize = 8;
-/// If an inquiry did not end the node, no new inquiry begins for this time.
+/// If an inquiry did not stop the node, no new inquiry begins for this time.
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 /// The answer from one address.
@@ -46,7 +48,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(10);
 enum Answer {
     /// No answer yet.
     Waiting(StreamId),
-    /// The node at this address has forgotten this id.
+    /// The node at this address has forgotten our id.
     Forgotten,
     /// The node at this address has acked the probe.
     Known,
@@ -74,12 +76,12 @@ pub(super) enum Act {
     Close(StreamId),
     /// This id was forgotten, so the node has to stop.
     End,
-    /// This id was not forgotten. `from` has sent the wrong packet, and
-    /// `denied` members have acked the probe.
+    /// This id was not forgotten. `from` is the sender of the false claim.
+    /// `denied` is the number of members that have acked the probe.
     Deny { from: SocketAddr, denied: usize },
 }
 
-/// The present inquiry, if any.
+/// The current inquiry, if any.
 #[derive(Debug, Default)]
 pub(super) struct Ending {
     inquiry: Option<Inquiry>,
@@ -123,7 +125,7 @@ impl Ending {
         self.note(stream, Answer::Silent);
     }
 
-    /// The shell has opened the stream for [`Act::Ask`]. `None`: it could not.
+    /// The shell has opened the stream for [`Act::Ask`]. `stream` is `None` if opening failed.
     pub(super) fn handle_opened(&mut self, address: SocketAddr, stream: Option<StreamId>) {
         let answer = stream.map_or(Answer::Silent, Answer::Waiting);
         if let Some(inquiry) = &mut self.inquiry {
@@ -166,7 +168,7 @@ impl Ending {
 
     // --- helpers ---
 
-    /// Notes an answer. Returns `false` if the stream does not belong to an
+    /// Records an answer. Returns `false` if the stream does not belong to an
     /// inquiry.
     fn note(&mut self, stream: StreamId, said: Answer) -> bool {
         let Some(inquiry) = &mut self.inquiry else {
@@ -233,7 +235,7 @@ impl Inquiry {
         answers.filter(|answer| **answer == wanted).count()
     }
 
-    /// Notes an answer. Returns `false` if the stream does not belong to this
+    /// Records an answer. Returns `false` if the stream does not belong to this
     /// inquiry.
     fn note(&mut self, stream: StreamId, said: Answer) -> bool {
         let mut answers = self.answers.values_mut();

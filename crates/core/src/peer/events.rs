@@ -1,16 +1,16 @@
 //! Events: publishes user events, and receives those of other nodes.
 //!
-//! A node that starts receives the latest events by reconciliation. An earlier
-//! run may already have reported them to the application. So the node reports
-//! an event as *replayed* if it was published before this run began. The age of
-//! the event shows that. Nodes of an earlier version send no age, so the
-//! timestamp decides. A rumor exists only for a short time, so its timestamp
-//! matters only just after the start.
+//! A node that starts receives the latest events by reconciliation. An earlier run may
+//! already have reported them to the application. So the node reports an event as
+//! *replayed* if it was published before this run began. The node decides this by the age
+//! of the event. Nodes with an earlier version send no age. Then the node uses the
+//! timestamp instead. A rumor exists only for a short time, so the timestamp of a rumor
+//! is checked only just after the start.
 //!
-//! If an event had a timestamp in the future, it would be the newest of all
-//! until that time has come. So a node refuses to publish if it knows that its
-//! clock is ahead. The other nodes refuse such an event, and report the node
-//! that published it.
+//! If an event had a timestamp in the future, it would stay the newest event
+//! until that time. So a node refuses to publish if it knows that its clock is
+//! ahead. The other nodes refuse such an event, and report the node that
+//! published it.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ use crate::id::NodeId;
 use crate::types::{Event, PublishError, UserEvent};
 use crate::wire::{self, Body, OldEvent};
 
-/// Longest time for which a rumor travels. Its id is sent for 630 ms, and after
-/// that a pull may be repeated four times.
+/// Maximum time for which a rumor spreads. Nodes send its id for 630 ms. After
+/// that, a pull may be repeated four times.
 const RUMOR_LIVES: Duration = Duration::from_secs(3);
 
 /// The latest user events.
@@ -104,9 +104,9 @@ impl Events {
         self.handle(now, gate, old.event, age.map_or(Age::Unknown, Age::Told));
     }
 
-    /// The clock was wrong and is right now. Gives new timestamps to the events
-    /// that this node published meanwhile. Drops such events of other nodes,
-    /// which publish them again.
+    /// Called when a wrong clock has been corrected. Gives new timestamps to the events
+    /// that this node published while the clock was wrong. Drops the events of other
+    /// nodes that are too far ahead. Those nodes publish their events again.
     pub(super) fn stamp_anew(&mut self, now: Now, gate: &mut ClockGate, bound_ms: u64) {
         for event in self.log.take_ahead_of(bound_ms) {
             if event.origin != self.me {

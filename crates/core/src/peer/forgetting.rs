@@ -1,9 +1,9 @@
-//! Forgetting: tells all nodes which ids an operator has removed for good.
+//! Forgetting: synchronizes the ids that an operator has removed permanently (`dui forget`).
 //!
-//! A rumor tells the nodes that are running. A node that starts later, or was
-//! cut off, has another digest than the others. It finds the ids that it lacks
-//! by [reconciliation](crate::reconcile). Nothing but the id is needed, so the
-//! nodes exchange only lists of ids:
+//! Running nodes learn a forgotten id from a rumor. If a node starts later or
+//! was cut off, its digest differs from the digests of the other nodes. It
+//! finds the missing ids by [reconciliation](crate::reconcile). The nodes
+//! exchange only lists of ids, because they need no other data:
 //!
 //! ```text
 //! a newcomer                      a node that has forgotten 7 and 9
@@ -11,9 +11,9 @@
 //!                             ◀─  the forgotten ids: 7, 9
 //! ```
 //!
-//! When a node sends the first ranges of its view (from the lowest key on), it
-//! adds a fingerprint of its forgotten ids. If there is no fingerprint, the
-//! node has no forgotten ids.
+//! When a node sends the first ranges of its view, which start at the lowest
+//! key, it adds a fingerprint of its forgotten ids. If there is no fingerprint,
+//! the node has no forgotten ids.
 
 use super::leading::begins;
 use super::pack::Packer;

@@ -46,7 +46,7 @@ impl Peer {
         self.membership.snapshot(id)
     }
 
-    /// The present state that must survive a restart.
+    /// The current state that must survive a restart.
     pub fn to_keep(&self, urgent: bool) -> Record {
         Record {
             incarnation: self.membership.myself().incarnation,
@@ -104,8 +104,8 @@ impl Peer {
         }
     }
 
-    /// Sizes of the tables that other nodes can make grow. Each table has a
-    /// maximum size.
+    /// Sizes of the tables that can grow because of messages from other nodes.
+    /// Each table has a maximum size.
     pub fn holdings(&self) -> Holdings {
         let (rumors, rumor_bytes, windows) = self.rumors.gossip.held();
         Holdings {

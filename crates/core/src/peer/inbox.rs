@@ -1,13 +1,12 @@
-//! Inbox: decrypts packets that arrive, and checks that they are not old
-//! recordings.
+//! Inbox: decrypts received packets, and checks that they are not replays.
 //!
-//! If there is no window for the salt of a packet, the packet may be an old
-//! recording. So the node drops the packet, and sends a challenge. It must not
-//! keep the packet until the proof arrives. The proof is valid only for later
-//! packets. The dropped packet may still be a recording from an earlier run,
-//! sent again from the same address. The sender repeats what was lost: it
-//! answers with a hello that contains the echo, and it repeats its probes
-//! anyway.
+//! A node keeps a replay window for each salt. If the salt of a packet has no window, the
+//! packet may be a replay. So the node drops the packet, and sends a challenge. The
+//! sender proves that its packets are fresh by echoing the cookie in the challenge. The
+//! node must not keep the dropped packet until this proof arrives, because the proof is
+//! valid only for later packets. The dropped packet may still be a recording from an
+//! earlier run, replayed from the same address. The sender repeats what was lost: it
+//! answers with a hello that contains the echo, and it repeats its probes anyway.
 
 use std::net::SocketAddr;
 
@@ -32,8 +31,7 @@ impl Peer {
         true
     }
 
-    /// The same as [`Peer::drops`], for packets on a link that all nodes
-    /// receive.
+    /// The same as [`Peer::drops`], for multicast and broadcast packets.
     pub(super) fn drops_beacon(&mut self, now: Now, from: SocketAddr, bytes: &[u8]) -> bool {
         if let Err(error) = self.outbox.seal.screen(bytes) {
             self.refuse_unopened(now, from, error);
@@ -144,14 +142,14 @@ impl Peer {
                     return self.handle_beacon(now, beacon, provider);
                 }
                 // An examiner also sends beacons with the names of other
-                // clusters, even to nodes of its own cluster. It ends soon, so
-                // this is not worth a report.
+                // clusters, and nodes of its own cluster receive them, too. The
+                // examiner exits soon, so this is not worth a report.
                 Err(DecodeError::OtherCluster(_)) if Beacon::is_examination(&plain) => return,
                 Err(error @ DecodeError::OtherCluster(_)) => {
                     return self.refuse_undecoded(now, from, error);
                 }
-                // Without a key, decryption cannot tell the two kinds apart,
-                // but decoding can.
+                // Without a key, decryption cannot distinguish a beacon from a
+                // multicast rumor. But decoding can distinguish them.
                 Err(_) => self.outbox.seal.open(Channel::Packet, bytes),
             },
             Err(OpenError::Forged) => self.outbox.seal.open(Channel::Packet, bytes),
@@ -160,9 +158,9 @@ impl Peer {
         match opened {
             Ok(Opened { plain, standing }) => {
                 match Packet::decode(&plain, &self.config.cluster) {
-                    // Ignore multicast rumors without a proof, because each
-                    // would cause many challenges. Gossip brings the same
-                    // rumors.
+                    // Ignore a multicast rumor if its sender has not echoed our
+                    // cookie yet. Otherwise each such rumor would cause many
+                    // challenges. The same rumors also arrive by gossip.
                     Ok(mut packet) if self.believes_all(&standing, packet.from) => {
                         self.handle_packet(now, Path::Multicast(from), &mut packet);
                     }
@@ -185,7 +183,8 @@ impl Peer {
         }
     }
 
-    /// Accepts the proof in a packet, or asks the sender for one.
+    /// Accepts the packet if it echoes our cookie, which proves that it is not a replay. Otherwise
+    /// sends a challenge.
     fn prove(&mut self, now: Now, path: Path, packet: &mut Packet, proof: Unproven) {
         if packet.echo == Some(self.outbox.seal.cookie()) {
             let cookie = self.outbox.seal.cookie();
@@ -211,17 +210,17 @@ impl Peer {
         if self.outbox.seal.keyed() {
             answer.challenge = Some(self.outbox.seal.cookie());
         } else if let Some(seq) = packet.probe.ping {
-            // Any node may ask which node has this address. It needs no proof
-            // for that, and learns nothing else.
+            // Any node may ask for the id of the node at this address. The
+            // sender needs no proof for that, and learns nothing else.
             answer = self.answer_to_ping(now, seq, false);
         }
-        // The other node may need a proof of us as well. An echo costs nothing.
+        // The other node may have sent a challenge, too. Echoing its cookie costs nothing.
         answer.echo = packet.challenge;
         self.send_both_ways(path, packet.from, answer);
     }
 
-    /// A new window may have replaced another one. Then this node has a new
-    /// cookie.
+    /// A new replay window may have evicted another window. In that case, this
+    /// node has a new cookie.
     fn after_admission(&mut self, before: u64) {
         if self.outbox.seal.cookie() != before {
             self.membership.set_cookie(self.outbox.seal.cookie());
@@ -246,8 +245,8 @@ impl Peer {
         self.outbox.reach.limit(bytes);
         self.handle_packet(now, path, packet);
         if self.outbox.reach.left_out() {
-            // This packet contains the cookie. If the other node echoes it, it
-            // gets the rest.
+            // This packet contains the cookie. If the other node echoes the
+            // cookie, it can get the answers that were left out.
             let packet = self.outbox.packer.empty();
             self.send_packet(from, None, packet);
         }

@@ -1,10 +1,10 @@
-//! Leading: spreads what the managers have agreed on to all nodes.
+//! Leading: spreads the leader news, which the managers have agreed on, to all nodes.
 //!
-//! All nodes have the same small fact, the leader news (see [`LeaderNews`]). It
-//! spreads as a rumor. A node passes on newer news than its own, and ignores
-//! older news. If a node misses the rumor, its digest differs. Then the two
-//! nodes compare. The node that sends ranges from the lowest key on adds its
-//! news, and gets newer news as an answer.
+//! All nodes store the same small record, the leader news (see [`LeaderNews`]). It spreads as a
+//! rumor. A node forwards news that is newer than its own, and ignores older news. If a node misses
+//! the rumor, its digest differs from the digest of a peer. Then the two nodes reconcile. The first
+//! ranges of a reconciliation start at the lowest key. Their sender adds its own news. If the
+//! receiver has newer news, it sends that news back.
 //!
 //! ```text
 //! ann                                      bo
@@ -13,13 +13,13 @@
 //! ```
 //!
 //! If a part of the cluster was cut off, one or two of its nodes get the news
-//! in this way. They start a new rumor for the others. A newcomer starts no
-//! rumor, because all others have the news already.
+//! in this way. They start a new rumor for the other nodes of that part. A
+//! newcomer starts no rumor, because all other nodes have the news already.
 //!
-//! If news does not follow from the present news, it is a *claim*. The node
-//! neither uses a claim nor passes it on. It reports the claim to the
-//! application ([`Event::LeaderClaimed`]). The application asks managers by a
-//! call, and returns the result. A node without news accepts the first news
+//! If news is not a plausible successor of the current news, it is a *claim*.
+//! The node neither uses a claim nor forwards it. It reports the claim to the
+//! application ([`Event::LeaderClaimed`]). The application asks managers by
+//! RPC, and returns the result. A node without news accepts the first news as
 //! unconfirmed. This news is a claim, too, until a manager confirms it.
 //! Confirmed news replaces unconfirmed news, even if its revision is lower.
 
@@ -48,18 +48,18 @@ pub(super) struct Leading {
     me: NodeId,
     bugs: Bugs,
     news: Option<LeaderNews>,
-    /// Whether a manager has confirmed the news, or it follows from confirmed
-    /// news.
+    /// Whether a manager has confirmed the news, or the news is a plausible
+    /// successor of confirmed news.
     confirmed: bool,
     /// Number of elections that this node has learned of.
     changes: u64,
-    /// The fingerprint of the news. It is stored because every probe contains
-    /// it.
+    /// The fingerprint of the news. It is cached, because the digest in every
+    /// probe depends on it.
     fingerprint: u64,
     /// Open claims, the oldest first.
     claims: VecDeque<LeaderNews>,
-    /// Claims that no manager has confirmed, the oldest first, with the time of
-    /// the result.
+    /// Claims that no manager has confirmed, the oldest first. Each has the
+    /// time at which it was denied.
     denied: VecDeque<(Mono, LeaderNews)>,
     pub(super) acts: Acts,
 }
@@ -71,7 +71,7 @@ enum Verdict {
     Believed { confirmed: bool },
     /// The node uses the news only if a manager confirms it.
     Doubted,
-    /// The news is not newer than the present one.
+    /// The news is not newer than the current news.
     Old,
 }
 
@@ -111,8 +111,8 @@ impl Leading {
         self.changes
     }
 
-    /// News that a manager has to confirm. If this node uses unconfirmed news,
-    /// that news is the first item. The others follow, the oldest first.
+    /// The leader news that a manager still has to confirm. If this node uses unconfirmed
+    /// news, that news is the first item. The other claims follow, the oldest first.
     pub(super) fn claims(&self) -> impl Iterator<Item = &LeaderNews> {
         let held = self.news.iter().filter(|_| !self.confirmed);
         held.chain(&self.claims)
@@ -123,7 +123,7 @@ impl Leading {
         self.denied.iter().map(|(_, news)| news)
     }
 
-    /// Whether any news or claim on this node names `id` as a voter.
+    /// Whether any news or claim on this node lists `id` as a voter.
     pub(super) fn counts_on(&self, id: NodeId) -> bool {
         let held = self.news.iter().chain(&self.claims);
         let mut told = held.chain(self.denied());
@@ -142,10 +142,10 @@ impl Leading {
         let ours = self.news.as_ref()?;
         let begins = packet.members.ranges.first().is_some_and(begins);
         let lacks = match &packet.leader {
-            // The sender may use newer news that is unconfirmed, and that this
-            // node does not accept. So an answer is needed even if our news is
-            // older. There is no answer to an answer. Otherwise two such nodes
-            // would never stop.
+            // The sender may use newer, unconfirmed news that this node does
+            // not accept. So the sender needs an answer even if our news is
+            // older. But older news is never sent in reply to an answer.
+            // Otherwise two such nodes would answer each other for ever.
             Some(theirs) => ours.is_newer_than(theirs) || (begins && ours != theirs),
             None => packet.meeting.greeting == Some(Greeting::Welcome) || begins,
         };
@@ -155,15 +155,15 @@ impl Leading {
     // --- inputs ---
 
     /// A manager has confirmed this news. The node uses it if it is newer than
-    /// the present news, or if the present news is not confirmed. Returns
-    /// `true` if it is new.
+    /// the current news, or if the current news is not confirmed. Returns
+    /// `true` if it replaces the current news.
     pub(super) fn handle_confirmed(&mut self, news: &LeaderNews) -> bool {
         if !news.is_decodable() {
             return false;
         }
         let held = self.news.as_ref();
         let newer = held.is_none_or(|held| news.is_newer_than(held));
-        // The present news follows from the confirmed one.
+        // True if the current news equals the confirmed news, or is a plausible successor of it.
         let backs =
             held.is_some_and(|held| held == news || (!newer && held.follows(news, self.me)));
         if backs {
@@ -178,7 +178,7 @@ impl Leading {
         true
     }
 
-    /// Whether this news is a claim that waits for a manager.
+    /// Whether this news is a claim that waits for confirmation by a manager.
     pub(super) fn is_claim(&self, news: &LeaderNews) -> bool {
         self.claims.contains(news)
     }
@@ -253,8 +253,8 @@ impl Leading {
             true if news.follows(held, me) => Verdict::Believed { confirmed: true },
             true => Verdict::Doubted,
             false if known => Verdict::Old,
-            // Without this rule, two nodes that can ask no manager might keep
-            // different news.
+            // Without this rule, two nodes that cannot reach a manager might
+            // keep different news.
             false if newer && news.may_be_first() => Verdict::Believed { confirmed: false },
             // Older news is used only if a manager confirms it.
             false => Verdict::Doubted,

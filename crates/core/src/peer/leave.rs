@@ -1,8 +1,8 @@
 //! Leave: announces that this node leaves, and waits until enough peers know.
 //!
-//! The announcement is a rumor. The first receivers confirm it to the node that
-//! leaves. That node repeats the rumor to others until a few have confirmed. It
-//! does not wait for peers that are leaving, too.
+//! The announcement is a rumor. Each node that receives it directly from the leaving node
+//! sends a confirmation back. The leaving node repeats the rumor to other peers until a
+//! few have confirmed. It does not wait for peers that are leaving, too.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -93,7 +93,7 @@ impl Leave {
         }
     }
 
-    /// Ends the leave when enough peers know, or repeats the rumor.
+    /// Completes the leave if enough peers have confirmed it. Otherwise repeats the rumor.
     pub(super) fn on_time(&mut self, now: Mono, membership: &Membership) -> Option<Step> {
         let leaving = self.leaving.as_mut().filter(|leaving| !leaving.done)?;
         let table = membership.table();

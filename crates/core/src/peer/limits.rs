@@ -1,18 +1,20 @@
-//! Limits: how much work nodes without the key, or without a proof, can cause.
+//! Limits: rate limits for the work that senders can cause if they do not have the key, or have not
+//! answered a challenge.
 //!
 //! There is a limit for each address, and one for all addresses together. If
-//! one address sends too many packets, it uses up its own limit. With forged
-//! addresses, it uses up the common one. Neither affects members, because
-//! members need no such answers.
+//! one address sends too many packets, it uses up its own limit. A sender that
+//! forges many addresses uses up the common limit. Neither case affects
+//! members, because members do not need the answers that are limited.
 
 use crate::rate::{PerAddress, Quota, Rate};
 
-/// Packets to decrypt, for each address.
+/// The rate of packets that this node decrypts, for each address.
 const PACKETS: Rate = Rate {
     per_second: 4_000,
     burst: 8_000,
 };
-/// Answers to nodes with another key: for each address, and for all addresses.
+/// The rates of answers to nodes with a different key: one for each address, and one for all
+/// addresses together.
 const CARDS: [Rate; 2] = [
     Rate {
         per_second: 4,
@@ -43,7 +45,7 @@ pub(super) struct Limits {
     pub(super) packets: PerAddress,
     /// Answers to packets with another key.
     pub(super) cards: Quota,
-    /// Answers to packets whose sender still has to prove itself.
+    /// Answers to packets whose sender has not echoed our cookie yet.
     pub(super) challenges: Quota,
 }
 

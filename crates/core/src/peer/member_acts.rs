@@ -1,4 +1,4 @@
-//! Member acts: carries out the acts of membership.
+//! Member acts: carries out the actions that the membership component requests.
 
 use super::Peer;
 use crate::clock::Now;
@@ -120,8 +120,8 @@ impl Peer {
             Event::MemberAlive(member) => {
                 // The member may run as a new process with another clock.
                 self.entries.gate_mut().forget(member.id);
-                // Until a peer has sent its time, the first few members are
-                // asked for it.
+                // Until a peer has reported its clock, ask the first few
+                // members for their clocks.
                 if self.entries.gate_mut().asks(member.id) {
                     self.membership.ask_time(true);
                     self.membership.look_at(now, member.id, &mut self.rng);

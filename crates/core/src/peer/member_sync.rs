@@ -1,16 +1,16 @@
 //! Member sync: finds out whether the members and events of two peers differ,
 //! and where.
 //!
-//! Probes and acks contain a digest of the view, the events, the entries, the
-//! leader news and the forgotten ids. If a peer's digest differs, the node
-//! waits a short time, because a rumor may still arrive. Then it asks again. If
-//! the digests still differ, the two reconcile. The node that asked sees the
-//! difference in the answer, and begins. After one reconciliation, both nodes
-//! have the same data. A [newcomer](super::newcomer) does not wait for a probe.
+//! Probes and acks contain a digest of the view, the events, the entries, the leader news
+//! and the forgotten ids. If a peer's digest differs, the node waits a short time,
+//! because a rumor may still arrive. Then it requests the digest again. If the digests
+//! still differ, the two nodes reconcile. The requesting node sees the difference in the
+//! answer, so it begins the reconciliation. After one reconciliation, both nodes have the
+//! same data. A [newcomer](super::newcomer) does not wait for a probe.
 //!
-//! While many members arrive one after another, all views differ, because some rumors
-//! are always on their way. A reconciliation would then find only what gossip is about
-//! to deliver. So a node with a nearly complete view reconciles rarely in such a wave.
+//! In a *wave*, many members join one after another. Then all views differ, because some rumors are
+//! always in flight. A reconciliation would find only what gossip is about to deliver. So if the
+//! view of a node is nearly complete, the node rarely reconciles during a wave.
 //!
 //! This file compares members and events. Entries have a
 //! [synchronization](crate::entries) of their own.
@@ -38,13 +38,14 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of members or events in the answer to one message.
 const ITEMS_MAX: usize = 512;
 const DIFFERING_MAX: usize = 64;
-/// In a wave, a reconciliation follows the last one after this many waits of gossip.
+/// In a wave, the minimum time between two reconciliations, as a multiple of the batching delay of
+/// gossip.
 const WAVE_WAITS: u32 = 16;
-/// If gossip waits less than this, few rumors are on their way. Then a reconciliation is
-/// short, and completes the view sooner than gossip.
+/// If the batching delay of gossip is less than this, few rumors are in flight.
+/// Then a reconciliation is short, and completes the view sooner than gossip.
 const WAVE_WAIT_MIN: Duration = Duration::from_millis(80);
-/// A view is nearly complete if the last reconciliation has added at most one of this
-/// many members.
+/// A view is nearly complete if the last reconciliation has added at most
+/// `1 / LACKED_SHARE` of the known members.
 const LACKED_SHARE: usize = 8;
 /// Bytes of one key in a list.
 const KEY_BYTES: usize = 30;
@@ -63,7 +64,8 @@ pub(super) struct MemberSync {
     differing: BTreeMap<NodeId, Difference>,
     /// When this node began its last reconciliation.
     opened_at: Option<Mono>,
-    /// Number of new members in the records of others since then.
+    /// Number of new members that this node has learned from other nodes' records since
+    /// `opened_at`.
     lacked: usize,
     pub(super) newcomer: Newcomer,
     bugs: Bugs,
@@ -112,9 +114,9 @@ impl MemberSync {
 
     // --- digests ---
 
-    /// The digest of a peer has arrived. `asks`: it came with a question, so
-    /// the peer gets our digest and compares them. Returns `true` if this node
-    /// has to begin a reconciliation now.
+    /// The digest of a peer has arrived. `asks`: the digest came in a request,
+    /// so the peer gets our digest in the answer and compares the two itself.
+    /// Returns `true` if this node has to begin a reconciliation now.
     pub(super) fn handle_digest(
         &mut self,
         now: Mono,
@@ -178,8 +180,8 @@ impl MemberSync {
 
     // --- reconciliation ---
 
-    /// Whether to leave a difference to gossip. `wave`: how long arrivals wait for one
-    /// another now. `known`: number of members in our view.
+    /// Whether to skip a reconciliation, because gossip will remove the difference. `wave`: the
+    /// current batching delay for arrivals. `known`: number of members in our view.
     pub(super) fn leaves_to_gossip(&self, now: Mono, wave: Option<Duration>, known: usize) -> bool {
         let last = self
             .opened_at
@@ -188,8 +190,8 @@ impl MemberSync {
         is_recent && self.lacked <= known / LACKED_SHARE && !self.bugs.has(Bug::Impatient)
     }
 
-    /// The record of another node named a new member. `known`: number of members in our
-    /// view.
+    /// Called when a member record from another node contains a member that we
+    /// did not know. `known`: number of members in our view.
     pub(super) fn named(&mut self, now: Mono, known: usize) {
         self.lacked += 1;
         self.newcomer.named(now, known);
@@ -276,9 +278,9 @@ impl MemberSync {
         });
     }
 
-    /// Sends the members that the peer lacks, and asks for those that this node
-    /// lacks. If this node knows a newer record than a requested one, or knows
-    /// that the id is forgotten, it tells the peer instead.
+    /// Sends the members that the peer lacks, and requests the members that this node
+    /// lacks. A member is not requested if this node has a newer record of it, or knows
+    /// that its id is forgotten. In these cases, this node informs the peer instead.
     fn give_members(&mut self, held: Held<'_>, with: With, give: &[Key], want: &[Key]) {
         let id = |key: &Key| wire::member_of_key(key).id;
         // The keys are in ascending order, so a newer incarnation of the same

@@ -1,10 +1,10 @@
-//! Peer: all decisions of one node, made by membership, gossip, discovery and
-//! entries.
+//! Peer: the state machine of one node. It combines the components membership,
+//! gossip, discovery and entries.
 //!
-//! Each part makes its own decisions, and returns them as acts. This module
-//! turns the acts into packets, rumors, events and wake-ups, and passes each
-//! input to the part that handles it. The shell calls [`Peer::handle`], and
-//! then [`Peer::poll_output`] until it returns `None`.
+//! Each component makes its own decisions, and returns them as *acts* (actions for the
+//! caller). This module turns the acts into packets, rumors, events and wake-ups. It also
+//! passes each input to the right component. The shell calls [`Peer::handle`], and then
+//! calls [`Peer::poll_output`] until it returns `None`.
 
 mod act;
 mod address;
@@ -68,21 +68,21 @@ use refusals::Refusals;
 use rumors::Rumors;
 use streams::Streams;
 
-/// If a wake-up is later than this, the process was suspended meanwhile. A node
-/// wakes up at least once in a probe interval, so it notices each suspension that is
-/// longer than both times together.
+/// If a wake-up is late by more than this, the process was suspended. A node
+/// wakes up at least once in each probe interval. So it notices every
+/// suspension that is longer than the probe interval plus this value.
 const SLEPT_AFTER: Duration = Duration::from_millis(1_500);
-/// If a wake-up is later than this, the process got too little CPU time.
+/// If a wake-up is late by more than this, the process got too little CPU time.
 const LATE_AFTER: Duration = Duration::from_millis(20);
-/// Extra time to read the packets that arrived during such a delay.
+/// Extra time to read the packets that arrived while the wake-up was late.
 const CATCH_UP: Duration = Duration::from_millis(10);
 /// Shortest time between two writes of the known peers to the disk.
 const PERSIST_INTERVAL: Duration = Duration::from_secs(5);
 
-/// All decisions of one node. See the [module](self).
+/// The state machine of one node. See the [module](self).
 ///
-/// The parts do not call one another. Each part returns acts, and the peer
-/// carries them out.
+/// The components do not call one another. Each component returns acts, and the
+/// peer carries them out.
 #[derive(Debug)]
 pub struct Peer {
     config: Config,
@@ -163,8 +163,8 @@ impl Peer {
         peer
     }
 
-    /// Starts an examiner. It only examines other nodes. They answer it, and
-    /// never list it as a member.
+    /// Starts an examiner: a process that only tests its connectivity to other nodes
+    /// (`dui doctor`). The nodes answer the examiner, but never list it as a member.
     pub fn examiner(config: Config, now: Now, seed: [u8; 32]) -> Self {
         Self::begin(config, &Tuning::default(), now, seed, true)
     }
@@ -270,9 +270,9 @@ impl Peer {
         self.outbox.poll()
     }
 
-    /// Call this when the peer socket is empty. If it returns a time, the shell may leave
-    /// further packets and the timers alone for so long. Then it must read the socket, and
-    /// call this again. There are such pauses only while many nodes start.
+    /// Call this when the peer socket is empty. If it returns a duration, the shell may delay
+    /// further packets and the timers for that long. Then the shell must read the socket, and call
+    /// this method again. Such pauses happen only while many nodes start.
     pub fn pause(&mut self, now: Mono) -> Option<Duration> {
         let many_start = self.rumors.gossip.many_start(now);
         let received = self.outbox.counters.packets_received;
@@ -281,8 +281,9 @@ impl Peer {
 
     // --- helpers ---
 
-    /// An address has refused a packet or a stream. The refusal may be forged, so the member
-    /// there can overrule it by an answer. While many nodes start, the member may pause first.
+    /// An address has refused a packet or a stream. The refusal may be forged, so it does not count
+    /// if the member at that address answers. While many nodes start, that member may be in a
+    /// pause, so it gets more time to answer.
     fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
         let pause = pause::PAUSE * u32::from(self.rumors.gossip.several_start(now.mono));
         self.membership.refused(now, address, pause, &mut self.rng);
@@ -297,9 +298,9 @@ impl Peer {
         self.member_sync.newcomer.begin(now.mono);
     }
 
-    /// The digest in the probe or ack with this number. It is equal on two
-    /// nodes if they have the same view, events, shared entries, leader news
-    /// and forgotten ids.
+    /// The digest for the probe or ack with this sequence number. It is equal
+    /// on two nodes if they have the same view, events, shared entries, leader
+    /// news and forgotten ids.
     fn digest(&self, seq: u32) -> u32 {
         let view = self.membership.table().fingerprint();
         let events = self.events.log().fingerprint();

@@ -1,12 +1,12 @@
 //! Newcomer: how a node that has just started learns about all members.
 //!
 //! The node compares its view with that of a random member, and asks for the
-//! members that it lacks. It repeats this until three members in a row agree.
-//! Then it compares five times more, and waits longer each time. The speed of
-//! the answers decides how often it compares. Each wait is at least eight times
-//! as long as the last answer took. It asks one member at a time for records.
-//! So if hundreds of nodes start on one slow machine, they ask less often, and
-//! all of them finish.
+//! members that it lacks. It repeats this until three members in a row have the
+//! same view. Then it compares five more times, and waits longer each time. The
+//! response time decides how often the node compares: each wait is at least
+//! eight times as long as the last response time. The node asks one member at a
+//! time for records. So if hundreds of nodes start on one slow machine, they
+//! ask less often, and all of them finish.
 //!
 //! If a node meets another part of the cluster, it compares in the same way,
 //! because neither part knows the members of the other. With probes alone, that
@@ -30,20 +30,20 @@ const ANSWER_MAX: Duration = Duration::from_millis(200);
 /// The view counts as complete when this many members in a row agree. One is
 /// not enough: two newcomers that know only each other would agree, too.
 const AGREEMENTS: u32 = 3;
-/// Number of comparisons after that. Each wait is twice as long as the one
-/// before. If thousands of nodes start at once, members that agree may all lack
-/// the same late node. Without these comparisons, only a probe would show this,
-/// one or two seconds later.
+/// Number of further comparisons after the view counts as complete. Each wait
+/// is twice as long as the one before. If thousands of nodes start at once,
+/// members with equal views may all lack the same late node. Without these
+/// comparisons, only a probe would show this, one or two seconds later.
 const SETTLING: u32 = 5;
-/// Maximum number of arrivals that the node passes on in a second. If more
-/// nodes start at once, comparisons bring the rest. Thousands of rumors, each
-/// from several members, would take ten times as much work.
+/// Maximum number of arrival rumors that the node forwards in a second. If more nodes
+/// start at once, the remaining members spread through comparisons. Thousands of rumors,
+/// each from several members, would take ten times as much work.
 const ARRIVALS_MAX: u32 = 256;
 const ARRIVALS_SPAN: Duration = Duration::from_secs(1);
 
-/// The node assumes that it has met another part of its cluster if many new
-/// members are named within [`FOUND_SPAN`]: more than one for each four known
-/// members. Fewer may just be nodes that are starting.
+/// The node assumes that it has met another part of its cluster if it learns of many new
+/// members from other nodes' records within [`FOUND_SPAN`]. *Many* means more than one
+/// for every four known members. A smaller number may just be nodes that are starting.
 const FOUND_SHARE: usize = 4;
 const FOUND_SPAN: Duration = Duration::from_secs(1);
 
@@ -54,13 +54,13 @@ pub(super) struct Newcomer {
     active: bool,
     /// The time of the next comparison.
     compare_at: Option<Mono>,
-    /// The number of the last comparison, and the time when it was sent. Empty
-    /// after the answer.
+    /// The sequence number of the last comparison, and the time when it was
+    /// sent. `None` after the answer has arrived.
     asked: Option<(u32, Mono)>,
     wait: Duration,
-    /// The member that was asked for records, and the time of the question.
-    /// Before it answers, no other member is asked, because the answer would be
-    /// the same.
+    /// The member that was asked for records, and the time of the request.
+    /// Until this member answers, no other member is asked, because the answer
+    /// would be the same.
     reconciles: Option<(NodeId, Mono)>,
     /// Number of members that have appeared since the last comparison.
     learned: usize,
@@ -69,10 +69,11 @@ pub(super) struct Newcomer {
     agreed: u32,
     /// Number of comparisons since enough members have agreed.
     settled: u32,
-    /// Number of arrivals that were passed on since `arrivals_since`.
+    /// Number of arrival rumors that this node has forwarded since `arrivals_since`.
     arrivals: u32,
     arrivals_since: Mono,
-    /// Number of new members in the records of others since `named_since`.
+    /// Number of new members that this node has learned from other nodes' records since
+    /// `named_since`.
     named: usize,
     named_since: Mono,
     bugs: Bugs,
@@ -98,7 +99,8 @@ impl Newcomer {
         }
     }
 
-    /// Begins to compare as after a start, because the view may be out of date.
+    /// Restarts the comparisons, as if the node had just started. Call this if the view may be out
+    /// of date.
     pub(super) fn begin(&mut self, now: Mono) {
         *self = Self {
             compare_at: Some(now),
@@ -133,8 +135,8 @@ impl Newcomer {
         }
     }
 
-    /// The record of another node named a new member. `known`: number of
-    /// members in our view.
+    /// Called when a member record from another node contains a member that we
+    /// did not know. `known`: number of members in our view.
     pub(super) fn named(&mut self, now: Mono, known: usize) {
         if now >= self.named_since + FOUND_SPAN {
             (self.named_since, self.named) = (now, 0);
@@ -145,8 +147,8 @@ impl Newcomer {
         }
     }
 
-    /// A member has arrived. Returns `true` if this node does not pass the
-    /// rumor on, because comparisons will bring the member.
+    /// An arrival rumor was received. Returns `true` if this node does not forward the
+    /// rumor. Other nodes then learn of the member through comparisons.
     pub(super) fn leaves_out_arrival(&mut self, now: Mono) -> bool {
         if now >= self.arrivals_since + ARRIVALS_SPAN {
             (self.arrivals_since, self.arrivals) = (now, 0);
@@ -155,8 +157,8 @@ impl Newcomer {
         self.active && self.arrivals > ARRIVALS_MAX
     }
 
-    /// A comparison with this number is sent. `known`: number of members in our
-    /// view.
+    /// Records that a comparison with this sequence number was sent. `known`:
+    /// number of members in our view.
     pub(super) fn compares(&mut self, now: Mono, seq: u32, known: usize) {
         let wait = if self.active {
             // If only a few members were missing, the others will arrive by

@@ -34,8 +34,8 @@ pub(super) struct Outbox {
     pub(super) wake: Option<(Mono, Timer)>,
     pub(super) pauses: Pauses,
     pub(super) persist_at: Option<Mono>,
-    /// Whether this process is an examiner. An examiner asks no address for a
-    /// proof.
+    /// Whether this process is an examiner. An examiner sends no challenges to
+    /// validate addresses.
     examiner: bool,
     outputs: VecDeque<Output>,
 }
@@ -132,8 +132,8 @@ impl Outbox {
         }
     }
 
-    /// A number for our present salt. It is never 0. It repeats only after 2^36
-    /// packets.
+    /// A short id for our current salt. It is never 0. It repeats only after
+    /// 2^36 packets.
     pub(super) fn standing(&self) -> u16 {
         let names = u64::from(u16::MAX);
         (self.seal.salt_generation() % names) as u16 + 1

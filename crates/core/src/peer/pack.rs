@@ -3,8 +3,8 @@
 use crate::id::{ClusterName, NodeId};
 use crate::wire::{FIXED_BYTES, Packet, Path, Room};
 
-/// Bytes of the echo. Without a key: bytes of the challenge. Both are added
-/// last.
+/// Bytes of the echo field, or of the challenge field if there is no key. These
+/// fields are added after the packet is filled.
 const ECHO_BYTES: usize = 9;
 
 /// The parts that all packets of this node have in common.

@@ -1,4 +1,4 @@
-//! Packet: passes each section of a packet to the part that handles it.
+//! Packet: passes each section of a packet to the component that handles it.
 
 use super::Peer;
 use super::contact::WELCOME_MEMBERS;
@@ -13,26 +13,26 @@ use crate::membership::Heard;
 use crate::types::{Event, MemberState};
 use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, section};
 
-/// A welcome has no record of its sender, nor of its receiver.
+/// The member records in a welcome leave out two members: the sender and the receiver.
 const UNNAMED: usize = 2;
 /// After its first welcome, a newcomer knows at most this many members.
 const KNOWS_MANY: usize = WELCOME_MEMBERS + UNNAMED;
-/// A node knows far more members than another one if it knows more than this many times
-/// as many. With a smaller difference, the other node may belong to a separate part of
-/// the cluster. Such a node would not compare at once.
+/// A node knows *far more* members than another node if the ratio of their member counts
+/// is above this value. With a lower ratio, the other node may belong to a separate part
+/// of the cluster. Such a node would not start a comparison at once.
 const FAR_MORE: usize = 3;
 
-/// The node whose id is the sender of a packet.
+/// The kind of node that a packet's sender id belongs to.
 #[derive(Clone, Copy)]
 enum Author {
     Ourselves,
-    /// An operator has removed this id for good.
+    /// An operator has removed this id permanently.
     Forgotten,
     Another,
 }
 
 impl Peer {
-    /// Handles a packet whose sender has proved itself.
+    /// Handles a packet that has passed the checks against replays and forged addresses.
     pub(super) fn handle_packet(&mut self, now: Now, path: Path, packet: &mut Packet) {
         let from = packet.from;
         if let Some(cookie) = packet.challenge {
@@ -44,8 +44,8 @@ impl Peer {
         }
         match self.author(from) {
             Author::Ourselves => self.handle_own_id(now, path, packet),
-            // Do not answer. Two nodes that have forgotten each other would
-            // never stop.
+            // Do not answer. Otherwise two nodes that have forgotten each other
+            // would answer each other for ever.
             Author::Forgotten if packet.meeting.forgotten.is_some() => {}
             Author::Forgotten => self.send_forgotten(path, from),
             Author::Another => self.handle_sections(now, path, packet),
@@ -232,7 +232,8 @@ impl Peer {
         }
     }
 
-    /// An answer may have come on a stream of this node, and not by packet.
+    /// Called for each answer. If the answer came on a stream that this node opened, it is a sign
+    /// that packets do not reach the member.
     fn answered_by_stream(&mut self, path: Path, from: NodeId) {
         let ours = path.stream().is_some_and(|it| self.streams.is_ours(it));
         let present = self.outbox.present;
@@ -297,8 +298,8 @@ impl Peer {
             if id == self.config.id {
                 self.handle_own_end(now, path);
             } else if self.handle_forget(id) == Heard::News {
-                // There is no hurry: if this node stops before it is persisted,
-                // it learns the id again.
+                // There is no hurry: if this node stops before the id is
+                // persisted, it learns the id again.
                 self.persist_soon(now.mono);
                 self.drain_acts(now);
             }
@@ -308,7 +309,7 @@ impl Peer {
         }
     }
 
-    /// A peer reports that an operator has removed this id for good.
+    /// A peer reports that an operator has removed this id permanently.
     pub(super) fn handle_forget(&mut self, id: NodeId) -> Heard {
         let heard = self.membership.hear_forget(id);
         if heard == Heard::News {
@@ -333,8 +334,8 @@ impl Peer {
     /// Handles the messages of a reconciliation of members or events.
     fn handle_reconciliation(&mut self, now: Now, path: Path, packet: &Packet) {
         let from = packet.from;
-        // Without a key, any node that can echo a cookie may ask. But only
-        // members get this data.
+        // Without a key, any node that can echo a cookie can send a request.
+        // But only members get this data.
         let member = self.outbox.seal.keyed() || self.membership.table().get(from).is_some();
         if self.leave.is_begun() || !member {
             return;
@@ -366,9 +367,9 @@ impl Peer {
         self.entries
             .handle_digest(Moment { now, members }, from, equal);
         self.drain_entries(now);
-        // This welcome answers our own hello. If we know many members, or far more than
-        // it names, the other node is the newcomer, and will compare by itself. If both
-        // nodes compared, both would send the same members.
+        // This welcome answers our own hello. If we know many members, or far more members than the
+        // welcome lists, the other node is the newcomer. It will start the comparison itself. If
+        // both nodes started one, both would send the same members.
         let knows = packet.members.records.len() + UNNAMED;
         let greeted = packet.meeting.greeting == Some(Greeting::Welcome)
             && self.member_sync.newcomer.is_active()
@@ -414,14 +415,14 @@ impl Peer {
         answer.brief = brief;
         answer.probe.ack = Some(seq);
         answer.digest = Some(self.digest(seq));
-        // Only some acks contain the time. The number of the probe decides, and
-        // it is random.
+        // Only some acks contain the wall clock. This depends on the sequence
+        // number of the probe, which is random.
         answer.probe.clock = seq.is_multiple_of(CLOCK_EVERY).then_some(now.wall_ms);
         answer
     }
 
-    /// Whether these records suspect us in an incarnation that we have already
-    /// refuted.
+    /// Whether these records list this node as a suspect, with an incarnation
+    /// that this node has already refuted.
     fn is_wronged(&self, members: &[MemberRecord]) -> bool {
         let myself = self.membership.myself();
         members.iter().any(|record| {
@@ -439,7 +440,7 @@ impl Peer {
         answer.echo = Some(cookie);
         let unwanted = self.leave.is_begun() || self.membership.is_forgotten(from);
         let stranger = from == self.config.id || !self.membership.is_live(from);
-        // An address without a proof gets only the echo.
+        // If the address is not validated yet, it gets only the echo.
         if !unwanted && !self.examinations.examiner && !self.outbox.reach.is_limited() {
             if stranger {
                 answer.meeting.greeting = Some(Greeting::Hello);
@@ -454,15 +455,15 @@ impl Peer {
         self.send_both_ways(path, from, answer);
     }
 
-    /// Tells the node at this address that its id was removed for good.
+    /// Tells the node at this address that its id was removed permanently.
     pub(super) fn send_forgotten(&mut self, path: Path, id: NodeId) {
         let mut packet = self.outbox.packer.empty();
         packet.meeting.forgotten = Some(id);
         self.send(path, None, packet);
     }
 
-    /// The sender is wrong about itself or about this node, and gets an answer.
-    /// `incarnation`: ours before this packet.
+    /// Answers the sender if it has wrong information about its own state or about this
+    /// node's state. `incarnation`: our incarnation before this packet was handled.
     fn correct(
         &mut self,
         path: Path,
@@ -476,10 +477,10 @@ impl Peer {
         if !told.iter().any(|it| it.info.id == myself.id && dead(it)) {
             self.correct_itself(path, from, quiet);
         } else if myself.incarnation > incarnation {
-            // This node has refuted. But the refutation goes only to members
-            // that are alive in our view, and the sender might not be one of
-            // them. So greet the sender. Otherwise two sides that consider each
-            // other failed could stay separate for a long time.
+            // This node has refuted its failure. But the refutation goes only
+            // to members that are alive in our view, and the sender might not
+            // be one of them. So greet the sender. Otherwise two sides that
+            // consider each other failed could stay separate for a long time.
             self.greet_back(path.address());
         }
     }

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// The length of a pause. It is so short that the core does not consider a timer late.
-/// A regular probe waits five times as long for its answer.
+/// The length of a pause. It is short enough that a delayed timer does not
+/// count as late. A regular probe waits five times as long for its answer.
 pub(super) const PAUSE: Duration = Duration::from_millis(18);
-/// More packets than this within [`PAUSE`] are a flood. A socket with the usual settings
-/// of the system has room for about 90 full packets.
+/// More packets than this within [`PAUSE`] are a flood. With the usual system
+/// settings, a socket buffer has room for about 90 full packets.
 const PACKETS_MAX: u64 = 64;
 /// After a flood, there is no pause for this time, because the socket could overflow.
 const AFTER_FLOOD: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ const AFTER_FLOOD: Duration = Duration::from_secs(1);
 /// How closely the latest packets have followed each other.
 #[derive(Debug, Default)]
 pub(super) struct Pauses {
-    /// The number of all packets that the shell had received at its last read.
+    /// The total number of packets that the shell had received at its last read.
     received: u64,
     /// The time of the last read that found packets.
     read_at: Option<Mono>,
@@ -63,7 +63,8 @@ impl Pauses {
 mod tests {
     use super::*;
 
-    /// Whether a pause follows each read. A read is its time in ms, and its packets.
+    /// For each read, returns whether a pause follows. Each read is a pair: its time in ms, and its
+    /// number of packets.
     fn pauses<const N: usize>(many_start: bool, reads: [(u64, u64); N]) -> [bool; N] {
         let (mut pauses, mut received) = (Pauses::default(), 0);
         reads.map(|(ms, packets)| {

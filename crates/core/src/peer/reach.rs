@@ -1,4 +1,5 @@
-//! Reach: without a key, an address has to prove that it receives packets.
+//! Reach: address validation for clusters without a key. An address has to prove that it receives
+//! our packets.
 //!
 //! Anybody can forge the source address of a packet. If a node answered a short
 //! packet with hundreds of others, it would flood the owner of that address. So
@@ -6,11 +7,11 @@
 //! has sent to it ([`Seal::cookie_for`](crate::seal::Seal::cookie_for)), or it
 //! acks a probe, whose number is random. Until then there are two cases:
 //!
-//! - If a member is listed at the address, this node acts on the packet.
-//!   Because of that packet, it sends at most three times the packet's length,
-//!   to all addresses together.
+//! - If a member is listed at the address, this node acts on the packet. In
+//!   reaction to the packet, it sends at most three times as many bytes as it
+//!   received. This limit counts for all addresses together.
 //! - If no member is listed there, this node does not act on the packet. It
-//!   only tells the sender the cookie, and answers its ping.
+//!   only sends the cookie to the sender, and answers its ping.
 //!
 //! ```text
 //! ann ── hello, ann's cookie for bo ─▶ bo     bo does not know ann
@@ -20,8 +21,8 @@
 //! ```
 //!
 //! With a key, this is not necessary: the encryption proves who made a packet,
-//! and the window proves that the packet is new. It is not necessary on streams
-//! either, because TCP has already proved the address.
+//! and the replay window proves that the packet is new. It is not necessary on
+//! streams either, because TCP has already validated the address.
 //!
 //! Source: QUIC (RFC 9000, section 8.1) has the same limit for the same reason.
 
@@ -39,15 +40,15 @@ const PROVEN_MAX: usize = 8_192;
 /// kept.
 const ASKED_MAX: usize = 64;
 
-/// Addresses that receive packets.
+/// The addresses that have proved that they receive our packets.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
     /// Each proven address, with the time of its last proof.
     proven: BTreeMap<SocketAddr, Mono>,
-    /// The numbers of recent pings, with their addresses.
+    /// The sequence numbers of recent pings, with their target addresses.
     asked: VecDeque<(u32, SocketAddr)>,
-    /// What may still be sent because of the present packet. `None`: there is
-    /// no limit.
+    /// How many bytes this node may still send in reaction to the current
+    /// packet. `None`: there is no limit.
     credit: Option<Credit>,
 }
 
@@ -59,7 +60,7 @@ struct Credit {
 }
 
 impl Reach {
-    /// Notes that a ping is sent. Only its receiver learns the number.
+    /// Records that a ping is sent. Only its receiver learns the sequence number.
     pub(super) fn asked(&mut self, seq: u32, address: SocketAddr) {
         if self.asked.len() == ASKED_MAX {
             self.asked.pop_front();
@@ -94,7 +95,7 @@ impl Reach {
         pays
     }
 
-    /// Whether there is a limit for the answers to the present packet.
+    /// Whether there is a limit for the answers to the current packet.
     pub(super) fn is_limited(&self) -> bool {
         self.credit.is_some()
     }
@@ -104,14 +105,14 @@ impl Reach {
         self.proven.contains_key(&address)
     }
 
-    /// Whether a ping with this number was sent to this address a short time
-    /// ago.
+    /// Whether a ping with this sequence number was recently sent to this
+    /// address.
     pub(super) fn has_asked(&self, seq: u32, address: SocketAddr) -> bool {
         self.asked.contains(&(seq, address))
     }
 
-    /// Sets the limit for the answers to the present packet, which has this
-    /// many bytes.
+    /// Sets the limit for the answers to the current packet. `bytes` is the
+    /// length of that packet.
     pub(super) fn limit(&mut self, bytes: usize) {
         self.credit = Some(Credit {
             bytes: FACTOR * bytes,
@@ -124,7 +125,7 @@ impl Reach {
         self.credit.as_ref().is_some_and(|credit| credit.exceeded)
     }
 
-    /// The present packet has been handled, so its limit ends.
+    /// The current packet has been handled, so its limit ends.
     pub(super) fn end_limit(&mut self) {
         self.credit = None;
     }

@@ -1,14 +1,14 @@
-//! Refusals: decides which refusals are reported, so that a flood does not hide
-//! others.
+//! Refusals: decides which refused packets and streams are reported to the
+//! application. A flood of refusals must not hide other refusals.
 //!
 //! A refused node tries again, sometimes a thousand times a second. So a
 //! refusal is reported once for each address and cause. After a minute, the
-//! next report says how many times it came again. One address can have a few
-//! causes, and all addresses together a few dozen. Further refusals are only
-//! counted.
+//! next report says how often the refusal was repeated. The module tracks a few
+//! causes for each address, and a few dozen for all addresses together. Further
+//! refusals are only counted.
 //!
-//! Anybody can forge the source address of a packet. So refusals that need
-//! neither a key nor a connection have a list of their own
+//! Anybody can forge the source address of a packet. So there is a separate
+//! list for refusals whose sender has neither our key nor a connection
 //! ([`Sender::Claimed`]). A flood of forged packets does not hide the refusals
 //! in the other list.
 
@@ -21,8 +21,8 @@ use crate::types::{Cause, Refusal};
 
 /// If the same refusal comes again, the next report follows after this time.
 const TELL_EVERY: Duration = Duration::from_secs(60);
-/// Refusals of the last 10 s are examined. A node that still runs is refused
-/// again within this time, because it sends beacons and tries lost peers.
+/// An examination considers the refusals of the last 10 s. If a refused node is still running, it
+/// is refused again within this time, because it sends beacons and tries to contact lost peers.
 const RECENT: Duration = Duration::from_secs(10);
 /// Maximum number of reported causes for one address.
 const CAUSES_MAX: usize = 8;
@@ -53,8 +53,8 @@ struct List {
     /// The refusals of each address. `None`: refusals that have an id instead
     /// of an address.
     lines: BTreeMap<Option<IpAddr>, Vec<Line>>,
-    /// Number of refusals that are only counted. `since`: the time of the first
-    /// one.
+    /// Number of refusals that are counted but not listed. `since` is the time
+    /// of the first such refusal.
     others: u64,
     since: Mono,
 }
@@ -69,9 +69,9 @@ struct Line {
 }
 
 impl Refusals {
-    /// Counts a refusal. Returns `true` if it has to be reported. Then also
-    /// call [`Refusals::add`]. This needs no memory, so a flood of packets can
-    /// do no harm.
+    /// Counts a refusal. Returns `true` if it has to be reported. In that case,
+    /// also call [`Refusals::add`]. This method allocates no memory, so a flood
+    /// of packets can do no harm.
     pub(super) fn is_new(
         &mut self,
         now: Mono,
@@ -94,8 +94,8 @@ impl Refusals {
         self.list(sender).lines.entry(from).or_default().push(line);
     }
 
-    /// The refusals that have come again, with their counts. Each is returned
-    /// once a minute. `None`: the refusals that are only counted.
+    /// The refusals that were repeated, with their counts. Each is returned once a
+    /// minute. An item with `None` has the count of the refusals that are not listed.
     pub(super) fn came_again(&mut self, now: Mono) -> Vec<(Option<Refusal>, u64)> {
         if now < self.look_at {
             return Vec::new();

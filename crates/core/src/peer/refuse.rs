@@ -118,7 +118,7 @@ impl Peer {
         }
     }
 
-    /// Reports which refusals came again, and how many times.
+    /// Reports which refusals were repeated, and how many times.
     pub(super) fn tend_refusals(&mut self, now: Now) {
         for (refusal, times) in self.refusals.came_again(now.mono) {
             self.outbox.tell(Event::RefusedAgain { refusal, times });

@@ -4,7 +4,7 @@ use crate::gossip::{Gossip, JUMP_MAX};
 use crate::id::{MessageCounter, NodeId, RunId};
 use crate::wire::{Body, MemberInfo, Rumor, RumorId, RumorIds};
 
-/// The rumors on this node, and the latest ones that it has made.
+/// The rumors that this node stores, and the latest rumors that it has created.
 #[derive(Debug)]
 pub(super) struct Rumors {
     pub(super) gossip: Gossip,
@@ -73,9 +73,9 @@ impl Rumors {
         rumor
     }
 
-    /// Whether this rumor has the id of this node. Another node may have forged
-    /// it. After a forged rumor, its receivers consider lower counters old. So
-    /// this node continues above the forged counter.
+    /// Whether this rumor has this node as its origin. Another node may have
+    /// forged the rumor. The receivers of a forged rumor consider all lower
+    /// counters old. So this node continues to count from the forged counter.
     pub(super) fn is_own(&mut self, id: RumorId) -> bool {
         let own = id.origin == self.me && id.run == self.run;
         if own && id.counter > self.messages && id.counter.0 - self.messages.0 <= JUMP_MAX {

@@ -37,9 +37,9 @@ impl Peer {
         }
     }
 
-    /// Answers a packet. If there is a detour, the answer goes by stream and by
-    /// packet. Only the packet can show that packets get through again. And
-    /// only an echo in a packet opens a window for packets.
+    /// Answers a packet. If there is a detour, the answer goes by stream and by packet. The packet
+    /// is needed for two reasons. Only a packet can show that packets get through again. And the
+    /// receiver creates a replay window only if the echo arrives in a packet.
     pub(super) fn send_both_ways(&mut self, path: Path, to: NodeId, packet: Packet) {
         if let Path::Packet(address) = path
             && self.outbox.detours.is_taken(to)
@@ -65,25 +65,26 @@ impl Peer {
         self.outbox.send_packet(address, &packet, &mut self.rng);
     }
 
-    /// Whether this packet asks an address without a proof for an echo. A probe does not,
-    /// because its ack proves the address as well. While many nodes start, gossip does not
-    /// either: its receivers change all the time, and they have nothing to answer.
+    /// Whether this packet should contain a challenge if its target address is not validated yet. A
+    /// probe needs no challenge, because its ack also validates the address. While many nodes
+    /// start, gossip contains no challenge either: its receivers change all the time, and they have
+    /// nothing else to answer.
     fn asks_for_echo(&self, packet: &Packet) -> bool {
         let is_gossip = !packet.rumors.is_empty() && packet.meeting.greeting.is_none();
         let is_spared = is_gossip && self.rumors.gossip.many_start(self.outbox.present);
         !(packet.brief || is_spared)
     }
 
-    /// The member's cookie, if the member might not have a window for our salt
-    /// yet. With this cookie, the first packet needs no challenge.
+    /// The member's cookie, if the member might not have a replay window for our salt yet. If our
+    /// first packet echoes this cookie, the member does not need to send a challenge.
     pub(super) fn proof_for(&self, to: NodeId) -> Option<u64> {
         let entry = self.membership.table().get(to)?;
         let cookie = entry.info.cookie;
         (entry.introduced != self.outbox.standing() && cookie != 0).then_some(cookie)
     }
 
-    /// A member has acted on a packet of this node, so it has a window for our
-    /// salt.
+    /// A member has acted on a packet of this node, so it has a replay window
+    /// for our salt.
     pub(super) fn introduced_to(&mut self, id: NodeId) {
         let standing = self.outbox.standing();
         self.membership.set_introduced(id, standing);
@@ -150,8 +151,8 @@ impl Peer {
         }
     }
 
-    /// Closes short streams that are too old, and opens or closes idle streams
-    /// to the successors.
+    /// Closes short-lived streams that are too old, and opens or closes idle
+    /// streams to the successors on the ring.
     pub(super) fn tend_streams(&mut self, now: Now) {
         if self.streams.deadline().is_none_or(|at| at > now.mono) {
             return;
@@ -204,7 +205,7 @@ impl Peer {
 
     // --- acts ---
 
-    /// Carries out the acts of a part.
+    /// Carries out the acts of a component.
     fn carry_out(&mut self, now: Now, acts: Acts) {
         for act in acts {
             match act {
@@ -234,7 +235,7 @@ impl Peer {
         self.carry_out(now, acts);
     }
 
-    /// Carries out the acts of the inquiry whether this node was forgotten.
+    /// Carries out the acts of the inquiry that checks whether this node was forgotten.
     pub(super) fn drain_ending(&mut self, now: Now) {
         while let Some(act) = self.ending.acts.pop_front() {
             match act {

@@ -1,4 +1,5 @@
-//! Shared: the methods for shared entries, and the acts of the entries.
+//! Shared: the peer's methods for shared entries. This module also carries out the acts of the
+//! entries component.
 
 use super::{Input, Peer};
 use crate::clock::Now;
@@ -22,16 +23,16 @@ impl Peer {
         self.entries.get(now, key)
     }
 
-    /// Entries whose key begins with `prefix` and comes after `after`. They are
-    /// in the order of their keys, and at most `limit`. To get the next page,
-    /// pass the last key of this page as `after`.
+    /// Returns at most `limit` entries whose key begins with `prefix` and comes
+    /// after `after`. They are sorted by key. To get the next page, pass the
+    /// last key of this page as `after`.
     pub fn list(&self, now: Now, prefix: &str, after: Option<&str>, limit: usize) -> Vec<Entry> {
         self.entries.list(now, prefix, after, limit)
     }
 
-    /// All entries whose name comes after `after`, including tombstones and
-    /// stubs. They are in the order of their names, and at most `limit`. A data
-    /// directory has to store them, and pass them to [`load`](Self::load).
+    /// Returns at most `limit` entries whose name comes after `after`, including
+    /// tombstones and stubs. They are sorted by name. A data directory has to store these
+    /// entries, and pass them to [`load`](Self::load).
     pub fn contents(&self, after: Option<&Key>, limit: usize) -> Vec<Entry> {
         self.entries.contents(after, limit)
     }
@@ -41,9 +42,9 @@ impl Peer {
         self.entries.life_ms(now, None)
     }
 
-    /// The time that decides when this entry expires. If the clock has jumped
-    /// ahead since the entry was written, this time is earlier than that of
-    /// other entries.
+    /// The current time for deciding whether this entry has expired. If the
+    /// clock has jumped ahead since the entry was written, this time is earlier
+    /// than the time for other entries.
     pub fn shared_ms_of(&self, now: Now, entry: &Entry) -> u64 {
         self.entries.life_ms(now, Some(entry))
     }
@@ -64,10 +65,10 @@ impl Peer {
         self.settle(now);
     }
 
-    /// Sets or deletes the value of a key. The answer follows as
+    /// Sets or deletes the value of a key. The result follows as
     /// [`Output::Written`](crate::Output::Written), or as
-    /// [`Output::Unacknowledged`](crate::Output::Unacknowledged) when the time
-    /// is over. Readers see the old value until the write is durable on this
+    /// [`Output::Unacknowledged`](crate::Output::Unacknowledged) after a
+    /// timeout. Readers see the old value until the write is durable on this
     /// node.
     ///
     /// # Errors
@@ -83,9 +84,9 @@ impl Peer {
         pending
     }
 
-    /// Makes many writes, which become durable together. Each of them is
-    /// accepted or refused by itself. `None`: a delete of a key without a
-    /// value. The accepted writes have consecutive tickets.
+    /// Makes many writes, which become durable together. Each write is accepted
+    /// or refused separately. The result is `None` if the write deletes a key
+    /// that has no value. The accepted writes have consecutive tickets.
     pub fn write_all<'a, W: Into<Wanted>>(
         &mut self,
         now: Now,
@@ -117,9 +118,9 @@ impl Peer {
     /// An operator decides which entries stay after two sides had no contact
     /// for a long time. Returns how many entries this node kept or dropped.
     ///
-    /// Use [`Keep`](SharedChoice::Keep) on one node. Through this node, the two
-    /// sides get the same entries. Use [`Discard`](SharedChoice::Discard) on
-    /// every node of the side that drops its entries.
+    /// Use [`Keep`](SharedChoice::Keep) on one node. The two sides then synchronize their
+    /// entries through this node. Use [`Discard`](SharedChoice::Discard) on every node of
+    /// the side that drops its entries.
     ///
     /// # Errors
     /// [`NotParted`]: no decision is needed.
@@ -151,7 +152,7 @@ impl Peer {
         self.drain_entries(now);
     }
 
-    /// Does what is due, and asks the shell to store new entries.
+    /// Runs the timers that are due, and asks the shell to store new entries.
     pub(super) fn tend_entries(&mut self, now: Now) {
         self.entries.gate_mut().on_time(now.mono);
         self.membership.ask_time(self.entries.gate().is_alone());
@@ -161,8 +162,8 @@ impl Peer {
         self.drain_entries(now);
     }
 
-    /// If the clock was wrong and is right now, gives new timestamps to the
-    /// writes and events from the wrong time.
+    /// If a wrong clock has been corrected, gives new timestamps to the writes
+    /// and events that were made while the clock was wrong.
     pub(super) fn rewind_clock(&mut self, now: Now) {
         if let Some(bound_ms) = self.entries.gate_mut().rewind(now) {
             let gate = self.entries.gate_mut();
@@ -194,7 +195,7 @@ impl Peer {
         pending
     }
 
-    /// Carries out the acts of the entries.
+    /// Carries out the acts of the entries component.
     pub(super) fn drain_entries(&mut self, now: Now) {
         while let Some(act) = self.entries.poll() {
             self.act_for_entries(now, act);

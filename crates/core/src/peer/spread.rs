@@ -13,8 +13,8 @@ use crate::membership::{Cause, Change, Heard};
 use crate::types::{MemberState, Refusal};
 use crate::wire::{Body, MemberRecord, Packet, Path, Rumor, RumorId, RumorIds, Subject};
 
-/// Maximum bytes of one id in a list, if the id has an origin and a run of its
-/// own.
+/// Maximum size in bytes of one id in a list. An id has this size if it does
+/// not share its origin and run with another id.
 const ID_BYTES: usize = 52;
 
 impl Peer {
@@ -53,8 +53,8 @@ impl Peer {
         if !self.rumors.gossip.receive(id, from) {
             self.outbox.counters.rumors_duplicate += 1;
             // A member may have been dropped from the list after a long
-            // partition. Then its old rumor brings it back, because it has not
-            // sent a newer one.
+            // partition. Then its old rumor adds it to the list again. This is
+            // needed because the member has not sent a newer rumor.
             if let Body::Alive(info) = &rumor.body
                 && self.membership.table().get(info.id).is_none()
             {
@@ -196,7 +196,7 @@ impl Peer {
         }
     }
 
-    /// A peer names rumors that it has. Pulls those that this node lacks.
+    /// A peer announces the ids of rumors that it has. Pulls the rumors that this node lacks.
     pub(super) fn handle_ids(&mut self, now: Now, path: Path, from: NodeId, lists: &[RumorIds]) {
         let mut pull = Vec::new();
         let mut pull_by_stream = Vec::new();
@@ -215,8 +215,8 @@ impl Peer {
             }
         }
         self.pull(path, from, &pull);
-        // One frame can ask for a limited number of rumors. The peer will name
-        // the others again.
+        // One frame can request a limited number of rumors. The peer will
+        // announce the other ids again.
         pull_by_stream.truncate(self.outbox.packer.room.in_packet() / ID_BYTES);
         if !pull_by_stream.is_empty() {
             let mut packet = self.outbox.packer.empty();
@@ -235,7 +235,7 @@ impl Peer {
 
     /// A peer asks for rumors that it lacks.
     pub(super) fn answer_pull(&mut self, now: Now, path: Path, from: NodeId, lists: &[RumorIds]) {
-        // Send each rumor once, even if the peer has named it several times.
+        // Send each rumor once, even if the peer has requested it several times.
         let ids: BTreeSet<RumorId> = ungroup(lists).map(|(id, _)| id).collect();
         let shares = self.shares_with(now, from);
         let rumors: Vec<Rumor> = ids
@@ -273,7 +273,7 @@ impl Peer {
         }
     }
 
-    /// Sends the deliveries of gossip that are due.
+    /// Sends the rumors, rumor ids and pulls that are due.
     pub(super) fn deliver_rumors(&mut self, now: Now) {
         self.look_around();
         let deliveries = self.rumors.gossip.on_time(now.mono, self.membership.live());
@@ -318,8 +318,8 @@ impl Peer {
     }
 }
 
-/// Whether this is a rumor of entries. It goes only to nodes that exchange
-/// entries with this one.
+/// Whether this rumor carries shared entries. Such a rumor goes only to nodes
+/// that exchange entries with this node.
 fn is_of_entries(rumor: &Rumor) -> bool {
     matches!(rumor.body, Body::Entries(_))
 }

@@ -1,8 +1,9 @@
-//! Streams: idle streams, whose end is evidence of a crash, and short streams.
+//! Streams: tracks the open TCP streams. *Idle* streams stay open to detect crashes. All other
+//! streams that this node opens are *short* (short-lived).
 //!
 //! Each node keeps one idle stream to each of its two successors on the ring of
-//! ids. When a process dies, its streams end. So its neighbours learn of the
-//! crash within milliseconds. A node that leaves first sends a goodbye on these
+//! ids. When a process dies, its streams close. So its neighbours learn of the
+//! crash within milliseconds. Before a node leaves, it sends a goodbye on these
 //! streams.
 //!
 //! Source: FD_SOCK in JGroups, which has one successor.
@@ -34,7 +35,7 @@ const SHORT_MAX: usize = 64;
 struct Stream {
     address: SocketAddr,
     ours: bool,
-    /// The purpose that the first frame has stated.
+    /// The purpose of the stream, as given in its first frame.
     purpose: Option<Purpose>,
     peer: Option<NodeId>,
     opened: Mono,
@@ -156,14 +157,15 @@ impl Streams {
         })
     }
 
-    /// Notes that a short stream is in use, so it stays open.
+    /// Records that a short stream is in use, so that it stays open.
     pub(super) fn use_again(&mut self, now: Mono, id: StreamId) -> Option<Path> {
         let stream = self.open.get_mut(&id)?;
         stream.opened = now;
         Some(Path::Stream(id, stream.address))
     }
 
-    /// The stream that replaces packets to this member. It counts as used now.
+    /// The detour stream that carries the traffic for this member. The call marks the stream as
+    /// used.
     pub(super) fn detour_to(&mut self, now: Mono, peer: NodeId) -> Option<Path> {
         let mut open = self.open.iter();
         let kept = open.find(|(_, stream)| {
@@ -173,8 +175,8 @@ impl Streams {
         self.use_again(now, id)
     }
 
-    /// An idle stream has ended. Soon another one to a successor has to be
-    /// opened.
+    /// An idle stream has ended. Schedules a new stream to this node's
+    /// successor on the ring.
     pub(super) fn ring_broken(&mut self, now: Mono, how: EndOfStream) {
         let wait = if how == EndOfStream::Closed {
             SETTLE

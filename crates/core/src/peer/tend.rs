@@ -1,4 +1,4 @@
-//! Tend: does everything that is due, and plans the next wake-up.
+//! Tend: runs all timers that are due, and schedules the next wake-up.
 
 use rand_core::Rng;
 
@@ -12,7 +12,7 @@ use crate::types::{Event, Output, Timer};
 const TOLD_AGAIN: usize = 6;
 
 impl Peer {
-    /// Does everything that is due, and plans the next wake-up.
+    /// Runs all timers that are due, and schedules the next wake-up.
     pub(super) fn settle(&mut self, now: Now) {
         self.tend(now);
         self.deliver_rumors(now);
@@ -63,7 +63,7 @@ impl Peer {
         self.outbox.wake = next;
     }
 
-    /// Asks the peers whose digests have to be compared now.
+    /// Requests the digests of the peers for which a comparison is due.
     fn synchronize(&mut self, now: Now) {
         if self.leave.is_begun() {
             return self.member_sync.stop();
@@ -85,8 +85,8 @@ impl Peer {
         }
     }
 
-    /// Asks a member for its digest with an extra ping. Returns the number of
-    /// the ping.
+    /// Asks a member for its digest with an extra ping. Returns the sequence
+    /// number of the ping.
     pub(super) fn compare_with(&mut self, id: NodeId) -> u32 {
         let mut packet = self.outbox.packer.empty();
         let seq = self.rng.next_u32();
@@ -103,7 +103,7 @@ impl Peer {
         seq
     }
 
-    /// Ends a leave, or repeats its rumor.
+    /// Completes a leave, or repeats its rumor.
     fn tend_leave(&mut self, now: Now) {
         match self.leave.on_time(now.mono, &self.membership) {
             None => {}

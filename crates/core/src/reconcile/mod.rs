@@ -34,25 +34,25 @@ use std::cmp::Ordering;
 
 pub use tree::Tree;
 
-/// The key of an item: 24 bytes, which are compared byte by byte. The first
-/// ones are an id, the last ones a number.
+/// The key of an item: 24 bytes, which are compared byte by byte. The first bytes are an
+/// id, and the last bytes are a number.
 pub type Key = [u8; 24];
 
-/// If a range has at most this many keys, a message lists them. They have 768
+/// If a range has at most this many keys, a message lists the keys. 32 keys take 768
 /// bytes, and fit into one packet.
 pub const KEYS_MAX: usize = 32;
 
-/// A list with more keys than this is ignored. The limit is higher than
-/// [`KEYS_MAX`], so that other versions can use another value there.
+/// A received list with more keys than this is ignored. The limit is higher than
+/// [`KEYS_MAX`], so that other versions of dui can send longer lists.
 pub const KEYS_TAKEN_MAX: usize = 128;
 
 /// Maximum number of ranges in one message. Further ones are ignored.
 pub const RANGES_MAX: usize = 64;
 
-/// Maximum number of keys that one answer finds for the other side.
+/// Maximum number of keys that one answer reports as missing on the other side.
 pub const MISSING_MAX: usize = 8_192;
 
-/// Maximum number of parts of a range.
+/// Maximum number of parts into which a range is split.
 pub const PARTS_MAX: usize = 16;
 
 /// The planned number of keys in a part. It is half of [`KEYS_MAX`], because
@@ -117,7 +117,7 @@ pub struct Answer {
 pub trait Set {
     /// The fingerprint of the keys in a range.
     fn fingerprint(&self, lo: &Key, hi: &Key) -> Fingerprint;
-    /// The key at place `n` of the range, counted from 0.
+    /// The key at index `n` within the range, counted from 0.
     fn nth(&self, lo: &Key, hi: &Key, n: usize) -> Option<Key>;
     /// The keys in a range, in ascending order.
     fn keys(&self, lo: &Key, hi: &Key) -> impl Iterator<Item = Key>;
@@ -161,9 +161,9 @@ fn compare(set: &(impl Set + ?Sized), range: &Range, theirs: Fingerprint, reply:
     }
     let they_can_name_theirs = theirs.count <= KEYS_MAX as u64;
     if they_can_name_theirs && ours.count > KEYS_MAX as u64 {
-        // A newcomer may have three keys in a range in which we have thousands.
-        // Then its three keys show the differences at once, and parts of our
-        // thousands would not help.
+        // A newcomer may have three keys in a range in which we have thousands. Send only
+        // our fingerprint, so that the newcomer lists its three keys. That list shows the
+        // differences at once. Splitting our range would not help.
         reply.push(Range {
             lo: range.lo,
             hi: range.hi,

@@ -24,10 +24,10 @@ const NEVER: u64 = u64::MAX;
 
 /// Maximum number of items in a node.
 const CAP: usize = 64;
-/// A node with fewer items is joined with a neighbour, if that one has room.
+/// A node with fewer items is merged with a neighbour, if the neighbour has room.
 const FEW: usize = CAP / 4;
-/// Number of items in a leaf that is filled in order. This leaves room for
-/// more.
+/// Number of items per leaf when the tree is built from sorted items. This leaves room
+/// for later inserts.
 const FILL: usize = CAP * 3 / 4;
 /// A neighbour takes items from a full leaf if it has room for at least this
 /// many.
@@ -50,8 +50,8 @@ enum Node<V> {
 
 #[derive(Debug)]
 struct Child<V> {
-    /// No key in this child is lower than this. There is one exception: the
-    /// first child of a node also has all lower keys.
+    /// A lower bound for the keys in this child. The first child of a node is an
+    /// exception: it also contains all keys below this bound.
     lo: Key,
     print: Fingerprint,
     /// No item of this child is due before this time; see [`due`].
@@ -217,8 +217,8 @@ impl<V> Tree<V> {
 
     // --- helpers ---
 
-    /// The items from this key on, up to the end of their leaf. Also the key with
-    /// which the next leaf begins, unless this is the last leaf.
+    /// Returns the items from `lo` to the end of the leaf. Also returns the lower bound
+    /// of the next leaf, or `None` if this is the last leaf.
     fn leaf_from(&self, lo: &Key) -> (&[(Key, V)], Option<&Key>) {
         let (mut node, mut next) = (&self.root, None);
         loop {
@@ -282,7 +282,7 @@ impl<V> Set for Tree<V> {
     }
 }
 
-/// The place of the child for this key.
+/// The index of the child that covers this key.
 fn child_of<V>(children: &[Child<V>], key: &Key) -> usize {
     match place_of(children, |child| &child.lo, key) {
         Ok(place) => place,
@@ -290,7 +290,8 @@ fn child_of<V>(children: &[Child<V>], key: &Key) -> usize {
     }
 }
 
-/// The most likely place of a key. Keys are hashes, so they are spread evenly.
+/// Estimates the index of a key by interpolation. Keys are hashes, so they are spread
+/// evenly.
 fn guess<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> usize {
     let (Some(first), Some(last)) = (items.first(), items.last()) else {
         return 0;
@@ -304,9 +305,9 @@ fn guess<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> usize {
     (guess as usize).min(last_place)
 }
 
-/// The place of a key, or the place where it has to be inserted. The search begins
-/// at the most likely place. It touches less memory than a binary search. If the keys
-/// are not hashes, it may have to walk along the whole node.
+/// Returns the index of a key, or the index at which it has to be inserted. The search is
+/// linear, and begins at the estimated index. It touches less memory than a binary
+/// search. If the keys are not hashes, it may have to scan the whole node.
 fn place_of<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> Result<usize, usize> {
     let mut place = guess(items, &key_of, key);
     let order = |place: usize| order(key_of(&items[place]), key);
@@ -338,8 +339,8 @@ fn head(key: &Key) -> u64 {
 }
 
 impl<V> Child<V> {
-    /// Makes a child from a node. `None` if the node is empty. Until the first
-    /// search, any of its items may be due.
+    /// Makes a child from a node. Returns `None` if the node is empty. The child's due
+    /// time is 0 until the first search for due items corrects it.
     fn of(node: Node<V>) -> Option<Self> {
         let lo = match &node {
             Node::Leaf(items) => items.first()?.0,
@@ -461,8 +462,9 @@ impl<V> Node<V> {
         }
     }
 
-    /// Adds the items of a range to `sum`. `within`: whether all keys of this
-    /// node are known to be above `lo`, and below `hi`.
+    /// Adds the items of a range to `sum`. `within.0` is `true` if all keys of this node
+    /// are known to be above `lo`. `within.1` is `true` if they are known to be below
+    /// `hi`.
     fn add_range(&self, lo: &Key, hi: &Key, within: (bool, bool), sum: &mut Fingerprint) {
         match self {
             Node::Leaf(items) => {
@@ -490,9 +492,9 @@ impl<V> Node<V> {
     }
 }
 
-/// The leaf at this place is nearly full. It shares its items with the
-/// neighbour that has the most room. Returns `false` if no neighbour has enough
-/// room.
+/// If the leaf at index `place` is nearly full, moves some of its items to the neighbour
+/// that has the most room. Returns `false` if the leaf is not nearly full, or if no
+/// neighbour has enough room.
 fn shares_with_neighbour<V>(children: &mut [Child<V>], place: usize) -> bool {
     let len = |place: usize| match children.get(place).map(|child| &child.node) {
         Some(Node::Leaf(items)) => items.len(),
@@ -551,8 +553,9 @@ fn join_neighbours<V>(children: &mut Vec<Child<V>>, place: usize) {
     }
 }
 
-/// An iterator over the leaves, from left to right. It searches each leaf from the
-/// root, so it needs no memory for a path. Most ranges end in their first leaf.
+/// An iterator over the items of the leaves, from left to right. It looks up each leaf
+/// from the root, so it does not have to store a path. Most ranges end in their first
+/// leaf.
 struct Items<'a, V> {
     tree: &'a Tree<V>,
     /// The rest of the present leaf.

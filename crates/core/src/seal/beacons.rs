@@ -1,12 +1,10 @@
-//! Beacons: remembers which beacons have arrived, because a recorded one may be
-//! sent again.
+//! Beacons: remembers which beacons have arrived, to detect replayed beacons.
 //!
-//! A node greets the address in a beacon, and a beacon proves nothing. So an
-//! attacker could record a beacon, send it ten thousand times, and cause as
-//! many greetings. To prevent this, there is a window for the beacons of each
-//! salt, as for packets. The same beacon may arrive on two links, and
-//! `dui doctor` needs to know that both links work. So each link has windows of
-//! its own.
+//! A node greets the address in a beacon, but it cannot verify that the beacon is recent.
+//! So an attacker could record a beacon, send it ten thousand times, and cause ten
+//! thousand greetings. To prevent this, there is a replay window for the beacons of each
+//! salt, as there is for packets. The same beacon may arrive on two links, and
+//! `dui doctor` needs to know that both links work. So each link has its own windows.
 
 use std::collections::BTreeMap;
 
@@ -29,8 +27,8 @@ impl Beacons {
         let windows = self.0.entry(link).or_default();
         match windows.judge(Channel::Beacon, &salt, counter) {
             Verdict::NoWindow => {
-                // If a window is dropped, the only effect is that a beacon is
-                // greeted again.
+                // If this evicts a window, the only effect is that a replayed beacon can
+                // cause another greeting.
                 windows.open(Channel::Beacon, salt, counter);
             }
             Verdict::News => windows.spend(Channel::Beacon, &salt, counter),

@@ -7,8 +7,8 @@ pub(super) const SALT_BYTES: usize = 16;
 
 pub(super) const TAG_BYTES: usize = 16;
 
-/// Bytes of version and key fingerprint. They come before the body of a packet
-/// that is not encrypted.
+/// Length of the version and the key fingerprint together. In an unencrypted packet, the
+/// body follows directly after them.
 pub(super) const PREFIX_BYTES: usize = 5;
 
 pub(super) type Salt = [u8; SALT_BYTES];

@@ -6,12 +6,12 @@
 //! clear   version 1 │ 00 00 00 00       │ body
 //! ```
 //!
-//! The tag also authenticates everything before the ciphertext. The key of the
-//! cipher is KDF(cluster key, salt, [`Channel`]), and the nonce is the counter
-//! (LEB128). The salt is random. A node draws a new one for each run, after
-//! each suspension of the process, and after every 2^20 packets. So no wrong
-//! clock, copied file or snapshot can make a nonce repeat under one key. The
-//! channel is part of the key, so a beacon can never be opened as a packet.
+//! The tag also authenticates everything before the ciphertext. The key of the cipher is
+//! KDF(cluster key, salt, [`Channel`]), and the nonce is the counter (LEB128). The salt
+//! is random. A node generates a new salt for each run, after each suspension of the
+//! process, and after every 2^20 packets. So a nonce is never repeated under one key,
+//! even with a wrong clock, a copied file or a snapshot. The channel is part of the key,
+//! so a beacon can never be opened as a packet.
 //!
 //! A sealed packet proves who made it, but not when. An attacker can record a
 //! packet and send it again. So there is a replay window for each salt. But a
@@ -34,9 +34,9 @@
 //!   our packets back to us. They contain our own cookie, and we would take
 //!   that for a proof.
 //!
-//! Without a key, anybody can forge the source address of a packet. Then
-//! [`Seal::cookie_for`] gives each address a cookie of its own. If an address
-//! echoes it, packets reach that address.
+//! Without a cluster key, anybody can forge the source address of a packet. In this case,
+//! [`Seal::cookie_for`] gives each address its own cookie. If a sender echoes this
+//! cookie, it proves that it receives packets at that address.
 //!
 //! Sources: RFC 4303, section 3.4.3, for the window of IPsec. RFC 9147, section
 //! 5.1, for the cookie exchange of DTLS.
@@ -65,7 +65,7 @@ use sent::Sent;
 pub use stranger::{CARD_BYTES, Stranger};
 use window::{Verdict, Windows};
 
-/// Number of packets under one salt. It limits how much one derived key
+/// Maximum number of packets with one salt. This limits how much data one derived key
 /// encrypts, and keeps the counter within three bytes.
 pub const PACKETS_PER_SALT: u64 = 1 << 20;
 
@@ -108,7 +108,7 @@ pub enum Standing {
     Unproven(Unproven),
 }
 
-/// A packet that may be a recording. Pass it to [`Seal::admit`].
+/// A packet that may be a replay. Pass it to [`Seal::admit`].
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unproven {
     channel: Channel,
@@ -116,8 +116,8 @@ pub struct Unproven {
     counter: u64,
 }
 
-/// Why a packet was dropped. Nothing has changed. To send the same packet again
-/// does not help.
+/// Why a packet was dropped. Nothing has changed. Sending the same packet again does not
+/// help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// The packet is shorter than its header and tag.
@@ -137,7 +137,7 @@ pub enum OpenError {
     /// forged.
     #[error("packet was altered, made up or sealed for another channel")]
     Forged,
-    /// The packet was opened before, or is too old for the window to tell.
+    /// The packet was opened before, or its counter is too old for the replay window.
     #[error("packet was seen before")]
     Replayed,
     /// The packet has our own salt. It is our own beacon, or somebody has sent
@@ -221,10 +221,10 @@ impl Seal {
         }
     }
 
-    /// Draws a new salt and a new cookie, after a suspension. Suppose that a
-    /// machine is resumed twice from one snapshot. Without this, it would seal
-    /// two different packets with one nonce. It would also accept recordings of
-    /// packets that arrived after the snapshot.
+    /// Generates a new salt and a new cookie after a suspension. Suppose that a machine
+    /// is resumed twice from one snapshot. Without the new salt, it would seal two
+    /// different packets with one nonce. Without the new cookie, it would accept replays
+    /// of packets that arrived after the snapshot.
     pub fn reseed(&mut self, rng: &mut impl Rng) {
         self.renew_salt(rng);
         self.cookie = draw_cookie(rng);
@@ -252,8 +252,8 @@ impl Seal {
         bytes
     }
 
-    /// The same as [`Seal::seal`], for one address. [`Seal::has_sent`]
-    /// remembers the packet for a while.
+    /// The same as [`Seal::seal`], but also remembers the packet and its destination for
+    /// a while, for [`Seal::has_sent`].
     pub fn seal_to(
         &mut self,
         now: Mono,
@@ -268,12 +268,12 @@ impl Seal {
         bytes
     }
 
-    /// Whether an ICMP error from this address quotes a packet of ours. Only
-    /// then is it evidence. Without a key, only version and fingerprint have to
-    /// match. With a key, the salt has to match, too, and the counter must
-    /// belong to a recent packet to this address that was not refused yet. Some
-    /// hosts quote only 8 bytes, which is the UDP header. Such a quote is too
-    /// short.
+    /// Whether an ICMP error from this address quotes a packet that we sent. Only then
+    /// does the error count as evidence. Without a key, only the version and the
+    /// fingerprint have to match. With a key, the salt has to match, too. The counter
+    /// must also belong to a packet that we recently sent to this address, and no earlier
+    /// error must have quoted that packet. Some hosts quote only the 8 bytes of the UDP
+    /// header. Such a quote is too short to match.
     pub fn has_sent(&mut self, now: Mono, to: SocketAddr, quoted: &[u8]) -> bool {
         let Ok((fingerprint, rest)) = parse_prefix(quoted) else {
             return false;
@@ -333,8 +333,8 @@ impl Seal {
         if salt == own.salt {
             return Err(OpenError::Own);
         }
-        // Check this before decryption, so that a flood of recordings takes
-        // little time. The result counts only if decryption succeeds.
+        // Check the replay window before decryption, so that a flood of replayed packets
+        // takes little time. The window is updated only if decryption succeeds.
         let verdict = self.windows.judge(channel, &salt, counter);
         if verdict == Verdict::Seen {
             return Err(OpenError::Replayed);
@@ -376,8 +376,8 @@ impl Seal {
         }
     }
 
-    /// Whether a packet was sealed with a key that we do not have. Other
-    /// packets get no answer.
+    /// Whether a packet was sealed with a key that we do not have. Only such a packet
+    /// gets an answer from `turn_away`.
     pub fn may_turn_away(&self, bytes: &[u8]) -> bool {
         let sealed = parse_prefix(bytes).and_then(|(key, rest)| parse_sealed(rest).map(|_| key));
         sealed.is_ok_and(|key| {
@@ -524,8 +524,8 @@ impl Own {
     }
 }
 
-/// Derives the cipher for a salt. This takes about 0.3 µs each time. To store
-/// the ciphers would take 0.5 KiB for each salt.
+/// Derives the cipher for a salt. This takes about 0.3 µs each time. Caching the ciphers
+/// would take 0.5 KiB for each salt.
 fn cipher(key: &Key, channel: Channel, salt: &Salt) -> LessSafeKey {
     let label: &[u8] = match channel {
         Channel::Packet => b"dui v1 packet",

@@ -1,4 +1,4 @@
-//! Sent: remembers the latest packets, so that a node recognizes forged ICMP
+//! Sent: remembers the most recently sent packets, so that a node recognizes forged ICMP
 //! errors.
 //!
 //! An ICMP error quotes the beginning of the packet that was refused. Anybody
@@ -9,8 +9,8 @@
 //! salt that was recently sent to the same address. Each packet can be refused
 //! only once.
 //!
-//! The latest [`SLOTS`] packets are in a ring of fixed size. An error that
-//! comes later is ignored. The next probe will be refused as well.
+//! The latest [`SLOTS`] packets are kept in a ring buffer. An error for an older packet
+//! is ignored. That does no harm, because the next probe will be refused as well.
 //!
 //! Source: RFC 5927, section 4.1. There, TCP checks the sequence number in the
 //! quote for the same reason.
@@ -24,15 +24,16 @@ use crate::clock::Mono;
 /// Number of remembered packets. A busy node sends about this many in a round
 /// trip. Each takes 12 bytes.
 const SLOTS: usize = 1_024;
-/// A refusal after this time does not count. An ICMP error usually comes within
-/// a round trip. Hosts that limit their ICMP errors drop the others, and do not
-/// send them later.
+/// An ICMP error is ignored if it arrives more than this long after the packet was sent.
+/// An ICMP error usually comes within a round trip. Hosts that rate-limit their ICMP
+/// errors drop the excess errors, and do not send them later.
 const LATELY: Duration = Duration::from_secs(5);
 
 /// The latest packets under one salt.
 #[derive(Default)]
 pub(super) struct Sent {
-    /// Empty at first. The place of a packet is its counter modulo [`SLOTS`].
+    /// The ring buffer, which is empty at first. The index of a packet is its counter
+    /// modulo [`SLOTS`].
     ring: Vec<Slot>,
 }
 

@@ -5,15 +5,14 @@
 //! card    key fingerprint 4 │ wall clock in ms 8 │ check of the cluster's name 2
 //! ```
 //!
-//! The *card* is not encrypted, because the two nodes have no key in common.
-//! Without this answer, a node with a wrong key could not distinguish the
-//! problem from lost packets. The card reveals little. Its last field is 16
-//! bits of a hash of the cluster's name. This field is the same in every card,
-//! so many cards reveal no more than one. No node acts on a card. It is only
-//! shown to people. The answer repeats the salt of the refused packet, so only
-//! a node that saw the packet can make it. It is shorter than any sealed
-//! packet, and no node answers it. So it can neither amplify traffic nor start
-//! a loop.
+//! The *card* describes the node that answers. It is not encrypted, because the two nodes
+//! have no key in common. Without this answer, a node with a wrong key could not
+//! distinguish the problem from lost packets. The card reveals little. Its last field is
+//! 16 bits of a hash of the cluster's name. This field is the same in every card, so many
+//! cards reveal no more than one card. No node acts on a card. It is only shown to
+//! people. The answer repeats the salt of the refused packet, so only a node that saw the
+//! packet can create the answer. The answer is shorter than any sealed packet, and no
+//! node replies to it. So it can neither amplify traffic nor start a loop.
 
 use super::format::{PREFIX_BYTES, SALT_BYTES, Salt, VERSION};
 use crate::id::ClusterName;
@@ -22,7 +21,7 @@ use crate::keyring::{KeyFingerprint, Keyring};
 /// Bytes of a [`Stranger`] on the wire.
 pub const CARD_BYTES: usize = 14;
 
-/// The facts that a node tells a sender with another key.
+/// The card: the information that a node returns to a sender that uses an unknown key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stranger {
     /// The key with which the node encrypts. [`KeyFingerprint::NONE`]: it has
@@ -43,8 +42,8 @@ impl Stranger {
         }
     }
 
-    /// Whether the node's cluster may have this name. The check is short, so 1
-    /// of 65,536 other names also passes.
+    /// Whether the node may belong to the cluster with this name. The checksum has only
+    /// 16 bits, so 1 in 65,536 other names also matches.
     pub fn may_be_of(&self, cluster: &ClusterName) -> bool {
         self.check == check_of(cluster)
     }

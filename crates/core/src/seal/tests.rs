@@ -1,4 +1,4 @@
-//! Tests: packets are sealed, opened, altered and recorded.
+//! Tests of sealing and opening packets, including altered and replayed packets.
 #![allow(clippy::unwrap_used)]
 
 use proptest::prelude::*;
@@ -8,8 +8,7 @@ use rand_core::SeedableRng;
 use super::window::WINDOWS_MAX;
 use super::*;
 
-/// A test node. Each packet contains an echo of the receiver's cookie, and a
-/// text.
+/// A test node. Each packet contains an echo of the receiver's cookie, and a string.
 struct Node {
     seal: Seal,
     rng: ChaCha12Rng,
@@ -116,8 +115,8 @@ fn who_has_another_key_is_told_so_in_fewer_bytes_than_it_sent() {
     assert_eq!(turned_away(&eve, &answer), None);
 }
 
-/// `ac03` is the beginning of BLAKE3's key derivation of "town", computed with
-/// another library.
+/// `ac03` are the first two bytes of the BLAKE3 key derivation of "town". They were
+/// computed with another library.
 #[test]
 fn a_card_is_what_was_written_down() {
     let keys = Keyring::new(vec![key(9)]).unwrap();
@@ -523,7 +522,7 @@ fn a_refusal_that_quotes_what_was_not_sent_there_counts_for_nothing() {
         packet[place] ^= 1;
         packet
     };
-    // Change one byte each of version, fingerprint, salt and counter.
+    // Change one byte in each field: version, fingerprint, salt and counter.
     let made_up = [altered(0), altered(1), altered(5), altered(21)];
     for quoted in made_up.iter().chain([&theirs, &in_clear]) {
         assert!(!ann.seal.has_sent(now, address(1), quoted), "{quoted:?}");

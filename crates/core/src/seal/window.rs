@@ -1,15 +1,14 @@
-//! Window: remembers which counters of a salt were seen.
+//! Window: the replay windows, which remember for each salt which counters were seen.
 //!
-//! A window stores the highest counter, and which of the 128 counters up to it
-//! were seen. So packets may arrive in another order, within these limits. If a
-//! counter is too old for the window, the packet is refused, because it may
-//! have been seen.
+//! A window stores the highest counter, and which of the latest 128 counters were seen.
+//! So packets may be reordered within this range. If a counter is too old for the window,
+//! the packet is refused, because it may have been seen.
 //!
-//! The number of windows is limited. If a new salt needs room, the least
-//! recently used eighth of the windows is dropped at once. Each time, the node
-//! needs a new cookie, and proofs with the old one fail. If only one window
-//! were dropped, this would happen for each new salt. In a cluster with more
-//! members than windows, no proof would ever succeed.
+//! The number of windows is limited. If a new salt needs room, one eighth of the windows
+//! (the least recently used) is evicted at once. After each eviction, the node needs a
+//! new cookie, and proofs with the old cookie fail. If only one window were evicted at a
+//! time, the cookie would change for each new salt. Then, in a cluster with more members
+//! than windows, no proof would ever succeed.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +24,7 @@ pub(super) enum Verdict {
     NoWindow,
     /// The counter was not seen yet.
     News,
-    /// The counter was seen before, or is too old for the window to tell.
+    /// The counter was seen before, or is too old for the window.
     Seen,
 }
 

@@ -16,11 +16,11 @@ use crate::keyring::Keyring;
 pub struct Config {
     /// The name of the node's cluster.
     pub cluster: ClusterName,
-    /// A label of the node, for people.
+    /// A human-readable label of the node.
     pub name: NodeName,
     /// Manager or worker.
     pub role: Role,
-    /// The version text for other nodes. At most 32 bytes.
+    /// The version string that other nodes see. At most 32 bytes.
     pub version: String,
     /// The node's id. It stays the same as long as the data directory exists.
     pub id: NodeId,
@@ -35,15 +35,15 @@ pub struct Config {
     pub keys: Keyring,
     /// Peers that an earlier run has known.
     pub known: Vec<Known>,
-    /// Ids that an operator has removed for good, from an earlier run.
+    /// Ids that an operator has permanently removed, as persisted by an earlier run.
     pub forgotten: Vec<NodeId>,
-    /// Time between probes. Default 1 s. 200 ms to 5 s is sensible. Half of the
-    /// time doubles the idle traffic. It almost halves the time until the
-    /// others notice that a host is gone.
+    /// Time between probes. Default 1 s. Sensible values are 200 ms to 5 s. Halving the
+    /// interval doubles the idle traffic. It also almost halves the time until the other
+    /// nodes notice that a host is gone.
     pub probe_interval: Duration,
     /// The configuration of shared entries.
     pub shared: SharedConfig,
-    /// A mistake that this node makes on purpose, for tests.
+    /// A deliberate bug that is enabled on this node, for tests.
     #[cfg(feature = "bugs")]
     pub bug: Option<crate::bugs::Bug>,
 }
@@ -74,13 +74,13 @@ pub struct Record {
     pub incarnation: Incarnation,
     /// Known peers, the latest first. At most 1,024.
     pub known: Vec<Known>,
-    /// Ids that an operator has removed for good. At most 11,000.
+    /// Ids that an operator has permanently removed. At most 11,000.
     pub forgotten: Vec<NodeId>,
     /// For each node: when this node last exchanged shared entries with it, in
     /// ms of the hybrid clock. At most 4,096.
     pub contacts: Vec<(NodeId, u64)>,
-    /// A moment of [`Mono`], and its time in ms. Later changes of the wall
-    /// clock do not affect it. `None`: it is not known yet.
+    /// A reading of [`Mono`], and the wall time in ms at that moment. Later changes of
+    /// the wall clock do not affect this pair. `None` if it is not known yet.
     pub reckoning: Option<(Mono, u64)>,
     /// `true`: the incarnation has grown, or an id was forgotten. Sync the
     /// record before the next output. `false`: the record may be written later.

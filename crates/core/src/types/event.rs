@@ -10,7 +10,7 @@ use crate::entry::{Change, Entry};
 /// Why a member is no longer listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForgetReason {
-    /// An operator has removed the member for good.
+    /// An operator has removed the member permanently.
     Operator,
     /// A new node has answered at the member's address.
     Superseded,
@@ -75,7 +75,8 @@ pub enum Event {
     Refused(Refusal),
     /// The same refusal has come again. This is reported once a minute.
     RefusedAgain {
-        /// The refusal. Its port may differ. `None`: several others.
+        /// The refusal. Its source port may differ from that of the first report. `None`
+        /// stands for several other refusals together.
         refusal: Option<Refusal>,
         /// Number of refusals since the last report.
         times: u64,
@@ -106,9 +107,9 @@ pub enum Event {
         /// The address that other nodes see.
         seen: SocketAddr,
     },
-    /// This node exchanges no shared entries with this member. Their last
-    /// contact is longer ago than tombstones are kept, so deleted entries would
-    /// come back. An operator has to choose:
+    /// This node exchanges no shared entries with this member. Their last contact is
+    /// older than the lifetime of a tombstone, so deleted entries would come back. An
+    /// operator has to choose which entries to keep: see
     /// [`Peer::recover_shared`](crate::Peer::recover_shared).
     SharedParted(Member),
     /// The memory for shared entries is too small for the writes of other
@@ -119,24 +120,23 @@ pub enum Event {
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// The tombstones have filled their memory. Perhaps other nodes have more
-    /// memory, or two sides of a partition have met. Perhaps a write was
-    /// refused for this reason. Reported at most once a minute.
+    /// The memory budget for tombstones is full. Possible causes are that other nodes
+    /// have a larger budget, or that two sides of a partition have merged. A write may
+    /// have been refused because of this. Reported at most once a minute.
     TombstonesFull {
         /// Memory in use, in bytes.
         bytes: u64,
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// The managers have agreed on this leader news. It is newer than all that
-    /// this node has reported since its start.
+    /// The managers have agreed on this leader news. It is newer than all leader news
+    /// that this node has reported since its start.
     ///
     /// The revision grows, with one exception: a manager can confirm older
     /// news, which then replaces unconfirmed news.
     LeaderNews(LeaderNews),
-    /// A node has sent this leader news, and a manager has to confirm it. Ask a
-    /// manager by a call. Then use
-    /// [`Peer::confirm_leader`](crate::Peer::confirm_leader) or
+    /// A node has sent this leader news, and a manager has to confirm it. Send an RPC to
+    /// a manager. Then call [`Peer::confirm_leader`](crate::Peer::confirm_leader) or
     /// [`Peer::deny_leader`](crate::Peer::deny_leader).
     LeaderClaimed(LeaderNews),
     /// This node cannot go on with its id. Stop it with exit code 78.

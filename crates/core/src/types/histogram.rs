@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-/// The longest duration in each bucket. One more bucket has no bound.
+/// The upper bound of each bucket. An additional last bucket has no upper bound.
 const BOUNDS: [Duration; 10] = [
     Duration::from_micros(100),
     Duration::from_micros(300),
@@ -45,7 +45,8 @@ impl Histogram {
         self.sum
     }
 
-    /// For each bound, shortest first: how many durations are not longer.
+    /// Returns the cumulative counts: for each bound, the number of durations that do not
+    /// exceed it. The bounds are in ascending order.
     pub fn up_to(&self) -> impl Iterator<Item = (Duration, u64)> {
         let mut total = 0;
         let counts = self.counts;

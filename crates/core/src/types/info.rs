@@ -1,4 +1,4 @@
-//! Info: what a node knows, for people.
+//! Info: status information and counters that a node provides for display.
 
 use std::net::SocketAddr;
 
@@ -37,7 +37,7 @@ pub struct WhyEntry {
     /// The node that reported the event. `None`: this node has observed it
     /// itself.
     pub by: Option<NodeId>,
-    /// Details, as text for people.
+    /// Human-readable details.
     pub detail: String,
 }
 
@@ -116,7 +116,7 @@ counters! {
     }
 }
 
-/// Sizes of the tables that other nodes can make grow.
+/// Sizes of the tables that can grow because of messages from other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Holdings {
     /// Number of members in any state.
@@ -125,7 +125,8 @@ pub struct Holdings {
     pub rumors: usize,
     /// Bytes of these rumors.
     pub rumor_bytes: usize,
-    /// Number of windows of rumors. There is one for each origin and run.
+    /// Number of windows that detect duplicate rumors. There is one for each origin and
+    /// run.
     pub windows: usize,
     /// Number of user events.
     pub events: usize,
@@ -141,7 +142,8 @@ pub struct DiscoveryInfo {
     /// One entry for each provider that has found an address or received a
     /// beacon.
     pub providers: Vec<ProviderInfo>,
-    /// Addresses of known or named peers at which there is no live member now.
+    /// Addresses of known peers and addresses from providers, if no live member has them
+    /// now.
     pub lost: Vec<SocketAddr>,
 }
 

@@ -1,8 +1,8 @@
 //! Leader news: the latest result on which the managers have agreed.
 //!
-//! All nodes get this result as one small fact. A newer fact replaces an older
-//! one, and facts are never merged. So nodes that have received the same facts,
-//! in any order, hold the same one.
+//! All nodes receive this result as one small message. Newer news replaces older news,
+//! and two messages are never merged. So if nodes have received the same messages, in any
+//! order, they hold the same news.
 //!
 //! Any node with the cluster key can send leader news. So a node does not
 //! accept all news at once:
@@ -16,9 +16,9 @@
 //! [may be the first]: LeaderNews::may_be_first
 //! [follows]: LeaderNews::follows
 //!
-//! News that follows from confirmed news has numbers that are only a little
-//! higher. So if the leader receives such news and has not sent it, the leader
-//! can always choose a revision above that of the news.
+//! If news follows from confirmed news, its numbers are only a little higher. So if the
+//! leader receives such news from another source, it can always choose a higher revision
+//! for its own news.
 
 use crate::id::NodeId;
 
@@ -26,8 +26,8 @@ use crate::id::NodeId;
 pub const VOTERS_MAX: usize = 16;
 /// The largest number that every version of dui can decode in leader news.
 pub const LEADER_NUMBER_MAX: u64 = 1 << 62;
-/// Maximum growth of a number between two news that a node receives. It allows
-/// a million elections, views and changes of voters while the node was away.
+/// Maximum increase of each number from one received leader news to the next. It allows
+/// for a million elections, views and changes of voters while the node was away.
 const STEP_MAX: u64 = 1 << 20;
 /// Maximum revision and term in the first news. The first revision of a cluster
 /// is at most 1,024 times the wall clock in ms (2^51), and each recovery adds
@@ -50,22 +50,22 @@ pub struct LeaderNews {
     pub term: u64,
     /// The revision at which the leader was elected. This is the fencing token.
     pub elected_at: u64,
-    /// The number of the newest view.
+    /// The sequence number of the newest view.
     pub view: u64,
     /// The ids of the voters, at most 16, in ascending order.
     pub voters: Vec<NodeId>,
-    /// Whether no voter has a disk. Then the cluster is over when all voters
-    /// are gone.
+    /// Whether the voters all run without a disk. Such a cluster ceases to exist when all
+    /// voters are gone.
     pub ephemeral: bool,
 }
 
 impl LeaderNews {
     /// Whether this news replaces the other one.
     ///
-    /// The revision decides, and after it the cluster id. Usually, one revision
-    /// of a cluster has only one content. If there are two, the other fields
-    /// decide. Otherwise two halves of the nodes would keep different news, and
-    /// compare without end.
+    /// Compares the revisions first, and then the cluster ids. Usually, two messages with
+    /// the same revision and cluster id are identical. If they differ, the other fields
+    /// break the tie. Otherwise two groups of nodes would keep different news, and would
+    /// reconcile forever.
     pub fn is_newer_than(&self, other: &LeaderNews) -> bool {
         self.rank() > other.rank()
     }
@@ -82,9 +82,9 @@ impl LeaderNews {
         self.is_consistent() && self.revision.max(self.term) <= FIRST_MAX
     }
 
-    /// Whether this can be the next news for node `me` after `held`. It must be
-    /// [near](Self::is_near), and must not remove `me` as a voter. Otherwise a
-    /// false rumor could stop a voter from campaigning.
+    /// Whether node `me` can accept this news as the successor of `held`. The news must
+    /// be [near](Self::is_near) `held`, and must not remove `me` as a voter. Otherwise a
+    /// forged rumor could stop a voter from campaigning.
     pub fn follows(&self, held: &LeaderNews, me: NodeId) -> bool {
         let removes_me = held.voters.contains(&me) && !self.voters.contains(&me);
         self.is_near(held) && !removes_me
@@ -101,14 +101,14 @@ impl LeaderNews {
             && step(held.view, self.view)
     }
 
-    /// Each election and each view has a revision of its own. So neither number
-    /// can be above the revision.
+    /// Each election and each view gets its own revision. So `elected_at` and `view`
+    /// cannot be higher than `revision`.
     fn is_consistent(&self) -> bool {
         self.elected_at.max(self.view) <= self.revision
     }
 
-    /// 64 bits that depend on all fields. They are part of the wire format,
-    /// because nodes compare sums of them.
+    /// A 64-bit hash of all fields. It is part of the wire format, because nodes compare
+    /// sums of such hashes.
     pub fn fingerprint(&self) -> u64 {
         let mut hasher = blake3::Hasher::new_derive_key("dui v1 leader news");
         hasher.update(&self.cluster_id.to_be_bytes());

@@ -82,7 +82,7 @@ pub struct Member {
     pub id: NodeId,
     /// The id of the present process.
     pub run: RunId,
-    /// A label of the node, for people.
+    /// A human-readable label of the node.
     pub name: NodeName,
     /// Manager or worker.
     pub role: Role,
@@ -90,9 +90,9 @@ pub struct Member {
     pub address: SocketAddr,
     /// The state of the member, as this node sees it.
     pub state: MemberState,
-    /// Whether the member has failed and its process is proven dead: its
-    /// address refused every witness, or its streams ended. Such a process does
-    /// not come back.
+    /// Whether the member has failed and its process is proven dead. The proof is that
+    /// its address refused the probes of every witness, or that its streams ended. Such a
+    /// process does not come back.
     pub crashed: bool,
     /// The incarnation, which orders the claims about this id.
     pub incarnation: Incarnation,
@@ -101,7 +101,7 @@ pub struct Member {
     pub messages: MessageCounter,
     /// The dui version of the node.
     pub version: Arc<str>,
-    /// The smoothed round trip. `None`: this node has not measured it yet.
+    /// The smoothed round-trip time. `None`: this node has not measured it yet.
     pub rtt: Option<Duration>,
     /// When the present state began, by this node's wall clock, in ms since the
     /// Unix epoch.
@@ -119,8 +119,8 @@ pub struct UserEvent {
     pub name: String,
     /// The payload: up to 8 KiB of any bytes.
     pub payload: Vec<u8>,
-    /// Whether the event was published before this node started. A node that
-    /// starts receives the last 1,024 events. An earlier run may already have
-    /// reported them. So the value can differ between nodes.
+    /// Whether the event was published before this node started. A starting node receives
+    /// the last 1,024 events, and an earlier run of the node may already have reported
+    /// them. This flag can differ between nodes.
     pub replayed: bool,
 }

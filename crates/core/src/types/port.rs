@@ -51,9 +51,9 @@ pub enum Input<'a> {
         /// `broadcast`.
         provider: &'static str,
     },
-    /// The ICMP message *port unreachable* has arrived for a packet to this
-    /// address. It came from the same address (the offender of `IP_RECVERR`),
-    /// or is forged.
+    /// The ICMP message *port unreachable* has arrived for a packet to this address. The
+    /// message either came from that same address (the offender of `IP_RECVERR`), or is
+    /// forged.
     Unreachable {
         /// The peer address that has refused the packet.
         peer: SocketAddr,
@@ -64,7 +64,7 @@ pub enum Input<'a> {
     },
     /// The shell has accepted a stream.
     StreamAccepted {
-        /// The number of the new stream. It is odd.
+        /// The id of the new stream. It is odd.
         stream: StreamId,
         /// The source address.
         from: SocketAddr,
@@ -73,18 +73,18 @@ pub enum Input<'a> {
     StreamFrame {
         /// The stream.
         stream: StreamId,
-        /// The frame without its length.
+        /// The frame without its length prefix.
         bytes: &'a [u8],
     },
     /// The shell has refused the other side of a stream. `StreamEnded` follows.
     StreamRefused {
-        /// The reason that the handshake has shown.
+        /// The reason, as found during the handshake.
         refusal: Refusal,
-        /// The other side's answer, if it has refused our stream because of
-        /// another key.
+        /// The other side's answer, if it has refused our stream because it has a
+        /// different key.
         stranger: Option<Stranger>,
     },
-    /// A stream has ended. Its number is not used again.
+    /// A stream has ended. Its id is not used again.
     StreamEnded {
         /// The stream.
         stream: StreamId,
@@ -96,40 +96,39 @@ pub enum Input<'a> {
     Candidates {
         /// `static`, `dns` or `file`.
         provider: &'static str,
-        /// Peer addresses. If the list has the node's own address, it is
-        /// ignored.
+        /// Peer addresses. The node's own address is ignored if it is in the list.
         addresses: Vec<SocketAddr>,
     },
-    /// The node has a new peer address. The shell has already moved its sockets
-    /// there. It closes all streams that the core closes. The core raises the
-    /// incarnation, and tells all members. The address may also be the same, if
-    /// the node has moved behind a NAT. Then the core only opens its streams
-    /// again.
+    /// The node has a new peer address. The shell has already moved its sockets to this
+    /// address. The shell must close each stream when the core asks for that. The core
+    /// raises the incarnation, and notifies all members. If the node has moved behind a
+    /// NAT, the address may be unchanged. Then the core only reopens its streams.
     Readdressed {
         /// The new peer address for other nodes.
         address: SocketAddr,
     },
-    /// [`Peer::slept`](crate::Peer::slept) has returned `true`. The core needs
-    /// new random bytes. Otherwise a machine that is resumed from a snapshot
-    /// would draw the same numbers again.
+    /// [`Peer::slept`](crate::Peer::slept) has returned `true`. The core needs a new
+    /// random seed. Otherwise a machine that is resumed from a snapshot would generate
+    /// the same random numbers again.
     Thawed {
         /// 32 random bytes from the system.
         seed: [u8; 32],
     },
-    /// Entries are durable: those of this [`Output::Store`], and of all earlier
-    /// ones that were not reported yet. Without a data directory, report this
+    /// The entries of this [`Output::Store`] are durable. This also applies to all
+    /// earlier batches that were not reported yet. Without a data directory, report this
     /// at once.
     Stored {
-        /// The number of the batch.
+        /// The sequence number of the batch.
         batch: u64,
     },
-    /// Entries could not be made durable: those of this [`Output::Store`], and
-    /// of all earlier ones that were not reported yet. Writes of this node are
-    /// lost. The core will try to store the entries of other nodes again.
+    /// The entries of this [`Output::Store`] could not be made durable. This also applies
+    /// to all earlier batches that were not reported yet. This node's own writes in these
+    /// batches are lost. The core will try to store the entries of other nodes again.
     StoreFailed {
-        /// The number of the batch.
+        /// The sequence number of the batch.
         batch: u64,
-        /// The reason, as text for people. It names the value and the remedy.
+        /// A human-readable reason. It includes the value that caused the problem, and
+        /// the remedy.
         reason: String,
         /// `true`: there is no free space. `false`: the disk failed.
         full: bool,
@@ -161,10 +160,10 @@ pub enum Output {
         /// The packet, at most 1,200 bytes.
         bytes: Vec<u8>,
     },
-    /// Connect to a peer. If there is a key, encrypt the stream. Keep frames
-    /// until the connection is ready.
+    /// Connect to a peer. If there is a key, encrypt the stream. Buffer frames until the
+    /// connection is ready.
     StreamOpen {
-        /// The number of the new stream. It is even.
+        /// The id of the new stream. It is even.
         stream: StreamId,
         /// The destination.
         to: SocketAddr,
@@ -173,7 +172,7 @@ pub enum Output {
     StreamSend {
         /// The stream. Ignore the frame if the stream has ended.
         stream: StreamId,
-        /// The frame without its length.
+        /// The frame without its length prefix.
         bytes: Vec<u8>,
     },
     /// Close the stream after all earlier frames. Do not pass `StreamEnded` for
@@ -188,7 +187,7 @@ pub enum Output {
     /// numbered from 1. The shell may store several batches at once, in their
     /// order. Later outputs do not have to wait.
     Store {
-        /// The number of the batch.
+        /// The sequence number of the batch.
         batch: u64,
         /// Entries to write, in this order. If a key occurs twice, the last
         /// entry stays.
@@ -204,13 +203,13 @@ pub enum Output {
         /// The result.
         result: Result<Written, Lost>,
     },
-    /// The time for a write is over, and not enough members have stored it yet.
-    /// The write stays. No other answer follows.
+    /// A write has timed out before enough members have stored it. The write is not
+    /// undone. No other answer follows for this ticket.
     Unacknowledged {
         /// The ticket from [`PendingWrite`](crate::PendingWrite).
         ticket: Ticket,
-        /// Number of members that have stored the write, including this one. 0:
-        /// not even this node has.
+        /// Number of members that have stored the write, including this node. It is 0 if
+        /// even this node has not stored it.
         acked: usize,
     },
     /// Pass this event on to the application.
@@ -230,7 +229,7 @@ pub enum Output {
 pub enum Timer {
     /// The next probe, or the next step of a probe, is due.
     Probe,
-    /// A suspicion ends.
+    /// A suspicion times out.
     Suspicion,
     /// A member is being checked for a crash.
     Confirmation,
@@ -250,13 +249,13 @@ pub enum Timer {
     Ring,
     /// Members that failed or left long ago are removed from the list.
     Reap,
-    /// A leave waits for confirmations.
+    /// This node is leaving, and waits for confirmations.
     Leave,
     /// Known peers have to be persisted.
     Persist,
     /// An entry expires, or a tombstone is dropped.
     Expiry,
-    /// An examination repeats its questions.
+    /// A diagnostic check (`dui doctor`) repeats its requests.
     Examine,
     /// This node checks with more members whether it was forgotten.
     Ending,

@@ -10,7 +10,7 @@ use crate::keyring::{KeyFingerprint, Keyring};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// The node has the same key and another cluster name.
+    /// The other node has the same key, but a different cluster name.
     #[error(
         "cluster '{theirs}' at {from} is not '{ours}': start both with the same --cluster to merge them"
     )]
@@ -78,9 +78,9 @@ pub enum Refusal {
         /// The incarnation.
         incarnation: u64,
     },
-    /// An entry or event has a timestamp that is too far ahead. Otherwise the
-    /// entry would replace all other writes until that time, and the event
-    /// would be the newest of all.
+    /// An entry or event has a timestamp that is too far ahead. If it were accepted, an
+    /// entry would win against all other writes until that time, and an event would count
+    /// as the newest event.
     #[error(
         "node {origin} has stamped a shared entry or event {ahead_s} s ahead of this node's clock and its peers': set its clock right, it stamps it anew then"
     )]
@@ -97,9 +97,9 @@ pub enum Refusal {
         "{from} says that this node was forgotten, and no two members confirm that ({denied} that were asked do not): this node goes on; if an operator has forgotten it, its id is refused by those members, so stop it and give it a fresh data directory"
     )]
     NotForgotten {
-        /// The source of the first packet that said so.
+        /// The source address of the first packet that made this claim.
         from: SocketAddr,
-        /// Number of members that know this node as usual.
+        /// Number of members that were asked and denied that this node was forgotten.
         denied: usize,
     },
 }
@@ -129,8 +129,8 @@ impl Refusal {
         }
     }
 
-    /// Whether the sender is a node. A node may also run on the host of a
-    /// program that uses another protocol.
+    /// Whether the refused sender is a dui node. A program that uses another protocol is
+    /// not a node, but a node may run on the same host.
     pub(crate) fn is_of_node(&self) -> bool {
         !matches!(self, Self::OtherProtocol { .. })
     }
@@ -150,9 +150,8 @@ impl Refusal {
     }
 }
 
-/// The text for a key that one of the two nodes lacks. Either the peer belongs
-/// to another cluster, or one of them has missed a step of a change of the
-/// cluster key.
+/// The error message if one of the two nodes lacks the other's key. Either the peer
+/// belongs to another cluster, or one of the nodes has missed a step of a key rotation.
 fn other_key(theirs: &KeyFingerprint, ours: &str, from: &SocketAddr) -> String {
     let remedy = "give both the same --key-file, which a running node reads again when it changes, or remove the peer";
     let theirs = theirs.to_string();
@@ -183,7 +182,7 @@ pub(crate) enum Cause<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fatal {
-    /// An operator has removed this node's id for good.
+    /// An operator has permanently removed this node's id.
     #[error(
         "this node's id {id} was forgotten by its cluster: start it with a fresh data directory to join as a new node"
     )]
@@ -206,8 +205,7 @@ pub enum Fatal {
 /// Why a member could not be forgotten. After an error, nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForgetError {
-    /// No member with this id is listed, and no leader news names it as a
-    /// voter.
+    /// No member with this id is listed, and the id is not a voter in the leader news.
     #[error("no member has this id: look for a mistyped digit, or use force if it is right")]
     Unknown,
     /// The member is alive or suspect.

@@ -162,14 +162,15 @@ impl Beacon {
         })
     }
 
-    /// Whether this is the beacon of an examination, in any cluster.
+    /// Whether this beacon belongs to an examination (`dui doctor`). The beacon may come from any
+    /// cluster.
     pub fn is_examination(bytes: &[u8]) -> bool {
         proto::Beacon::decode(bytes).is_ok_and(|raw| raw.examination.is_some())
     }
 }
 
-/// Compares the cluster name. It is field 1 in every packet, and has a length
-/// before it.
+/// Compares the cluster name. The name is field 1 in every packet, and has a
+/// length prefix.
 fn compare_cluster(bytes: &[u8], cluster: &ClusterName) -> Result<(), DecodeError> {
     const FIRST_FIELD: u8 = 1 << 3 | 2;
     let [FIRST_FIELD, len, rest @ ..] = bytes else {

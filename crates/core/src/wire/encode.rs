@@ -24,7 +24,7 @@ impl Packet {
     /// Adds padding, so that the content has this many bytes before encryption.
     /// A longer packet does not change.
     pub fn pad(&mut self, cluster: &ClusterName, bytes: usize) {
-        /// Bytes for the number and the length of the field with the padding.
+        /// Bytes for the tag and the length prefix of the padding field.
         const HEAD_BYTES: usize = 4;
         self.examination.padding = 0;
         let missing = bytes.saturating_sub(self.encode(cluster).len());
@@ -209,7 +209,7 @@ impl MemberRecord {
     }
 }
 
-/// Maximum bytes of a rumor of entries, without the entries.
+/// Maximum size in bytes of a rumor that carries entries. The entries themselves do not count.
 pub const RUMOR_BYTES: usize = 60;
 /// Bytes of an entry's name in a packet.
 pub const NAME_BYTES: usize = 27;
@@ -226,9 +226,9 @@ pub fn range_len(item: &Range) -> usize {
 
 /// Maximum bytes of a shared entry in a packet.
 pub fn entry_len(item: &Entry) -> usize {
-    // Key and origin, timestamp, ttl, content type and value, each with its
-    // tag. This is computed without encoding the entry, because a newcomer
-    // receives millions of entries.
+    // The sum covers key, origin, timestamp, ttl, content type and value, each
+    // with its tag. It is computed without encoding the entry, because a
+    // newcomer receives millions of entries.
     let type_len = item.content_type().map_or(0, |bytes| bytes.len() + 3);
     in_list(item.key().len() + 3 + 18 + 9 + 11 + type_len + item.value().len() + 5)
 }
@@ -239,8 +239,8 @@ pub fn encode_entry(item: &Entry) -> Vec<u8> {
     entry(item).encode_to_vec()
 }
 
-/// Each item of a list also has its field number and its length. They take up
-/// to 2 and 3 bytes.
+/// Each item of a list also has a tag (up to 2 bytes) and a length prefix (up
+/// to 3 bytes).
 fn in_list(len: usize) -> usize {
     len + 5
 }
@@ -275,7 +275,7 @@ fn rumor(rumor: &Rumor) -> proto::Rumor {
     out
 }
 
-/// Encodes only leader news, for calls between nodes and managers.
+/// Encodes leader news without a packet around it, for RPCs between nodes and managers.
 pub fn encode_leader_news(news: &LeaderNews) -> Vec<u8> {
     leader_news(news).encode_to_vec()
 }

@@ -1,49 +1,50 @@
-//! Examine: the messages that test each way between two nodes.
+//! Examine: the messages of an *examination*, which is the connectivity test of `dui doctor`. It
+//! tests each transport (`Way`) between two nodes.
 
 use std::net::SocketAddr;
 
 use super::message::PACKET_BYTES_MAX;
 
-/// A question of an examination; see `docs/protocol.md`.
+/// A request in an examination; see `docs/protocol.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Examine {
-    /// The number of the examination. It is random.
+    /// The random id of the examination.
     pub number: u64,
-    /// The wall clock of the node that asks, in ms since the Unix epoch.
+    /// The wall clock of the requesting node, in ms since the Unix epoch.
     pub clock_ms: u64,
-    /// The cookie that an answer by packet has to echo. Otherwise the answer
-    /// does not count.
+    /// If the answer comes in a packet, it must echo this cookie. Otherwise the
+    /// answer is ignored.
     pub cookie: u64,
-    /// The peer address of the node that asks. The other node opens its stream
-    /// to this address.
+    /// The peer address of the requesting node. The answering node opens its
+    /// stream to this address.
     pub address: SocketAddr,
-    /// The way of this question.
+    /// The transport over which this request was sent.
     pub way: Way,
-    /// The further messages that the node wants besides an answer; see
-    /// [`Wishes`].
+    /// The extra messages that the requesting node wants in addition to the
+    /// answer; see [`Wishes`].
     pub wishes: Wishes,
 }
 
 /// The answer to an [`Examine`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Examined {
-    /// The number of the examination.
+    /// The id of the examination.
     pub number: u64,
     /// The wall clock of the node that answers, in ms since the Unix epoch.
     pub clock_ms: u64,
-    /// The wall clock of the node that asks, copied from its question.
+    /// The wall clock of the requesting node, copied from the request.
     pub asked_ms: u64,
     /// The peer address of the node that answers.
     pub address: SocketAddr,
-    /// The way of this answer.
+    /// The transport over which this answer was sent.
     pub way: Way,
-    /// The ways by which messages of this examination have arrived so far.
+    /// The transports over which messages of this examination have arrived so far.
     pub arrived: Ways,
-    /// The links on which the node that answers listens.
+    /// The links (multicast, broadcast) on which the answering node listens.
     pub links: Ways,
 }
 
-/// A way by which messages go from one node to another.
+/// A transport between two nodes. Each packet size counts as a separate transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
     /// The shortest packet.
@@ -67,7 +68,7 @@ pub enum Way {
 }
 
 impl Way {
-    /// The ways by packet, the shortest packet first.
+    /// The packet transports, the shortest packet first.
     pub const PACKETS: [Way; 5] = [
         Way::Packet,
         Way::Packet500,
@@ -87,8 +88,8 @@ impl Way {
         Way::Broadcast,
     ];
 
-    /// The length of a packet for this way, including the seal. 0: the packet
-    /// gets no padding.
+    /// The packet length for this transport, including the encryption overhead.
+    /// 0 means that the packet gets no padding.
     pub fn packet_bytes(self) -> usize {
         match self {
             Way::Packet500 => 500,
@@ -99,7 +100,7 @@ impl Way {
         }
     }
 
-    /// The way of a beacon that this provider has received.
+    /// The transport over which this discovery provider receives beacons.
     pub fn of_provider(provider: &str) -> Option<Way> {
         match provider {
             "multicast" => Some(Way::Multicast),
@@ -114,17 +115,17 @@ impl Way {
 pub struct Ways(pub(crate) u32);
 
 impl Ways {
-    /// Adds a way.
+    /// Adds a transport.
     pub fn insert(&mut self, way: Way) {
         self.0 |= 1 << way as u32;
     }
 
-    /// Adds the ways of another set.
+    /// Adds the transports of another set.
     pub fn extend(&mut self, other: Ways) {
         self.0 |= other.0;
     }
 
-    /// Whether a way is in the set.
+    /// Whether a transport is in the set.
     pub fn contains(self, way: Way) -> bool {
         self.0 & 1 << way as u32 != 0
     }
@@ -134,7 +135,7 @@ impl Ways {
         self.0 == 0
     }
 
-    /// Whether the set has all of these ways.
+    /// Whether the set contains all of these transports.
     pub fn contains_all(self, ways: &[Way]) -> bool {
         ways.iter().all(|way| self.contains(*way))
     }
@@ -148,13 +149,13 @@ impl FromIterator<Way> for Ways {
     }
 }
 
-/// The messages that a node wants besides an answer.
+/// The extra messages that the requesting node wants in addition to the answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Wishes {
-    /// Packets of all lengths, even if the question came by stream.
+    /// Packets of all lengths, even if the request came on a stream.
     pub packets: bool,
     /// An answer on a stream that the answering node opens.
     pub stream: bool,
-    /// A beacon with the number of the examination, by every provider.
+    /// A beacon that contains the id of the examination. It is sent through every provider.
     pub beacon: bool,
 }

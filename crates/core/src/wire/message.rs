@@ -9,8 +9,8 @@ use crate::id::{Incarnation, MessageCounter, NodeId, NodeName, RunId};
 use crate::reconcile::Key;
 use crate::types::{LeaderNews, Role, UserEvent};
 
-/// Maximum size of a packet in bytes, including the seal. Such a packet fits
-/// any MTU from 1,280 on.
+/// Maximum size of a packet in bytes, including the encryption overhead. Such a
+/// packet fits any MTU of 1,280 or more.
 pub const PACKET_BYTES_MAX: usize = 1_200;
 /// Maximum size of a frame in bytes. After encryption, it fits into one Noise
 /// message.
@@ -21,9 +21,9 @@ pub const ITEMS_MAX: usize = 1_024;
 pub const EVENT_PAYLOAD_BYTES_MAX: usize = 8 * 1024;
 /// Maximum length of the name of a user event in bytes.
 pub const EVENT_NAME_BYTES_MAX: usize = 128;
-/// An ack contains the time if its number is a multiple of this.
+/// An ack contains the sender's wall clock if its sequence number is a multiple of this value.
 pub const CLOCK_EVERY: u32 = 8;
-/// Maximum length of a version text in bytes.
+/// Maximum length of a version string in bytes.
 pub const VERSION_BYTES_MAX: usize = 32;
 
 /// An event in a reconciliation.
@@ -31,9 +31,9 @@ pub const VERSION_BYTES_MAX: usize = 32;
 pub struct OldEvent {
     /// The event.
     pub event: UserEvent,
-    /// The time since the event was published, in ms. It was measured by the
-    /// clocks of the nodes that have held the event. `None`: the sender has an
-    /// older version, which does not send the age.
+    /// The time since the event was published, in ms. Each node that held the
+    /// event has measured a part of this time with its own clock. `None`: the
+    /// sender runs an older version, which does not send the age.
     pub age_ms: Option<u64>,
 }
 
@@ -43,7 +43,7 @@ pub(super) const BRIEF_ID_BYTES: usize = 8;
 /// A request to ping `target` for the sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Relay {
-    /// The number that the ack has to contain.
+    /// The sequence number that the ack must contain.
     pub seq: u32,
     /// The member to ping.
     pub target: NodeId,
@@ -51,13 +51,13 @@ pub struct Relay {
     pub address: SocketAddr,
 }
 
-/// The kind of a first message.
+/// The kind of the first message between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Greeting {
     /// The sender announces itself, and asks for other members.
     Hello,
-    /// The answer to a hello. It has some members, and a digest for a
-    /// comparison.
+    /// The answer to a hello. It contains some member records, and a digest
+    /// that the receiver compares with its own.
     Welcome,
 }
 
@@ -86,7 +86,7 @@ pub struct RumorId {
 pub enum Body {
     /// A member is alive. Only the member itself announces this.
     Alive(MemberInfo),
-    /// Members that did not answer a probe of the origin.
+    /// Members that did not answer a probe from the node that created the rumor.
     Suspect(Vec<Subject>),
     /// Members that the origin has declared failed.
     Failed(Vec<Subject>),
@@ -95,13 +95,13 @@ pub enum Body {
     Crashed(Vec<Subject>),
     /// A member is leaving. Only the member itself announces this.
     Left(Subject),
-    /// An operator has removed a member for good.
+    /// An operator has removed a member permanently.
     Forget(Subject),
     /// A user event.
     Event(UserEvent),
     /// New writes of shared entries.
     Entries(EntryNews),
-    /// Leader news, from a node that has not received it as a rumor.
+    /// Leader news. The node that creates this rumor did not learn the news from another rumor.
     Leader(LeaderNews),
 }
 
@@ -110,15 +110,15 @@ pub enum Body {
 pub struct EntryNews {
     /// Entries in full.
     pub entries: Vec<Entry>,
-    /// The names of entries that need a stream. A node passes this on only when
-    /// it has the entries.
+    /// The names (hashes) of entries that are too large for a packet and need a
+    /// stream. A node forwards this rumor only after it has these entries.
     pub large: Vec<Key>,
     /// Whether the origin wants to know when the writes are durable on other
     /// nodes.
     pub confirm: bool,
 }
 
-/// A range of names, including both ends.
+/// An inclusive range of entry names (hashes).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     /// The lowest name.
@@ -127,11 +127,11 @@ pub struct Span {
     pub hi: Key,
 }
 
-/// The end of an answer.
+/// Marks the end of an answer in an exchange of shared entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Given {
-    /// The name from which the next answer has to continue. `None`: the answer
-    /// is complete.
+    /// The entry name at which the next answer must continue. `None`: the
+    /// answer is complete.
     pub next: Option<Key>,
 }
 
@@ -193,9 +193,9 @@ pub struct MemberInfo {
     pub id: NodeId,
     /// The id of its process.
     pub run: RunId,
-    /// The incarnation, which orders the claims about this id.
+    /// The incarnation. It shows which of two records for this id is newer.
     pub incarnation: Incarnation,
-    /// A label of the node, for people.
+    /// The human-readable name of the node.
     pub name: NodeName,
     /// Manager or worker.
     pub role: Role,
@@ -203,8 +203,8 @@ pub struct MemberInfo {
     pub address: SocketAddr,
     /// The dui version, at most 32 bytes.
     pub version: Arc<str>,
-    /// The cookie that the first packet to this member has to echo. 0 without a
-    /// key.
+    /// The first packet to this member must echo this cookie. It is 0 if the
+    /// cluster has no key.
     pub cookie: u64,
     /// The member's message counter at the time of this announcement.
     pub messages: MessageCounter,
@@ -219,10 +219,10 @@ pub struct MemberRecord {
     pub state: crate::types::MemberState,
 }
 
-/// The question whether a member has crashed.
+/// A request to check whether a member has crashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Confirm {
-    /// The number that the report has to contain.
+    /// The sequence number that the report must contain.
     pub seq: u32,
     /// The member that may have crashed.
     pub subject: Subject,
@@ -231,13 +231,14 @@ pub struct Confirm {
 /// The answer to a [`Confirm`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// The number from the question.
+    /// The sequence number of the request.
     pub seq: u32,
     /// The result.
     pub verdict: Verdict,
 }
 
-/// What a witness has observed of a member that may have crashed.
+/// What a witness has observed about a member that may have crashed. A witness is a node that was
+/// asked to check the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The member answered, so it has not crashed.
@@ -245,7 +246,7 @@ pub enum Verdict {
     /// The member's address refused packets or streams (port unreachable, TCP
     /// reset).
     Refused,
-    /// The witness's own stream to the member has ended, and a direct ping got
+    /// The witness's own stream to the member has closed, and a direct ping got
     /// no answer.
     StreamLost,
     /// The member did not answer, and there is no other evidence. This proves
@@ -256,7 +257,7 @@ pub enum Verdict {
 /// The purpose of a stream. The first frame contains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// An idle stream, whose end is evidence of a crash.
+    /// An idle stream. If it closes, that is evidence of a crash.
     Ring,
     /// One ping and one ack.
     Probe,
@@ -264,12 +265,12 @@ pub enum Purpose {
     Bulk,
     /// The sender closes this stream on purpose.
     Goodbye,
-    /// The stream replaces packets to a member that packets do not reach.
+    /// The stream carries the traffic for a member that UDP packets do not reach.
     Detour,
-    /// An exchange of shared entries. The node that opened the stream asks, one
-    /// question at a time.
+    /// An exchange of shared entries. The node that opened the stream sends the
+    /// requests, one at a time.
     Exchange,
-    /// An examination of the ways between two nodes.
+    /// A test of the transports between two nodes (`dui doctor`).
     Examine,
 }
 
@@ -279,7 +280,7 @@ pub enum Purpose {
 pub struct Beacon {
     /// The id of the node.
     pub id: NodeId,
-    /// A label of the node, for people.
+    /// The human-readable name of the node.
     pub name: NodeName,
     /// The peer address of the node. Answers go there, and not to the source of
     /// the beacon.
@@ -290,11 +291,11 @@ pub struct Beacon {
     pub messages: MessageCounter,
     /// The fingerprint of the node's member view.
     pub view: u64,
-    /// The number of the sender's own examination. It shows which nodes receive
-    /// the beacon.
+    /// If the sender runs an examination (`dui doctor`), the id of that examination. With
+    /// this id, the sender finds out which nodes receive the beacon.
     pub examination: Option<u64>,
-    /// The number of another node's examination, if that node has asked for
-    /// this beacon.
+    /// If another node has requested this beacon for its examination, the id of
+    /// that examination.
     pub examined: Option<u64>,
 }
 
@@ -306,7 +307,7 @@ pub fn member_key(subject: Subject) -> Key {
     key
 }
 
-/// The member that belongs to such a key.
+/// The inverse of `member_key`: returns the id and the incarnation in the key.
 pub fn member_of_key(key: &Key) -> Subject {
     let (id, incarnation) = key.split_at(16);
     Subject {

@@ -3,8 +3,8 @@
 //!
 //! A [`Packet`] is the content of a packet on a peer socket, or of a frame on a
 //! stream. A [`Beacon`] is the content of a packet on a discovery socket. The
-//! cluster name is compared before anything else is read. So a packet of
-//! another cluster takes only one comparison. Decoded messages are valid: ids
+//! cluster name is compared before anything else is read. So a packet from
+//! another cluster costs only one comparison. Decoded messages are valid: ids
 //! have 16 bytes, names are well-formed, and every list has a maximum length.
 
 mod decode;

@@ -1,39 +1,38 @@
-//! Packet: everything that one node has for another at that moment.
+//! Packet: one message between two nodes. It can combine data from all components.
 
 use super::message::{Purpose, Rumor};
 use super::section;
 use crate::id::NodeId;
 use crate::types::LeaderNews;
 
-/// Everything that one node has for another at that moment. Empty parts take no
-/// bytes.
+/// All data that one node sends to another node in one message. Empty sections
+/// take no bytes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Packet {
     /// The id of the sender.
     pub from: NodeId,
-    /// Whether the packet has only the first half of the sender's id. The other
-    /// half is zero here. This is enough for probes and acks between members.
+    /// Whether the packet contains only the first half of the sender's id. If so, the second half
+    /// of `from` is zero. Half an id is enough for probes and acks between members.
     pub brief: bool,
     /// The digest of the sender's data, on probes and acks; see [`digest`].
     pub digest: Option<u32>,
-    /// The cookie of the receiver. It proves that the packet is no old
-    /// recording.
+    /// The cookie of the receiver. It proves that the packet is not a replay.
     pub echo: Option<u64>,
     /// The cookie of the sender. The receiver has to echo it, so that the
     /// sender accepts its packets.
     pub challenge: Option<u64>,
     /// The purpose of the stream, if this is a frame.
     pub stream: Option<Purpose>,
-    /// Rumors in full.
+    /// Complete rumors, not only their ids.
     pub rumors: Vec<Rumor>,
-    /// The leader news of the sender. It is sent when two nodes begin to
-    /// compare.
+    /// The leader news of the sender. It is sent when two nodes begin a
+    /// reconciliation.
     pub leader: Option<LeaderNews>,
     /// Probes and acks.
     pub probe: section::Probe,
     /// The first contact between two nodes.
     pub meeting: section::Meeting,
-    /// Rumors by their ids.
+    /// Lists of rumor ids.
     pub gossip: section::Gossip,
     /// The member view.
     pub members: section::Members,
@@ -41,7 +40,7 @@ pub struct Packet {
     pub events: section::Events,
     /// Shared entries.
     pub entries: section::Entries,
-    /// A test of the ways between the two nodes.
+    /// A test of the transports between the two nodes (`dui doctor`).
     pub examination: section::Examination,
 }
 
@@ -68,10 +67,10 @@ impl Packet {
     }
 }
 
-/// The short value that two peers compare instead of their data. It is made
-/// from 32 bits of the fingerprint and the number of the ping or ack. (The
-/// number is 0 in other packets.) Once in 2^32 times, the digests are equal
-/// although the data differs. The next probe then shows the difference.
+/// The short hash that two peers compare instead of their data. It has 32 bits, and is
+/// computed from the fingerprint and the sequence number of the ping or ack. (Other
+/// packets use the sequence number 0.) With a probability of 1 in 2^32, the digests are
+/// equal although the data differs. The next probe then shows the difference.
 pub fn digest(fingerprint: u64, seq: u32) -> u32 {
     // The finalizer of SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
     let mut mixed = fingerprint ^ u64::from(seq).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -84,8 +83,8 @@ pub fn digest(fingerprint: u64, seq: u32) -> u32 {
 mod tests {
     use super::digest;
 
-    /// These two fingerprints have the same digest for one number. They were
-    /// found by search.
+    /// Searches for two fingerprints whose digests collide for one sequence
+    /// number.
     #[test]
     fn a_difference_that_one_probe_hides_the_next_one_shows() {
         let (one, other) = (1..)

@@ -104,7 +104,7 @@ pub(super) fn relay(raw: proto::Relay) -> Result<Relay, DecodeError> {
 }
 
 /// If the body of a rumor comes from a later version, the rumor is skipped.
-/// This is no error.
+/// This is not an error.
 pub(super) fn rumors(mut raw: Vec<proto::Rumor>) -> Result<Vec<Rumor>, DecodeError> {
     Ok(list(&mut raw, rumor)?.into_iter().flatten().collect())
 }
@@ -264,7 +264,7 @@ pub(super) fn entry_news(mut raw: proto::EntryNews) -> Result<EntryNews, DecodeE
     })
 }
 
-/// Decodes only leader news.
+/// Decodes leader news that has no packet around it.
 ///
 /// # Errors
 /// See [`DecodeError`].
@@ -370,8 +370,8 @@ pub(super) fn confirm(raw: proto::Confirm) -> Result<Confirm, DecodeError> {
     })
 }
 
-/// If the way comes from a later version, this node cannot answer, and ignores
-/// the question.
+/// Returns `None` if the transport is known only to later versions. This node
+/// cannot answer such a request, so it ignores the request.
 pub(super) fn examine(raw: proto::Examine) -> Result<Option<Examine>, DecodeError> {
     let Some(way) = way(raw.way) else {
         return Ok(None);
@@ -409,7 +409,7 @@ pub(super) fn way(raw: u32) -> Option<Way> {
     Way::ALL.get(raw as usize).copied()
 }
 
-/// The ways that this version knows.
+/// Keeps only the transports that this version knows.
 pub(super) fn ways(raw: u32) -> Ways {
     let all: Ways = Way::ALL.into_iter().collect();
     Ways(raw & all.0)

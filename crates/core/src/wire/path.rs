@@ -1,23 +1,23 @@
-//! Path: the way by which a message came, and the maximum size of its answer.
+//! Path: the socket or stream on which a message arrived, and the maximum size of the answer.
 
 use std::net::SocketAddr;
 
 use super::message::{FRAME_BYTES_MAX, PACKET_BYTES_MAX};
 use crate::types::StreamId;
 
-/// The way by which a message came. The answer uses the same way.
+/// The socket or stream on which a message arrived. The answer uses the same path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Path {
     /// A packet on the peer socket, from this address.
     Packet(SocketAddr),
     /// A frame on this stream. The address is that of the other side.
     Stream(StreamId, SocketAddr),
-    /// A packet on a discovery socket. It gets no answer on this way.
+    /// A packet on a discovery socket. No answer is sent on this path.
     Multicast(SocketAddr),
 }
 
-/// Maximum bytes of a packet besides its lists: cluster name, sender, digest,
-/// echo, seen, ping or ack.
+/// Maximum size in bytes of the packet fields that are not lists: cluster name,
+/// sender, `digest`, `echo`, `seen`, and `ping` or `ack`.
 pub(crate) const FIXED_BYTES: usize = 160;
 
 /// The space for list items in one message, in bytes.
@@ -42,7 +42,7 @@ impl Path {
 }
 
 impl Room {
-    /// `overhead`: bytes that the seal adds to a packet.
+    /// `overhead`: the number of bytes that encryption adds to a packet.
     pub(crate) fn beside(overhead: usize) -> Self {
         let packet = PACKET_BYTES_MAX - overhead - FIXED_BYTES;
         Self { packet }

@@ -2,8 +2,8 @@
 //!
 //! The format is Protocol Buffers, so versions with and without a new field
 //! understand each other. An old node skips the field, and a new node uses the
-//! default. A field number never gets another meaning. The types in the parent
-//! module document the fields.
+//! default. A field number is never reused. The types in the parent module
+//! document the fields.
 
 use prost::Message;
 

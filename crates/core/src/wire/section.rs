@@ -1,4 +1,4 @@
-//! Section: the parts of a packet. Each part of a peer has its own section.
+//! Section: the parts of a packet. Each component of a peer has its own section.
 //!
 //! An empty section takes no bytes. On the wire, the fields of all sections are
 //! in one message (see `proto.rs`), so the sections themselves need no bytes
@@ -15,49 +15,49 @@ use crate::entry::Entry;
 use crate::id::NodeId;
 use crate::reconcile::{Key, Range};
 
-/// Probes, and questions about crashes.
+/// Probes, and requests to confirm a crash.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Probe {
-    /// A ping. Its number is random, and the ack has to repeat it. So no other
-    /// node can forge the ack. If another node has the address now, that node
-    /// answers with its own id.
+    /// A ping with its sequence number. The number is random, and the ack must
+    /// repeat it. So no other node can forge the ack. If a different node now
+    /// uses the target's address, that node answers with its own id.
     pub ping: Option<u32>,
-    /// The answer to the ping with this number.
+    /// The answer to the ping with this sequence number.
     pub ack: Option<u32>,
-    /// The relay has not received an answer from its target yet. This is the
-    /// number of the request.
+    /// The relay has not received an answer from its target yet. The value is
+    /// the sequence number of the relay request.
     pub nack: Option<u32>,
     /// A request to ping another member. SWIM calls it ping-req.
     pub relay: Option<Relay>,
-    /// The question whether a member has crashed.
+    /// A request to check whether a member has crashed.
     pub confirm: Option<Confirm>,
     /// The answer to a `confirm`.
     pub report: Option<Report>,
-    /// The sender's wall clock, in ms since the Unix epoch. An ack contains it
-    /// if its number is a multiple of [`CLOCK_EVERY`](super::CLOCK_EVERY).
+    /// The sender's wall clock, in ms since the Unix epoch. An ack contains the clock if
+    /// the ack's sequence number is a multiple of [`CLOCK_EVERY`](super::CLOCK_EVERY).
     pub clock: Option<u64>,
 }
 
 /// The first contact between two nodes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Meeting {
-    /// The kind of a first message.
+    /// The kind of the first message between two nodes.
     pub greeting: Option<Greeting>,
     /// The receiver's address as the sender sees it.
     pub seen: Option<SocketAddr>,
-    /// This id was removed for good. The receiver checks whether the id is its
-    /// own.
+    /// This id was removed permanently. The receiver checks whether the id is
+    /// its own.
     pub forgotten: Option<NodeId>,
 }
 
-/// Rumors by their ids.
+/// Lists of rumor ids.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Gossip {
     /// Ids of rumors that the sender has.
     pub ids: Vec<RumorIds>,
     /// Ids of rumors that the sender wants.
     pub pull: Vec<RumorIds>,
-    /// Ids of rumors that have arrived. A node that leaves waits for this.
+    /// Ids of rumors that the sender has received. A leaving node waits for this confirmation.
     pub confirmed: Vec<RumorIds>,
 }
 
@@ -99,37 +99,36 @@ pub struct Entries {
     pub want: Vec<Key>,
     /// Entries that the receiver lacks.
     pub records: Vec<Entry>,
-    /// Names of entries that the receiver lacks and that are too large. If this
-    /// is a packet, they need a stream. If this is a frame, they need several
-    /// parts.
+    /// Names of entries that the receiver lacks and that are too large for this
+    /// message. If the message is a packet, the entries need a stream. If it is
+    /// a frame, each entry must be sent in several parts.
     pub large: Vec<Key>,
-    /// The sender wants all entries of this range, because it has almost none
-    /// there.
+    /// The sender wants all entries of this range, because it has almost no
+    /// entries in the range.
     pub want_span: Option<Span>,
     /// The receiver lacks many entries in these ranges, and may ask for them.
     pub offers: Vec<Span>,
-    /// The end of an answer in an exchange.
+    /// Marks the end of an answer in an exchange of shared entries.
     pub given: Option<Given>,
-    /// A request for a part of a large entry, from this position on.
+    /// A request for the part of a large entry that starts at this position.
     pub want_part: Option<PartOf>,
     /// A part of a large entry.
     pub part: Option<Part>,
-    /// Writes of the receiver that are durable on the sender.
+    /// Writes that the receiver has made, and that the sender has stored durably.
     pub stored: Vec<Key>,
-    /// The question whether these writes are durable on the receiver.
+    /// Asks whether the receiver has stored these writes durably.
     pub ask_stored: Vec<Key>,
-    /// Nodes that the sender has lost, each with the time of the last contact.
+    /// Nodes with which the sender has lost contact, each with the time of the last contact.
     pub lost_contacts: Vec<Contact>,
 }
 
-/// A test of each way between the two nodes.
+/// A test of each transport between the two nodes (`dui doctor`).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Examination {
-    /// A question of an examination.
+    /// A request in an examination.
     pub examine: Option<Examine>,
     /// The answer to an `examine`.
     pub examined: Option<Examined>,
-    /// Number of bytes that only make the packet longer, to test whether long
-    /// packets get through.
+    /// Number of padding bytes. They test whether long packets get through.
     pub padding: usize,
 }

@@ -1,9 +1,9 @@
-//! Golden: the exact bytes of wire format v1.
+//! Golden-file tests for the exact bytes of wire format v1.
 //!
-//! `../golden/v1.txt` has every message, field by field, in clear and sealed,
-//! with a sentence about its meaning. A change of this file is a change of the
-//! protocol, because nodes of the last release send and read the earlier bytes.
-//! To add a new message, run `DUI_BLESS=1 cargo test -p dui-core --test wire`.
+//! `../golden/v1.txt` contains every message, field by field, both unencrypted and
+//! sealed. Each message has a sentence about its meaning. Changing that file changes the
+//! protocol, because nodes of the last release send and expect the old bytes. To add a
+//! new message, run `DUI_BLESS=1 cargo test -p dui-core --test wire`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -67,8 +67,8 @@ fn every_field_of_v1_is_written_down() {
             Said::Beacon(_) => beacon.extend(numbers),
         }
     }
-    // The numbers from 40 on belong to shared entries, leader news and
-    // forgotten ids.
+    // The field numbers from 40 on belong to shared entries, leader news and forgotten
+    // ids.
     assert_eq!(packet, (1..=29).chain(40..=55).collect());
     assert_eq!(beacon, (1..=9).collect());
 }
@@ -154,7 +154,7 @@ fn seal(keys: &[u8]) -> Seal {
     Seal::new(keyring(keys), &mut Counting(0))
 }
 
-/// Random numbers that a reader recognizes: 00 01 02 and so on.
+/// A fake random generator whose output is easy to recognize: 00 01 02 and so on.
 struct Counting(u8);
 
 impl rand_core::TryRng for Counting {
@@ -203,7 +203,7 @@ fn render() -> String {
     text
 }
 
-/// Writes at most 32 bytes in a row.
+/// Writes the bytes in hexadecimal, at most 32 bytes per line.
 fn line(text: &mut String, label: &str, bytes: &[u8]) {
     for (row, bytes) in bytes.chunks(32).enumerate() {
         let label = if row == 0 { label } else { "" };
@@ -235,7 +235,7 @@ fn read() -> BTreeMap<String, Written> {
     all
 }
 
-/// The bytes in the last word of each line.
+/// Decodes the last word of each line as hexadecimal bytes.
 fn unhex(text: &str) -> Vec<u8> {
     let rows = text.lines().filter_map(|line| line.split(' ').next_back());
     let digits: String = rows.collect();

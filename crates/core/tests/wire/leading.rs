@@ -73,13 +73,13 @@ fn ids_that_are_none_are_refused() {
         let id = fine.windows(17).position(|bytes| bytes[1..] == [byte; 16]);
         id.unwrap()
     };
-    // Remove one byte each of the cluster, of the leader (before the voters)
-    // and of the last voter.
+    // Shorten one id at a time by one byte: the cluster id, the leader's id (which comes
+    // before the voters), and the id of the last voter.
     for at in [places(0xc1), places(0xbb), places(0xcc)] {
         let mut bytes = fine.clone();
         bytes.remove(at + 16);
         bytes[at] -= 1;
-        // The field that contains them has to be shorter, too.
+        // The length of the enclosing field has to be reduced, too.
         let head = [0xaa, 0x03];
         let length = fine.windows(2).position(|bytes| bytes == head).unwrap() + 2;
         bytes[length] -= 1;

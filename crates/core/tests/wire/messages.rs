@@ -276,8 +276,8 @@ fn reconciliation() -> Vec<Message> {
     ]
 }
 
-/// Messages with ids that were removed for good: beside the view, and as an
-/// answer.
+/// Messages about permanently removed ids: their ranges, which are compared together with
+/// the view, and the answer that lists missing ids.
 fn forgetting() -> Vec<Message> {
     vec![
         packet(

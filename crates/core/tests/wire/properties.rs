@@ -1,4 +1,5 @@
-//! Properties: an encoded message can be decoded again, and no input does harm.
+//! Property tests: every encoded message can be decoded again, and no input harms the
+//! decoder.
 
 use std::net::SocketAddr;
 
@@ -336,7 +337,7 @@ fn any_rumor() -> impl Strategy<Value = Rumor> {
         any_leader_news().prop_map(Body::Leader),
     ];
     (any_id(), any_run(), any_counter(), body).prop_map(|(origin, run, counter, body)| {
-        // Only the member itself sends some of the rumors.
+        // Some kinds of rumors can only come from the member that they are about.
         let (origin, run) = match &body {
             Body::Alive(info) => (info.id, info.run),
             Body::Left(subject) => (subject.id, run),

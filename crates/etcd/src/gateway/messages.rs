@@ -1,8 +1,8 @@
-//! Messages: converts JSON to the bytes of a message, and back.
+//! Messages: converts JSON to an encoded Protobuf message, and back.
 //!
-//! The JSON has the form of etcd's gateway. Names are those in the `.proto`
-//! files. Numbers of 64 bits are texts. Bytes are base64. Fields that are 0 or
-//! empty are omitted.
+//! The JSON format is the same as in etcd's gRPC gateway. Field names come from the
+//! `.proto` files. 64-bit integers are encoded as strings, and bytes as base64. Fields that
+//! are 0 or empty are omitted.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -31,14 +31,14 @@ static MESSAGES: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(messages.as_slice()).unwrap_or_default()
 });
 
-/// The request and the response of a method.
+/// The message types of a method's request and response.
 pub(super) struct Types {
     request: MessageDescriptor,
     response: MessageDescriptor,
 }
 
 impl Types {
-    /// The messages of a method. `path` is its path in gRPC.
+    /// Looks up the message types of a method. `path` is the gRPC path of the method.
     pub(super) fn of(path: &str) -> Result<Self, Status> {
         let found = || {
             let (service, name) = path.strip_prefix('/')?.split_once('/')?;
@@ -52,7 +52,7 @@ impl Types {
         found().ok_or_else(|| Status::internal(format!("{path} has no messages in JSON")))
     }
 
-    /// Encodes all requests in a body.
+    /// Converts each request in a JSON body to Protobuf.
     pub(super) fn requests(&self, json: &[u8]) -> Result<Vec<Bytes>, Status> {
         // Keys and values are base64, which contains neither `{` nor `,`. So
         // this counts only objects and items.
@@ -93,9 +93,9 @@ impl Types {
     }
 }
 
-/// Removes all line breaks inside the texts of the JSON. Some programs put line
-/// breaks into base64, and etcd ignores them. Other texts of a request cannot
-/// contain any.
+/// Removes all line breaks from the JSON strings. Some programs put line breaks into
+/// base64, and etcd ignores them. The other strings in a request cannot contain line
+/// breaks.
 fn without_breaks(json: &[u8]) -> Cow<'_, [u8]> {
     if !json.contains(&b'\\') {
         return json.into();

@@ -1,8 +1,8 @@
 //! Gateway: the API as JSON over HTTP, in the same form as etcd's gateway.
 //!
-//! A request is the message of its method in JSON. If the method is a stream, a
-//! request can have several messages. Each response on a stream is one line:
-//! `{"result":…}`.
+//! The body of an HTTP request is the method's request message, encoded as JSON. For a
+//! streaming method, the body can contain several messages. Each response on a stream is
+//! one line: `{"result":…}`.
 
 mod messages;
 mod pages;
@@ -34,7 +34,7 @@ use crate::unary::{BodyError, REQUEST_BYTES_MAX};
 
 /// The longest request. In JSON, bytes take a third more space.
 const JSON_BYTES_MAX: usize = REQUEST_BYTES_MAX * 4 / 3;
-/// Number of bytes before each message in gRPC.
+/// The size of the prefix that gRPC puts before each message.
 const FRAME_BYTES: usize = 5;
 /// If a response has more bytes than this, another thread encodes it.
 const BYTES_HERE_MAX: usize = 64 << 10;
@@ -42,10 +42,9 @@ const BYTES_HERE_MAX: usize = 64 << 10;
 const WANTS_LEADER: &str = "grpc-metadata-hasleader";
 
 impl Etcd {
-    /// What a client needs to use a path. The path is that of a method in gRPC
-    /// (`/etcdserverpb.KV/Put`), or one that [`Self::json`] answers
-    /// (`/v3/kv/put`, `/version`, `/health`). Returns `None` if the path does
-    /// not exist.
+    /// The access level that a client needs for a path. The path is either a gRPC method
+    /// (`/etcdserverpb.KV/Put`), or a path that [`Self::json`] serves (`/v3/kv/put`,
+    /// `/version`, `/health`). Returns `None` if the path does not exist.
     pub fn role(path: &str) -> Option<Access> {
         if pages::ALL.contains(&path) {
             return Some(Access::Anyone);
@@ -54,10 +53,10 @@ impl Etcd {
         access.or_else(|| methods::by_json(path).access())
     }
 
-    /// Whether a request changes nothing, although its method can change
-    /// something. Examples are a transaction that only reads, and a request
-    /// that only shows alarms. Then the client only needs [`Access::Read`].
-    /// `body` is the whole body, also with gRPC.
+    /// Whether a request changes nothing, although its method can change something.
+    /// Examples are a transaction that only reads, and a request that only shows alarms.
+    /// Then the client only needs [`Access::Read`]. `body` is the whole HTTP body. For
+    /// gRPC, it includes the message prefix.
     pub fn only_reads(path: &str, body: &Bytes) -> bool {
         only_reads(path, body).unwrap_or(false)
     }
@@ -101,7 +100,7 @@ impl Etcd {
         response.unwrap_or_else(|status| in_json(&status))
     }
 
-    /// Carries out a method whose messages are in JSON.
+    /// Converts the JSON request to Protobuf, calls the method, and converts its responses to JSON.
     async fn transcode<B>(
         &self,
         found: Found,
@@ -161,7 +160,7 @@ fn only_reads(path: &str, body: &Bytes) -> Result<bool, Status> {
     }
 }
 
-/// The response for an error, in the form of etcd's gateway.
+/// The response for an error, in the same format as in etcd's gateway.
 pub fn in_json(error: &Status) -> Response<Body> {
     json(http_status(error.code()), refusal::body(error))
 }

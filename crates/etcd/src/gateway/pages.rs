@@ -1,4 +1,4 @@
-//! Pages: the two pages of etcd that clients and health checks read by plain HTTP.
+//! Pages: etcd's plain HTTP endpoints `/version` and `/health`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Refusal: errors over HTTP, in the form of etcd's gateway.
+//! Refusal: HTTP error responses, in the same format as in etcd's gateway.
 
 use bytes::Bytes;
 use http::StatusCode;

@@ -1,9 +1,10 @@
-//! Order: the places of a queue, sorted by the revisions that created them.
+//! Order: the queue of a lock or an election, sorted by creation revision. Each client in
+//! the queue has one key, which is called its *place*.
 //!
-//! The store sorts keys by name. So it must visit all places of a queue to find the one
-//! before a given place. With 10,000 clients, these visits would keep each new leader busy
-//! for many seconds. So all requests about a queue share one sorted list, and each request
-//! applies only the changes since the last one.
+//! The store sorts keys by name. So it must visit all places of a queue to find the
+//! predecessor of a place. With 10,000 clients, these visits would keep each new leader
+//! busy for many seconds. So all requests about a queue share one sorted list, and each
+//! request applies only the changes since the previous request.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,7 +20,7 @@ use crate::error::Problem;
 pub(crate) fn places(name: &[u8]) -> RangeRequest {
     RangeRequest {
         key: [name, b"/"].concat(),
-        // The byte `0` comes directly after the slash.
+        // In ASCII, the character `0` comes directly after `/`.
         range_end: [name, b"0"].concat(),
         ..RangeRequest::default()
     }
@@ -29,7 +30,8 @@ pub(crate) fn places(name: &[u8]) -> RangeRequest {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Order {
     revision: i64,
-    /// One transaction can create several keys. These are sorted by name.
+    /// The places, by creation revision and key. The key breaks ties, because one
+    /// transaction can create several keys.
     places: BTreeMap<(i64, Vec<u8>), Record>,
 }
 
@@ -55,8 +57,9 @@ impl Order {
         earlier.rev().map(|(_, place)| place)
     }
 
-    /// Applies the changes that a later copy of the same store has. Returns `None` if some of
-    /// them are compacted, or if it takes less time to sort the places again.
+    /// Catches up with `store`, which is a newer state of the same store. Returns `None` if
+    /// some of the needed changes are compacted, or if it takes less time to sort the
+    /// places again.
     fn follow(&mut self, store: &Store, name: &[u8]) -> Option<()> {
         let range = places(name);
         let keys = Keys::new(&range.key, &range.range_end);
@@ -74,8 +77,9 @@ impl Order {
         Some(())
     }
 
-    /// Applies one change. A deletion does not have the rank of its place. So it visits all
-    /// places if `before`, the deleted version, is missing.
+    /// Applies one change. A deletion record lacks the creation revision, by which the
+    /// places are sorted. So the deleted version `before` is used to find the place. If
+    /// `before` is `None`, this scans all places.
     pub(crate) fn apply(&mut self, change: &Record, before: Option<&Record>) {
         match (change.is_deletion(), before) {
             (false, _) => drop(self.places.insert(rank(change), change.clone())),
@@ -90,7 +94,7 @@ fn rank(place: &Record) -> (i64, Vec<u8>) {
     (fields.create_revision, fields.key.into())
 }
 
-/// The orders of all queues for which requests are in progress, by name.
+/// An `Order` for each queue that has requests in progress, by the name of the queue.
 #[derive(Debug, Default)]
 pub(crate) struct Orders(Mutex<BTreeMap<Vec<u8>, Used>>);
 
@@ -111,7 +115,8 @@ impl Used {
 }
 
 impl Orders {
-    /// Keeps the order of a queue until the result is dropped.
+    /// Returns a handle to the shared order of a queue. The order stays in memory at least
+    /// until this handle is dropped.
     pub(crate) fn share<'a>(&'a self, name: &'a [u8]) -> SharedOrder<'a> {
         self.lock().entry(name.into()).or_default().requests += 1;
         SharedOrder { orders: self, name }
@@ -123,7 +128,7 @@ impl Orders {
     }
 }
 
-/// The access of one request to the order of a queue.
+/// A handle through which one request reads the shared order of a queue.
 #[derive(Debug)]
 pub(crate) struct SharedOrder<'a> {
     orders: &'a Orders,
@@ -131,14 +136,15 @@ pub(crate) struct SharedOrder<'a> {
 }
 
 impl SharedOrder<'_> {
-    /// Reads this node's own copy of the entries, and the order in that copy.
+    /// Updates the order from this node's copy of the store. Then calls `read` with the
+    /// order and that copy.
     pub(crate) fn read<T>(
         &self,
         entries: &Consistent,
         read: impl FnOnce(&Order, &Store) -> T,
     ) -> Result<T, Status> {
         let mut orders = self.orders.lock();
-        // A copy that is made under the lock is not older than the order.
+        // Clone the store while the mutex is held. Then the clone is never older than the order.
         let (used, (cluster, store)) = (orders.get_mut(self.name))
             .zip(entries.copy_with_cluster())
             .ok_or_else(|| Problem::NotLeader.status())?;
@@ -153,7 +159,8 @@ impl Drop for SharedOrder<'_> {
         if let Some(used) = orders.get_mut(self.name) {
             used.requests -= 1;
             if used.requests == 0 {
-                // Requests about other queues need not wait while a long order is freed.
+                // Release the mutex before a large order is freed, so that other queues
+                // need not wait.
                 let unused = orders.remove(self.name);
                 drop(orders);
                 drop(unused);

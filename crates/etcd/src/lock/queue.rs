@@ -1,13 +1,13 @@
 //! Queue: the clients that want the same lock or leadership, in the order of
 //! their arrival.
 //!
-//! Each client has a key `NAME/LEASE`, which is deleted when its lease ends.
-//! The client with the oldest key has the lock. Every other client waits until
-//! the key before its own key is deleted. So one deletion wakes only one client.
+//! Each client has a key `NAME/LEASE`, which is deleted when the lease expires or is
+//! revoked. The client with the oldest key has the lock. Every other client waits until the
+//! key before its own key is deleted. So one deletion wakes only one client.
 //!
-//! Etcd's clients can do the same without this API (`clientv3/concurrency`).
-//! They use the same keys. So a lock cannot be held by both kinds of clients at
-//! the same time.
+//! Etcd's clients can do the same without this API (`clientv3/concurrency`). They use the
+//! same keys. So such a client and a client of this API never hold the same lock at the
+//! same time.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -30,13 +30,13 @@ use crate::service::{Etcd, TIME_MAX};
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 
-/// The time to live of the lease that a client gets if it has none. Etcd has the same value.
+/// If a client has no lease, it gets a lease with this time to live. Etcd has the same value.
 const TTL_S: i64 = 60;
 /// How often this lease is renewed while the client waits.
 const RENEW_EVERY: Duration = Duration::from_secs(20);
 
-/// A client watches at most this many places before its own place. If there are
-/// more, it watches the whole queue.
+/// A client watches at most this many places before its own place. If the lock has more
+/// slots than this, the client watches the whole queue.
 const WATCHED_MAX: usize = 8;
 
 /// A client's place in a queue.
@@ -54,20 +54,19 @@ pub(crate) struct Place {
 /// Whether it is the client's turn.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// The place does not exist any more. Most likely its lease has ended.
+    /// The place does not exist any more. Most likely its lease has expired.
     Lost,
     /// The client has the lock, or is the leader.
     First,
-    /// The client must wait until one of these places is free. They are the
-    /// places directly before its own place. There are as many of them as slots.
+    /// The client must wait until one of these places is free. The list has one place for
+    /// each slot of the lock. These places come directly before the client's own place.
     Behind(Vec<Record>),
 }
 
 impl Place {
-    /// Takes the last place in the queue, or keeps the place of this lease.
-    /// Then waits until this place is the first one. Returns the place, and the
-    /// revision at which it was the first one. This revision is `None` if the
-    /// client has lost the place.
+    /// Takes the last place in the queue, unless this lease already has a place. Then waits
+    /// until this place is the first one. Returns the place, and the revision at which it
+    /// was the first one. This revision is `None` if the client has lost the place.
     ///
     /// If the client stops waiting, it loses the place. After an error, it
     /// keeps the place, because the request is then sent to the next leader. A
@@ -101,8 +100,8 @@ impl Place {
     /// Returns the place of this lease. If the lease has no place, takes the
     /// last place in the queue.
     ///
-    /// An existing place keeps its value. This request may be an old copy that
-    /// arrives late, and the client may have announced another value since then.
+    /// An existing place keeps its value. This request may be an old duplicate that arrives
+    /// late, and the client may have announced another value since then.
     pub(super) async fn keep(
         etcd: &Etcd,
         name: Vec<u8>,
@@ -163,9 +162,9 @@ impl Place {
         Ok((turn == Turn::First).then_some(revision))
     }
 
-    /// Waits until this place has one of the slots, or is lost. Returns the
-    /// revision at which this was the case. If `time` ends earlier, the result
-    /// is [`Turn::Behind`].
+    /// Waits until this place has one of the slots, or is lost. Returns the revision at
+    /// which this was the case. If the timeout `time` expires first, the result is
+    /// [`Turn::Behind`].
     pub(super) async fn wait(
         &self,
         etcd: &Etcd,
@@ -175,7 +174,7 @@ impl Place {
         let began = Instant::now();
         let order = etcd.orders().share(&self.name);
         loop {
-            // Another node may have become the leader, so this node's own copy can be old.
+            // Another node may have become the leader, so this node's own copy can be stale.
             etcd.consistent().read().await.map_err(status)?;
             let (turn, revision) = order.read(etcd.consistent(), |order, store| {
                 (self.turn(order, store, slots), store.revision())
@@ -184,8 +183,9 @@ impl Place {
                 return Ok((turn, revision));
             };
             let awaited: Vec<_> = match others.len() {
-                // No slot is free while all of these places exist. So watch
-                // only them. Then a client that leaves the queue wakes few others.
+                // No slot is free while all of these places exist. So watch only these
+                // places and this client's own place. Then only a few clients wake up when
+                // a client leaves the queue.
                 ..=WATCHED_MAX => {
                     let others = others.iter().map(|other| one(other.key()));
                     others.chain([self.range()]).collect()
@@ -291,8 +291,8 @@ impl Place {
     }
 }
 
-/// Gives up the place of a client when this value is dropped. Then the client
-/// has disconnected, so it must not get the lock.
+/// A guard that gives up a client's place when it is dropped. This happens when the client
+/// disconnects, and such a client must not get the lock.
 struct Leaving<'a> {
     etcd: &'a Etcd,
     /// The method and the request that give up the place.
@@ -305,7 +305,7 @@ impl<'a> Leaving<'a> {
         Self { etcd, by }
     }
 
-    /// Keeps the place of the client.
+    /// Disarms the guard, so the client keeps its place.
     fn stay(&mut self) {
         self.by = None;
     }
@@ -317,7 +317,7 @@ impl Drop for Leaving<'_> {
             let etcd = self.etcd.clone();
             // Another node may be the leader now.
             self.etcd.tunnels().spawn(async move {
-                // If there is no leader, the place ends with its lease.
+                // If there is no leader, the place is deleted when its lease expires.
                 let _ = etcd.unary(method, request).await;
             });
         }
@@ -336,13 +336,13 @@ async fn renewed<T>(etcd: &Etcd, lease: i64, waiting: impl Future<Output = T>) -
     }
 }
 
-/// The last part of a place's key. It contains the lease.
+/// The suffix of a place's key. It contains the lease id.
 pub(super) fn end_of_key(lease: i64) -> String {
     let sign = if lease < 0 { "-" } else { "" };
     format!("/{sign}{:x}", lease.unsigned_abs())
 }
 
-/// The key of the place that a lease has in the queue of a lock or an election.
+/// The key that represents `lease` in the queue of the lock or election `name`.
 pub fn lock_key(name: &str, lease: i64) -> String {
     format!("{name}{}", end_of_key(lease))
 }
@@ -381,8 +381,8 @@ fn operation(operation: Operation) -> RequestOp {
     }
 }
 
-/// Waits until a key in these ranges changes after this revision. Ignores the
-/// kind of changes in `filter`. It may also return earlier.
+/// Waits until a key in these ranges changes after this revision. `filter` selects a kind
+/// of change to ignore. The function may also return without such a change.
 pub(super) async fn until_changed(
     etcd: &Etcd,
     ranges: Vec<RangeRequest>,
@@ -445,7 +445,7 @@ mod tests {
         place.turn(&Order::of(store, &place.name), store, slots)
     }
 
-    /// The number of the place that this place waits for.
+    /// The index in `places` of the place that `place` waits for.
     fn waits_for(place: &Place, places: &[Place], store: &Store) -> Option<usize> {
         match turn(place, store, 1) {
             Turn::Behind(other) => places.iter().position(|it| it.key == other[0].key()),
@@ -515,7 +515,7 @@ mod tests {
         again.revision = apply(&mut store, Change::Txn(txn)).revision;
         assert_eq!(waits_for(&again, &places, &store), Some(19));
         assert_eq!(turn(&places[0], &store, 1), Turn::Lost);
-        // The request that gives up the earlier place must not end the new place.
+        // The request that gives up the earlier place must not delete the new place.
         apply(&mut store, leave(&places[0]));
         assert_eq!(waits_for(&again, &places, &store), Some(19));
     }

@@ -1,11 +1,11 @@
-//! Rounds: clients of dui wait for a lock in several requests, and keep their
-//! place between these requests.
+//! Rounds: long polling for locks. A dui client waits for a lock with a series of requests
+//! (*rounds*), and keeps its place in the queue between them.
 //!
-//! A connection can be dead although neither side has noticed that. So such a
-//! client sends one request after another, to any node. Each request waits for
-//! some seconds. The client keeps its place until its lease ends, or until it
-//! gives up the place. Etcd's method `Lock` is different: there, a client waits
-//! in a single call, and loses its place when this call ends.
+//! A connection can be dead although neither side has noticed that. So the client sends one
+//! request after another, to any node. Each request waits for some seconds. The client
+//! keeps its place until its lease expires, or until it gives up the place. Etcd's method
+//! `Lock` is different: there, a client waits in a single call, and loses its place when
+//! this call ends.
 
 use std::time::Duration;
 
@@ -28,16 +28,16 @@ pub struct Wanted {
     /// The name of the lock or election.
     #[prost(bytes = "vec", tag = "1")]
     pub name: Vec<u8>,
-    /// The lease of the place. The place ends when this lease ends.
+    /// The lease of the place. The place is deleted together with this lease.
     #[prost(int64, tag = "2")]
     pub lease: i64,
-    /// The value that the client announces to all.
+    /// The value that the client announces to all other clients.
     #[prost(bytes = "vec", tag = "3")]
     pub value: Vec<u8>,
     /// The number of clients that may have the lock at the same time. 0 means 1.
     #[prost(uint32, tag = "4")]
     pub slots: u32,
-    /// The longest wait. With 0, the client learns at once whether it is its turn.
+    /// The maximum time to wait. With 0, the client learns at once whether it is its turn.
     #[prost(uint64, tag = "5")]
     pub wait_ms: u64,
 }
@@ -54,7 +54,8 @@ pub struct Standing {
     /// Whether the client has the lock now.
     #[prost(bool, tag = "3")]
     pub is_held: bool,
-    /// The value that the first client in the queue announces. Empty if this client has the lock.
+    /// The value that the first client in the queue announces. Empty if the requesting
+    /// client holds the lock.
     #[prost(bytes = "vec", tag = "4")]
     pub first: Vec<u8>,
 }

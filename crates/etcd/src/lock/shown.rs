@@ -1,7 +1,7 @@
-//! Shown: lists the clients that have or want locks and leaderships.
+//! Shown: lists the clients that hold a lock or a leadership, or wait for one.
 //!
-//! The place of each client is a key `NAME/LEASE` that has this lease. So the
-//! list of all leases leads to all places. This also finds the places of etcd's
+//! The place of each client is a key `NAME/LEASE` that is attached to the lease `LEASE`. So
+//! all places can be found through the list of leases. This also finds the places of etcd's
 //! own clients.
 
 use std::collections::BTreeSet;
@@ -21,8 +21,8 @@ use crate::service::{Etcd, apart};
 
 /// The method that lists all queues. Etcd does not have this method.
 pub const LIST: &str = "/dui.Lock/List";
-/// The method that shows one queue. It can wait until the queue has another
-/// first client. Etcd does not have this method.
+/// The method that shows one queue. It can wait until the first place in the queue changes.
+/// Etcd does not have this method.
 pub const LOOK: &str = "/dui.Lock/Look";
 
 /// The largest number of clients that are shown for one queue.
@@ -34,7 +34,8 @@ pub struct Looked {
     /// The name of the lock or election.
     #[prost(bytes = "vec", tag = "1")]
     pub name: Vec<u8>,
-    /// The client has seen the first place with this revision. 0 means that the queue was empty.
+    /// The `mod_revision` of the first place, as the client last saw it. 0 means that the
+    /// queue was empty.
     #[prost(int64, tag = "2")]
     pub known: i64,
     /// The longest time to wait until the first place changes.
@@ -76,7 +77,7 @@ pub struct Shown {
     /// The revision that changed the key last.
     #[prost(int64, tag = "3")]
     pub mod_revision: i64,
-    /// The lease of the place. The place ends when this lease ends.
+    /// The lease of the place. The place is deleted together with this lease.
     #[prost(int64, tag = "4")]
     pub lease: i64,
     /// The value that the client announces.

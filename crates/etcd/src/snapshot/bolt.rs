@@ -1,14 +1,14 @@
-//! Bolt: writes the format of etcd's database file, from the beginning to the end.
+//! Bolt: a sequential writer for bbolt, the format of etcd's database file.
 //!
 //! ```text
 //!   page   0, 1    2            3 …
 //!          head    free pages   the trees of the buckets · the tree of all buckets
 //! ```
 //!
-//! Each bucket is a B+ tree, and its items arrive in the order of their keys.
-//! So each page is written once, when it is full. A branch comes after the
-//! pages that it leads to. The number of the root is only known at the end, but
-//! the first page must contain it. So the caller writes the [`head`] last.
+//! Each bucket is a B+ tree, and its items arrive in the order of their keys. So each page
+//! is written once, when it is full. A branch page comes after its children. The first page
+//! must contain the id of the root page, but this id is known only at the end. So the
+//! caller writes the [`head`] last.
 //!
 //! Source: `page.go`, `node.go` and `db.go` of go.etcd.io/bbolt.
 
@@ -31,7 +31,7 @@ const LEAF: u16 = 2;
 const HEAD: u16 = 4;
 const FREE: u16 = 16;
 
-/// Creates the pages before the trees.
+/// Creates the first pages of the file: two meta pages and the list of free pages.
 pub(super) fn head(root: u64, all_pages: u64) -> Vec<u8> {
     let mut pages = Pages::default();
     // The file has two versions of the head. If a crash damages one, the other is still valid.
@@ -60,7 +60,7 @@ fn checksum(bytes: &[u8]) -> u64 {
 pub(super) struct Pages {
     /// The bytes that [`Self::take`] has not returned yet.
     bytes: Vec<u8>,
-    /// The number of the next page.
+    /// The id of the next page.
     next: u64,
 }
 
@@ -73,7 +73,7 @@ impl Pages {
         }
     }
 
-    /// Number of pages until now, including the head.
+    /// How many pages the file has so far, including the head.
     pub(super) fn count(&self) -> u64 {
         self.next
     }
@@ -87,7 +87,7 @@ impl Pages {
         mem::take(&mut self.bytes)
     }
 
-    /// Writes a page, or several pages if the body is long. Returns the number of the first one.
+    /// Writes a page, or several pages if the body is long. Returns the id of the first page.
     fn write(&mut self, kind: u16, items: usize, body: &[u8]) -> u64 {
         let number = self.next;
         let pages = (HEADER_BYTES + body.len()).div_ceil(PAGE_BYTES);
@@ -104,7 +104,7 @@ impl Pages {
     }
 }
 
-/// Writes a tree. It has one unfinished node for each level. The first one is the leaf.
+/// Writes a tree. The list holds one unfinished node for each level, and begins with the leaf.
 #[derive(Debug, Default)]
 pub(super) struct Tree(Vec<Node>);
 
@@ -134,7 +134,7 @@ impl Tree {
         self.insert(0, item, pages);
     }
 
-    /// Writes the unfinished nodes. Returns the page of the root.
+    /// Writes the unfinished nodes. Returns the id of the root page.
     pub(super) fn finish(mut self, pages: &mut Pages) -> u64 {
         if self.0.is_empty() {
             self.0.push(Node::default());
@@ -157,8 +157,8 @@ impl Tree {
         }
         let node = &mut self.0[level];
         if !node.has_room(&item) {
-            // Each branch must have at least two nodes below it. Otherwise etcd
-            // fails when it deletes from them.
+            // Each branch must have at least two children. Otherwise etcd fails when it
+            // deletes keys from these children.
             let next = match level {
                 0 => Node::default(),
                 _ => node.split_last(),
@@ -174,7 +174,7 @@ impl Tree {
 struct Item<'a> {
     key: &'a [u8],
     value: &'a [u8],
-    /// In a branch, the page of the node below. In a leaf, the kind of the value.
+    /// In a branch, the page id of the child. In a leaf, the kind of the value.
     link: u64,
 }
 
@@ -209,7 +209,7 @@ impl Node {
         Self { items, data }
     }
 
-    /// The item in the level above that leads to this node. `page` is the page of this node.
+    /// Creates the item that points from the parent to this node. `page` is this node's page id.
     fn link(&self, page: u64) -> Item<'_> {
         let first = self.items.first().map_or(0, |(key, _, _)| *key);
         Item {

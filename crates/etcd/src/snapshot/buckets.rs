@@ -1,8 +1,8 @@
-//! Buckets: the content of the database file that an etcd 3.5 with the same
-//! entries would have.
+//! Buckets: the content of the database file. It is the same as in an etcd 3.5 that has the
+//! same entries.
 //!
-//! The buckets for members, users and alarms are empty. The cluster that is
-//! restored from the file creates its own.
+//! The buckets for members, users and alarms are empty. The cluster that is restored from
+//! the file creates this data itself.
 
 use std::borrow::Cow;
 use std::iter;
@@ -32,7 +32,7 @@ pub(super) struct Buckets {
     compacted: i64,
 }
 
-/// Etcd's message `Lease`. After a restore, each lease has its whole time to live again.
+/// Etcd's message `Lease`. After a restore, each lease is reset to its full time to live.
 #[derive(Clone, PartialEq, Message)]
 struct Lease {
     #[prost(int64, tag = "1")]
@@ -46,7 +46,7 @@ type Item<'a> = (Vec<u8>, Cow<'a, [u8]>);
 
 impl Buckets {
     pub(super) fn new(store: &Store) -> Self {
-        // At the agreed time 0, no lease has ended. So this returns all of them.
+        // At the agreed time 0, no lease has expired. So this returns all of them.
         let ttl = |id| store.lease(id, 0).map(|lease| lease.ttl);
         let leases = store.leases();
         let leases = leases.filter_map(|id| Some(Lease { id, ttl: ttl(id)? }));
@@ -59,7 +59,7 @@ impl Buckets {
         }
     }
 
-    /// The items of a bucket after the first `skipped` ones, sorted by key.
+    /// The items of a bucket, sorted by key. Skips the first `skipped` items.
     pub(super) fn items(
         &self,
         bucket: &str,
@@ -73,7 +73,8 @@ impl Buckets {
         }
     }
 
-    /// The last compaction. Empty if nothing was compacted.
+    /// The items of the bucket `meta` that record the last compaction. Empty if nothing was
+    /// compacted.
     fn compaction(&self) -> Vec<Item<'_>> {
         if self.compacted <= 0 {
             return Vec::new();

@@ -1,8 +1,8 @@
-//! File: a database file of etcd with the entries of a store.
+//! File: generates an etcd database file that contains the entries of a store.
 //!
-//! The file is created in parts, so it needs little memory. The first page must
-//! contain the number of the root, which is only known at the end. So all parts
-//! are created twice. The parts of the first time are dropped.
+//! The file is generated in chunks (*parts*) to save memory. The first page must contain
+//! the id of the root page, which is known only at the end. So there are two passes, and
+//! the output of the first pass is discarded.
 
 use std::mem;
 
@@ -23,7 +23,8 @@ pub(super) struct File {
 }
 
 impl File {
-    /// Creates all parts for the first time. For a million keys, this takes seconds.
+    /// Runs the first pass, which finds the root page and the file length. For a million
+    /// keys, this takes seconds.
     pub(super) fn new(store: &Store) -> Self {
         let mut trees = Trees::new(Buckets::new(store));
         trees.by_ref().for_each(drop);
@@ -49,7 +50,7 @@ impl Iterator for File {
     }
 }
 
-/// The trees of all buckets, one after another. The last tree leads to all of them.
+/// The trees of all buckets, one after another. A final tree points to the roots of these trees.
 #[derive(Debug)]
 struct Trees {
     buckets: Buckets,

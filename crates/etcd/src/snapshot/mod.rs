@@ -25,8 +25,8 @@ use crate::service::{Etcd, apart};
 /// The number of bytes of the file in one response, as in etcd.
 const PIECE_BYTES: usize = 32 * 1_024;
 
-/// Sends the file of this node's copy in many responses. The last response has
-/// the hash of the file.
+/// Generates the file from this node's copy of the store, and sends it in many responses.
+/// The last response has the hash of the file.
 pub(crate) async fn snapshot(etcd: &Etcd, _request: Bytes) -> Result<Responses, Status> {
     let store = etcd.copy()?;
     let header = Header {
@@ -42,7 +42,7 @@ pub(crate) async fn snapshot(etcd: &Etcd, _request: Bytes) -> Result<Responses, 
     Ok(Box::pin(responses.try_flatten()))
 }
 
-/// An iterator over the responses. Each item has several of them.
+/// An iterator over the responses. Each item is a batch of responses.
 struct Sending {
     header: Header,
     file: File,

@@ -13,7 +13,7 @@ use super::bolt::{self, PAGE_BYTES, Pages, Tree};
 use super::buckets::NAMES;
 use super::*;
 
-/// A file, and the numbers of the pages that were read.
+/// A file, and the ids of the pages that were read.
 struct Reader<'a> {
     file: &'a [u8],
     read: BTreeSet<u64>,
@@ -32,7 +32,7 @@ fn numbers(bytes: &[u8], at: usize) -> [usize; 4] {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads the head. Also returns the page of the root.
+    /// Reads the head of the file. Returns the reader and the id of the root page.
     fn new(file: &'a [u8]) -> (Self, u64) {
         assert_eq!(numbers(file, 16), [0xed0c_daed, 2, PAGE_BYTES, 0]);
         let (root, free, pages) = (number(file, 32), number(file, 48), number(file, 56));
@@ -180,7 +180,7 @@ fn a_snapshot_has_all_versions_leases_and_the_compaction() {
     }
 }
 
-/// 123 items fit into a leaf. A branch can also have 123 nodes below it.
+/// 123 items fit into a leaf. A branch also has room for 123 children.
 #[test]
 fn trees_of_any_size_can_be_read() {
     for count in [0, 1, 123, 124, 15_129, 15_130, 15_252, 15_253] {

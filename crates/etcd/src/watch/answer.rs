@@ -6,7 +6,7 @@ use prost::Message;
 
 use crate::proto::etcdserverpb::WatchResponse;
 
-/// The id in a response that is about no watch, or about all watches.
+/// The watch id in a response that does not refer to one specific watch.
 const NO_WATCH: i64 = -1;
 
 /// A response to a client.
@@ -37,7 +37,7 @@ impl Answer {
         })
     }
 
-    /// Tells the client that this watch has ended, as the client has requested.
+    /// Tells the client that this watch was canceled at the client's request.
     pub(super) fn canceled(id: i64, revision: i64) -> Self {
         Self::Notice(WatchResponse {
             canceled: true,
@@ -45,8 +45,8 @@ impl Answer {
         })
     }
 
-    /// Tells the client that this watch has ended, because some of its events
-    /// were compacted. `compacted` is the first revision that can still be read.
+    /// Tells the client that this watch was canceled, because some of its events were
+    /// compacted. `compacted` is the first revision that can still be read.
     pub(super) fn compacted(id: i64, compacted: i64, revision: i64) -> Self {
         Self::Notice(WatchResponse {
             canceled: true,
@@ -55,13 +55,13 @@ impl Answer {
         })
     }
 
-    /// Tells the client that it has all events of this watch up to a revision.
-    /// `None` means all of its watches.
+    /// Tells the client that it has all events of this watch up to a revision. If `id` is
+    /// `None`, this applies to all watches of the client.
     pub(super) fn progress(id: Option<i64>, revision: i64) -> Self {
         Self::Notice(notice(id.unwrap_or(NO_WATCH), revision))
     }
 
-    /// Encodes the answer. Many events can need several responses.
+    /// Encodes the answer. A large batch of events may be split into several responses.
     pub(super) fn encode(self, header: &Header) -> Vec<Bytes> {
         match self {
             Self::Notice(mut notice) => {

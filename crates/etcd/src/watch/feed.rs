@@ -1,8 +1,8 @@
 //! Feed: passes the changes of the store to the streams of all clients.
 //!
-//! One task follows the store for all streams, as long as there is a stream. It
-//! runs on the thread that serves one of the clients. If this thread ends,
-//! another stream starts a new task.
+//! One task follows the store for all streams, as long as there is a stream. It runs on the
+//! thread that serves one of the clients. If this thread exits, another stream starts a new
+//! task.
 
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -39,7 +39,7 @@ struct State {
     streams: Option<Streams>,
     /// The cluster that the streams belong to.
     cluster: Option<ClusterId>,
-    /// The number of the last stream.
+    /// The id of the most recently opened stream.
     last: u64,
     /// Whether a task follows the store at present.
     is_followed: bool,
@@ -65,7 +65,7 @@ impl Feeds {
         }))
     }
 
-    /// Opens a stream. Its watches count for the share of `client`.
+    /// Opens a stream. Its watches count towards the memory share of `client`.
     ///
     /// # Errors
     /// [`Problem::NotLeader`]: this node has no copy.
@@ -89,7 +89,7 @@ impl Feeds {
         })
     }
 
-    /// Runs `work` on the streams. Returns an error if this stream has ended.
+    /// Runs `work` on the streams. Returns an error if this stream is closed.
     fn with<T>(&self, stream: u64, work: impl FnOnce(&mut Streams) -> T) -> Result<T, Status> {
         let mut state = self.lock();
         let streams = state.streams.as_mut();
@@ -128,7 +128,7 @@ impl Feeds {
         }
     }
 
-    /// Ends all streams.
+    /// Closes all streams.
     fn end(&self) {
         if let Some(streams) = self.lock().streams.take() {
             streams.wake();
@@ -136,7 +136,7 @@ impl Feeds {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Ignore a panic of another thread. It cannot leave a half-finished change.
+        // Ignore a poisoned lock. A panic in another thread cannot leave a half-finished change.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -168,7 +168,7 @@ impl Drop for Follower {
     }
 }
 
-/// The stream of one client. When it is dropped, its watches end.
+/// The stream of one client. When it is dropped, its watches are removed.
 pub(crate) struct Feed {
     feeds: Feeds,
     stream: u64,
@@ -176,7 +176,7 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
-    /// The number of this stream. Each stream of this node has another number.
+    /// The id of this stream. It is unique on this node.
     pub(super) fn number(&self) -> u64 {
         self.stream
     }
@@ -200,8 +200,8 @@ impl Feed {
         })
     }
 
-    /// Watches keys for this node itself. Returns `false` if the first revision
-    /// of the watch is compacted. Then there is no watch.
+    /// Adds a watch for the internal use of this node. Returns `false` if the first
+    /// revision of the watch is compacted. In that case, no watch is added.
     ///
     /// # Errors
     /// The same as [`Self::next`]. There is also an error if the watches of
@@ -232,7 +232,7 @@ impl Feed {
         }
     }
 
-    /// The answers for watches that had no event for some time.
+    /// The progress notifications for watches that had no event for some time.
     ///
     /// # Errors
     /// The same as [`Self::next`].
@@ -267,7 +267,7 @@ mod tests {
 
     const CLUSTER: ClusterId = ClusterId(7);
 
-    /// The copy of a node, and the signal for its changes.
+    /// A node's copy of the store, and a channel that signals each change of this copy.
     struct Node {
         copy: Mutex<Option<(ClusterId, Store)>>,
         changes: watch::Sender<()>,

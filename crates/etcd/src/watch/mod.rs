@@ -31,10 +31,10 @@ use crate::service::Etcd;
 pub(crate) use answer::Answer;
 pub(crate) use feed::{Feed, Feeds};
 
-/// How often a client gets a report that nothing has happened, as in etcd.
+/// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
 const REPORT_EVERY: Duration = Duration::from_secs(600);
-/// Streams that began at the same time must not report at the same time. Their
-/// reports differ by a multiple of this.
+/// Streams that began at the same time must not send progress notifications at the same
+/// time. So their intervals differ by a multiple of this duration.
 const REPORT_APART: Duration = Duration::from_secs(1);
 
 /// Serves all watches of a client.
@@ -114,7 +114,8 @@ async fn asked_for(etcd: Etcd, request: Result<Bytes, Status>) -> Result<Asked, 
     Ok(Some((request, newest)))
 }
 
-/// The revision of the leader. 0 if this node leads, or if there is no leader.
+/// Asks the leader for its current revision. Returns 0 if this node leads, or if there is
+/// no leader.
 ///
 /// This node may learn of a change later than the leader. A client can make a
 /// change, and then start a watch without a revision. This watch must not
@@ -131,8 +132,8 @@ async fn newest(etcd: &Etcd) -> i64 {
     };
     let read = read.encode_to_vec().into();
     let response = etcd.unary("/etcdserverpb.KV/Range", read).await;
-    // Every response begins with a header. `UnlockResponse` has only a header,
-    // so it can decode this one.
+    // Every response begins with a header. `UnlockResponse` has only a header, so this type
+    // can decode the header of any response.
     let response = response.and_then(decode::<UnlockResponse>);
     let header = response.ok().and_then(|response| response.header);
     header.map_or(0, |header| header.revision)

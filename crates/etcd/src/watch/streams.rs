@@ -20,24 +20,24 @@ const IS_DUPLICATE: &str = "mvcc: duplicate watch ID provided on the WatchStream
 const IS_EMPTY: &str = "mvcc: watcher range is empty";
 const IS_TOO_MUCH: &str = "etcdserver: too many requests";
 
-/// The largest memory for all watches of a node. It is enough for 200,000 short keys.
+/// The memory limit for all watches of a node. It is enough for 200,000 watches with short keys.
 const BYTES_MAX: usize = 128 << 20;
-/// A stream may use at most this many times the memory that is still free. So a
-/// single stream can use three quarters of the limit.
+/// The memory of one stream is limited to this factor times the memory that is still free.
+/// So a single stream can use three quarters of the limit.
 const SHARE: usize = 3;
-/// Memory for each watch, in addition to its keys.
+/// The memory overhead of each watch, in addition to its keys.
 const WATCH_BYTES: usize = 600;
 
-/// All streams of this node, sorted by their numbers.
+/// All streams of this node, sorted by id.
 pub(super) struct Streams {
     all: BTreeMap<u64, Stream>,
     /// The watches of all streams.
     watches: Watches,
-    /// For each watch: its stream, and its id for the client.
+    /// For each watch: its stream, and the watch id that the client sees.
     owners: BTreeMap<u64, (u64, i64)>,
     /// The state of the store that the watches have seen last.
     store: Store,
-    /// Memory for all watches. All streams of a client have one share together.
+    /// The memory that all watches use. All streams of one client count towards the same share.
     bytes: Shares,
 }
 
@@ -46,14 +46,15 @@ pub(super) struct Streams {
 struct Stream {
     /// The client whose limits apply.
     consumer: Option<Consumer>,
-    /// The watches, sorted by their ids for the client.
+    /// The watches, sorted by the watch id that the client sees.
     watches: BTreeMap<i64, Watch>,
     /// Memory for these watches.
     bytes: usize,
     next_id: i64,
     /// Watches that have something to read. The first one has waited longest.
     behind: VecDeque<i64>,
-    /// Whether the client has asked for an answer as soon as it has all events.
+    /// Whether a progress request of the client is pending. It is answered after all events
+    /// are sent.
     is_asked: bool,
     /// Wakes the task that serves the client.
     woken: Arc<Notify>,
@@ -63,9 +64,9 @@ struct Watch {
     /// The id of the watch in [`Watches`].
     id: u64,
     bytes: usize,
-    /// Whether the client wants regular reports while nothing happens.
+    /// Whether the client wants periodic progress notifications while there are no events.
     wants_progress: bool,
-    /// Whether there was no event since the last report.
+    /// Whether there was no event since the last periodic progress notification was due.
     is_quiet: bool,
 }
 
@@ -98,8 +99,8 @@ impl Streams {
 
     // --- commands ---
 
-    /// Adds a stream. Returns the signal that wakes its task when
-    /// [`Self::next`] has something for it.
+    /// Adds a stream. Returns a signal that wakes the stream's task when [`Self::next`] has
+    /// answers for the stream.
     pub(super) fn open(&mut self, stream: u64, consumer: Option<Consumer>) -> Arc<Notify> {
         let opened = Stream {
             consumer,
@@ -238,9 +239,9 @@ impl Streams {
         true
     }
 
-    /// The next answers to a client. Returns `None` if there is nothing to send
-    /// now. Then the stream is woken later. Returns an empty list if there is
-    /// more to read, but other streams come first.
+    /// The next answers to a client. Returns `None` if there is nothing to send now. Then
+    /// the stream is woken later. Returns an empty list if there is more to read, but the
+    /// caller should first let other streams run.
     pub(super) fn next(&mut self, stream: u64) -> Option<Vec<Answer>> {
         let client = self.all.get_mut(&stream)?;
         let Some(id) = client.behind.pop_front() else {
@@ -264,8 +265,8 @@ impl Streams {
         }
     }
 
-    /// The answer to a client that has asked whether it has all events. Returns
-    /// `None` if the client has not asked, or does not have all events yet.
+    /// The answer to a progress request. Returns `None` if the client has not asked, or
+    /// does not have all events yet.
     fn progress(&mut self, stream: u64) -> Option<Vec<Answer>> {
         let client = self.all.get_mut(&stream)?;
         let is_asked = mem::take(&mut client.is_asked);
@@ -274,7 +275,7 @@ impl Streams {
         knows_all.then(|| vec![Answer::progress(None, self.revision())])
     }
 
-    /// The reports for watches that had no event since the last call.
+    /// The progress notifications for watches that had no event since the last call.
     pub(super) fn report(&mut self, stream: u64) -> Vec<Answer> {
         let revision = self.revision();
         let mut answers = Vec::new();
@@ -304,7 +305,7 @@ impl Stream {
         Some(self.next_id - 1)
     }
 
-    /// Adds a watch to those that have something to read.
+    /// Adds a watch to the queue of watches that have something to read.
     fn read_later(&mut self, id: i64) {
         if self.behind.is_empty() {
             self.woken.notify_one();

@@ -1,9 +1,8 @@
 //! Alarms: while an alarm is set, the store only accepts deletions and compactions.
 //!
-//! The store itself sets the alarm of the quota. This alarm belongs to no
-//! single member. The settings decide whether it ends when there is space
-//! again. Clients can set further alarms, each for a member. Only a client can
-//! end those.
+//! The store itself sets the quota alarm. This alarm does not belong to a specific member.
+//! A setting decides whether it is cleared automatically when there is space again. Clients
+//! can set further alarms, each for one member. Only a client can clear those alarms.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -21,7 +20,7 @@ impl Store {
         self.is_full || self.alarms.len() > 0
     }
 
-    /// All alarms that are set. The alarm of the quota is shown as an alarm of `member_id`.
+    /// All alarms that are set. The quota alarm is shown as an alarm of `member_id`.
     pub fn alarms(&self, member_id: u64) -> BTreeSet<AlarmMember> {
         let of_quota = AlarmMember {
             member_id,
@@ -32,8 +31,8 @@ impl Store {
         of_clients.chain(of_quota).collect()
     }
 
-    /// Sets or ends an alarm for a client. Returns this alarm. The result is
-    /// empty if the client ends an alarm that was not set.
+    /// Sets or clears an alarm at the request of a client, and returns this alarm. The
+    /// result is empty if the client clears an alarm that was not set.
     pub(super) fn change_alarm(
         &mut self,
         request: &AlarmRequest,
@@ -56,8 +55,8 @@ impl Store {
                 if exists {
                     self.alarms.remove(place);
                 }
-                // The alarm of the quota belongs to no member. So a client ends
-                // it together with the alarm of any member.
+                // The quota alarm belongs to no member. So it is also cleared when a client
+                // clears the `NoSpace` alarm of any member.
                 if request.alarm() == AlarmType::NoSpace {
                     exists |= mem::take(&mut self.is_full);
                 }

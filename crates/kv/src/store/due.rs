@@ -1,21 +1,22 @@
-//! Due: the regular work of the leader, such as ending leases and compacting history.
+//! Due: the periodic work of the leader, such as lease expiry and history compaction.
 //!
-//! The leader proposes this work as commands. So all managers do the same, and
-//! a later version can change the rules.
+//! The leader proposes this work as commands. So all managers do the same work, and a later
+//! version of dui can change the rules.
 
 use std::time::Duration;
 
 use super::Store;
 use crate::request::{Change, CompactionRequest, LeaseIds};
 
-/// The largest number of keys that one command deletes when leases end. A
-/// single lease can have more keys.
+/// The largest number of keys that one command deletes when leases expire. The command
+/// exceeds this limit only if a single lease has more keys.
 const KEYS_MAX: usize = 1_000;
-/// The number of changes that one command visits to free their memory. This takes about 2 ms.
+/// How many compacted changes one `Sweep` command visits to free their memory. This takes
+/// about 2 ms.
 const SWEEP: u64 = 1_000;
-/// The smallest number of revisions for a compaction. Fewer revisions are not worth a log record.
+/// A compaction removes at least this many revisions. Fewer revisions are not worth a log record.
 const COMPACT_MIN: i64 = 1_000;
-/// The time between two marks. A mark stores a revision with its time.
+/// The time between two marks. A mark is a revision with its timestamp.
 const MARK_EVERY_MS: u64 = 60_000;
 /// The largest number of marks. They cover one day.
 const MARKS_MAX: usize = 1_440;
@@ -26,7 +27,7 @@ const HISTORY: u64 = 4;
 /// a quarter of the quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keep {
-    /// Keeps all changes of this duration. Default: an hour. The largest value is a day.
+    /// Keeps all changes that are younger than this. Default: one hour. Maximum: one day.
     pub age: Duration,
     /// Keeps at least this many revisions. Default: 10,000.
     pub revisions: i64,
@@ -46,7 +47,7 @@ impl Store {
     /// leader calls this again after it has applied that command, after every
     /// other change, and at [`Self::next_due_ms`].
     ///
-    /// `keep` says how much history is kept. `None` means all of it, until a
+    /// `keep` says how much history is kept. With `None`, the whole history is kept until a
     /// client compacts it.
     pub fn due(&self, now_ms: u64, keep: Option<&Keep>) -> Option<Change> {
         let ids = self.ended(now_ms);
@@ -61,8 +62,8 @@ impl Store {
         Some(Change::Compact(CompactionRequest { revision, physical }))
     }
 
-    /// The agreed time at which the leader must call [`Self::due`] again, even
-    /// if nothing changes before. Then a lease ends, or enough history is old
+    /// The agreed time at which the leader must call [`Self::due`] again, even if nothing
+    /// changes until then. At that time a lease expires, or enough revisions become old
     /// enough for a compaction.
     pub fn next_due_ms(&self, keep: Option<&Keep>) -> Option<u64> {
         let end = self.leases.ends().next().map(|(ends_ms, _)| ends_ms);
@@ -92,7 +93,8 @@ impl Store {
         }
         let since_ms = now_ms.checked_sub(keep.age.as_millis() as u64)?;
         let later = self.marks.partition_point(|(ms, _)| *ms <= since_ms);
-        // The last command counts as a mark, because no later command may come.
+        // The last command counts as a mark, because it is possible that no further command
+        // follows.
         let marked = match self.now_ms <= since_ms {
             true => now,
             false => self.marks.get(later.checked_sub(1)?)?.1,
@@ -111,7 +113,7 @@ impl Store {
         (self.revision() - keep.revisions >= least).then_some(due_ms)
     }
 
-    /// Stores the present revision with its time, if the last mark is old enough.
+    /// Stores the current revision with its timestamp, if the last mark is old enough.
     pub(super) fn mark(&mut self) {
         let (ms, revision) = self.marks.last().copied().unwrap_or_default();
         if revision == self.revision() || self.now_ms < ms + MARK_EVERY_MS {

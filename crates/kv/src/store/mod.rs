@@ -1,10 +1,10 @@
-//! Store: the agreed state of the consistent entries.
+//! Store: the replicated state of the consistent entries.
 //!
-//! It is the state machine of the managers' log. The same commands in the same
-//! order make the same store on every manager, because the store reads no
-//! clock, no random numbers and no configuration. The leader checks each
-//! request before it writes a record (see [`Change::check`]). The store does
-//! not repeat this check, so a later version can accept more requests.
+//! It is the state machine of the managers' log. The same commands in the same order make
+//! the same store on every manager, because the store reads no clock, no random numbers and
+//! no configuration. The leader checks each request before it writes a record (see
+//! [`Change::check`]). The store does not repeat this check, so a later version of dui can
+//! accept more requests.
 
 mod alarms;
 mod due;
@@ -26,19 +26,19 @@ use crate::versions::{AllVersions, Changes, KvHash, Versions};
 pub use due::Keep;
 pub use snapshot::{BadSnapshot, Loading, Snapshot};
 
-/// The quota if the settings have none.
+/// The default quota. It applies if the settings specify no quota.
 const QUOTA_BYTES: u64 = 2 << 30;
-/// The alarm of the quota ends by itself if at least 1 / `FREE` of the quota is free.
+/// The quota alarm is cleared automatically if at least 1 / `FREE` of the quota is free.
 const FREE: u64 = 16;
 /// The quota counts this many bytes for each key and lease, in addition to its own bytes.
 const ITEM_BYTES: u64 = 64;
-/// When a cluster continues from a copy, its revision grows by this number. The
-/// copy may be old, and no revision may be used twice.
+/// When a cluster is restored from a copy of the store, its revision jumps by this amount.
+/// The copy may be outdated, and a revision must never be used twice.
 const RAISE: i64 = 1 << 40;
-/// The most keys that a transaction with writes may visit. Every manager visits them
-/// when it applies the record, and does nothing else in this time.
+/// The maximum number of keys that a writing transaction may visit. Every manager visits
+/// these keys when it applies the record, and can do nothing else meanwhile.
 const VISITS_WITH_WRITES_MAX: usize = 250_000;
-/// The same limit for a transaction that only reads. It limits the memory.
+/// The same limit for a transaction that only reads. It limits the memory usage.
 const VISITS_MAX: usize = 4_000_000;
 
 /// Consistent entries with their history, and leases.
@@ -52,18 +52,18 @@ pub struct Store {
     answers: Answers,
     now_ms: u64,
     settings: Settings,
-    /// Whether the alarm of the quota is set.
+    /// Whether the quota alarm is set.
     is_full: bool,
     /// The alarms that clients have set, sorted.
     alarms: Sequence<AlarmMember>,
-    /// Some past times, each with the revision at that time.
+    /// Pairs of a timestamp in ms and the revision at that time.
     marks: Sequence<(u64, i64)>,
 }
 
 /// A lease, and how much time it has left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseLeft {
-    /// The whole seconds until the lease ends.
+    /// The seconds until the lease expires, rounded down.
     pub left: i64,
     /// The time to live, in seconds.
     pub ttl: i64,
@@ -87,7 +87,7 @@ impl Store {
         self.versions.is_swept()
     }
 
-    /// The time of the last command, for [`Clock`](crate::Clock).
+    /// The timestamp of the last command, for [`Clock`](crate::Clock).
     pub fn now_ms(&self) -> u64 {
         self.now_ms
     }
@@ -97,7 +97,7 @@ impl Store {
         self.versions.bytes()
     }
 
-    /// The largest size of all entries and leases together, in bytes.
+    /// The limit for the total size of all entries and leases, in bytes.
     pub fn quota_bytes(&self) -> u64 {
         match self.settings.quota_bytes {
             0 => QUOTA_BYTES,
@@ -126,8 +126,8 @@ impl Store {
         self.versions.read(keys, self.revision())
     }
 
-    /// The highest number of keys that the conditions and reads of a transaction visit. A
-    /// leader calls this before it runs the transaction, or writes its record.
+    /// An upper bound for the number of keys that a transaction visits in conditions and
+    /// reads. A leader calls this before it runs the transaction, or writes its record.
     ///
     /// # Errors
     /// [`Error::TooManyKeys`].
@@ -185,7 +185,8 @@ impl Store {
         self.versions.hash(revision)
     }
 
-    /// How much time a lease has left at this agreed time. `None` if the lease has ended.
+    /// How much time a lease has left at this agreed time. `None` if the lease has expired
+    /// or does not exist.
     pub fn lease(&self, id: i64, now_ms: u64) -> Option<LeaseLeft> {
         let lease = self.leases.get(id)?;
         let left_ms = lease.ends_ms.checked_sub(now_ms)?;
@@ -205,7 +206,7 @@ impl Store {
         self.versions.leased(id).map(Record::key)
     }
 
-    /// The ids of all leases. The lease that ends first comes first.
+    /// The ids of all leases. The lease that expires first comes first.
     pub fn leases(&self) -> impl Iterator<Item = i64> {
         self.leases.ends().map(|(_, id)| id)
     }
@@ -236,12 +237,12 @@ impl Store {
         result
     }
 
-    /// The store of a cluster that continues from this copy. The copy may lack
-    /// the last changes of the lost cluster. So the new revisions are above all
-    /// revisions that the lost cluster may have had, and at least `least`. All
-    /// earlier revisions are compacted. So no client can mistake old changes
-    /// for new ones. The copy may also lack renewals of leases. So each lease
-    /// has its whole time to live again.
+    /// Prepares this copy of the store for a new cluster, after the old cluster was lost.
+    /// The copy may lack the last changes of the old cluster. So the revision jumps above
+    /// every revision that the old cluster may have reached, and at least to `least`. All
+    /// earlier revisions are compacted. So no client can mistake old changes for new ones.
+    /// The copy may also lack lease renewals. So every lease is reset to its full time to
+    /// live.
     #[must_use]
     pub fn continued(mut self, least: i64) -> Self {
         self.leases = self.leases.renewed(self.now_ms);
@@ -309,8 +310,8 @@ impl Store {
         Ok(self.respond(body))
     }
 
-    /// Applies a change, if no earlier request with the same id was done. A
-    /// refused request has changed nothing, so a client may try it again.
+    /// Applies a change, unless a request with the same id was already applied. A refused
+    /// request has changed nothing, so a client may try it again.
     fn once(&mut self, Once { id, change }: &Once) -> Result<Response, Error> {
         if let Some(answer) = self.answers.get(*id) {
             return answer;
@@ -323,7 +324,7 @@ impl Store {
         Ok(response)
     }
 
-    /// Refuses a write of this size if an alarm is set or the quota is too small.
+    /// Refuses a write of this size if an alarm is set or if the write would exceed the quota.
     fn admit(&mut self, bytes: u64) -> Result<(), Error> {
         if bytes == 0 {
             return Ok(());
@@ -340,7 +341,7 @@ impl Store {
         self.bytes() + self.leases.all().len() as u64 * ITEM_BYTES
     }
 
-    /// Ends a lease. Deletes all of its keys in one revision.
+    /// Revokes a lease. Deletes all of its keys in one revision.
     fn revoke(&mut self, id: i64) -> bool {
         let keys: Vec<Record> = self.versions.leased(id).cloned().collect();
         for record in &keys {

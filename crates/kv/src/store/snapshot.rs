@@ -1,9 +1,9 @@
-//! Snapshot: a store in parts, for a file or another manager.
+//! Snapshot: serializes a store in chunks (*parts*), to save it or to send it to another manager.
 //!
-//! The parts are made one by one from a clone of the store, while writes
-//! continue. Each part has the number of items before it. So an interrupted
-//! transfer can continue at [`Loading::place`]. The receiver also notices a
-//! part that it already has.
+//! The parts are made one by one from a clone of the store, while writes continue. Each
+//! part contains its offset, which is the count of all items in earlier parts. So an
+//! interrupted transfer can continue at [`Loading::place`]. The receiver also detects
+//! duplicate parts.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::request::{AlarmMember, Settings};
 use crate::sequence::Sequence;
 use crate::versions::{Counts, Versions};
 
-/// When a part has this many bytes, it gets no further item.
+/// When a part reaches this size, no further item is added to it.
 const PART_BYTES: usize = 256 * 1_024;
 
 /// An iterator over the parts of a store.
@@ -59,7 +59,7 @@ struct Part {
     older: Vec<Bytes>,
     #[prost(message, repeated, tag = "5")]
     leases: Vec<Lease>,
-    /// Responses to requests that clients may send again, sorted by series.
+    /// Cached responses for requests that clients may retry, sorted by series.
     #[prost(message, repeated, tag = "6")]
     answers: Vec<Answer>,
 }
@@ -82,10 +82,10 @@ struct Head {
     now_ms: u64,
     #[prost(message, required, tag = "4")]
     settings: Settings,
-    /// Whether the alarm of the quota is set.
+    /// Whether the quota alarm is set.
     #[prost(bool, tag = "5")]
     is_full: bool,
-    /// Some past times. `marks` has the revision at each of these times.
+    /// Timestamps in ms. `marks[i]` is the revision at the time `marks_ms[i]`.
     #[prost(uint64, repeated, tag = "6")]
     marks_ms: Vec<u64>,
     #[prost(int64, repeated, tag = "7")]
@@ -166,9 +166,10 @@ fn records(list: &Sequence<Record>, sent: &mut usize, room: &mut usize) -> Vec<B
         .collect()
 }
 
-/// The next items of this list that fit into the part. `sent` is the number of
-/// items that were already sent from this list and the later lists. This
-/// function subtracts the items of this list.
+/// Returns the next items of `list` that fit into the part. `sent` counts the items that
+/// were already sent, from the start of this list. It can exceed the length of the list.
+/// This function subtracts that length from `sent`, so that `sent` is ready for the next
+/// list.
 fn items<T: Clone>(
     list: &Sequence<T>,
     sent: &mut usize,
@@ -188,7 +189,7 @@ fn items<T: Clone>(
 }
 
 impl Loading {
-    /// Number of items that were read. The next part must begin at this place.
+    /// Number of items that were read. The next part must begin at this offset.
     pub fn place(&self) -> u64 {
         self.place
     }
@@ -250,7 +251,8 @@ impl Loading {
     }
 }
 
-/// Adds records to a list. They must be sorted by key, and by place if `order` returns one.
+/// Adds records to a list. The records must be sorted by key. If `order` also returns a
+/// `Place`, records with the same key must be sorted by it.
 fn add_all(
     list: &mut Vec<Record>,
     records: &[Bytes],

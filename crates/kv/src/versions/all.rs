@@ -30,7 +30,7 @@ impl Versions {
 }
 
 impl AllVersions {
-    /// The versions after the first `skipped` ones.
+    /// Iterates over the versions, and skips the first `skipped` versions.
     pub fn iter_from(&self, skipped: usize) -> impl Iterator<Item = &Record> {
         let early = self.early.get(skipped..).unwrap_or_default();
         let skipped = skipped.saturating_sub(self.early.len());

@@ -42,8 +42,8 @@ impl Versions {
     /// compacted changes that are still in memory, because a change can be
     /// compacted directly after it was made.
     ///
-    /// Each call visits a limited number of changes, unless a single revision
-    /// has more. So a call is short, even if ten thousand watches start again.
+    /// Each call visits a limited number of changes, unless a single revision has more. So
+    /// a call is short, even if ten thousand watches restart.
     pub(crate) fn next_changes<'a>(
         &'a self,
         keys: Keys<'a>,
@@ -69,13 +69,13 @@ impl Versions {
         Ok((changes, last))
     }
 
-    /// The changes of these keys, from these places of the history.
+    /// The changes of these keys within the index range `places` of the history.
     fn changes_at<'a>(&'a self, places: ops::Range<usize>, keys: Keys<'a>) -> Changes<'a> {
         let history = self.history.iter_from(places.start).take(places.len());
         Changes(Source::History(history, keys))
     }
 
-    /// The versions at these places of `current` and `older`, sorted by
+    /// The versions in the index ranges `now` of `current` and `old` of `older`, sorted by
     /// revision. Versions before the revision `from` are omitted.
     fn changes_among(
         &self,

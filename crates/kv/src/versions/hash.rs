@@ -28,9 +28,8 @@ impl Versions {
             ..=0 => self.revision(),
             revision => revision,
         };
-        // Two managers may have freed different parts of the compacted
-        // revisions. So free the rest in this copy. Then equal managers have
-        // equal hashes.
+        // Two managers may have freed different parts of the compacted revisions. So free
+        // the rest in this copy. Then managers with the same history compute the same hash.
         let mut swept = self.clone();
         swept.sweep(u64::MAX);
         let has_keys = swept.count(Keys::ALL, revision) > 0;

@@ -38,9 +38,9 @@ pub(crate) struct Versions {
     /// Number of changes in the current transaction.
     changes: u64,
     compacted: i64,
-    /// The number of changes at the beginning of `history` that the sweep has
-    /// visited but not removed. A watch may begin at the compacted revision, so
-    /// they must stay.
+    /// The number of changes at the beginning of `history` that the sweep has visited but
+    /// not removed. A watch may begin at the compacted revision, so these changes must
+    /// stay.
     swept: usize,
     /// The last revision whose changes were removed from `history`.
     removed: i64,
@@ -104,7 +104,7 @@ impl Versions {
         all.take_while(move |record| record.fields().lease == lease)
     }
 
-    /// The place of a key in `current`, and whether the key exists.
+    /// The index of a key in `current`, and whether the key exists.
     fn find(&self, key: &[u8]) -> (usize, bool) {
         let place = self.current.partition_point(|record| record.key() < key);
         let found = self.current.get(place);
@@ -174,13 +174,13 @@ impl Versions {
         self.changes = 0;
     }
 
-    /// Continues at a higher revision. All earlier revisions are compacted.
+    /// Jumps to a higher revision. All earlier revisions are compacted.
     pub(crate) fn raise(&mut self, revision: i64) {
         self.committed = revision;
         self.compacted = revision;
         self.swept = 0;
-        // This tells watches that changes are missing. The copy may lack
-        // changes that the watches have already reported.
+        // This makes existing watches fail with `Compacted`. The restored store may lack
+        // changes that these watches have already reported.
         self.removed = revision - 1;
     }
 

@@ -63,8 +63,9 @@ impl Versions {
         }
     }
 
-    /// The highest number of versions that [`Self::range`] visits for this request, if
-    /// `added` more keys are in the range by then. This itself visits none.
+    /// An upper bound for the number of versions that [`Self::range`] visits for this
+    /// request. It assumes that `added` new keys are written to the range first. This
+    /// function does not visit the versions.
     pub(crate) fn visits(&self, request: &RangeRequest, added: usize) -> usize {
         let keys = Keys::new(&request.key, &request.range_end);
         if matches!(keys, Keys::One(_)) {
@@ -82,7 +83,7 @@ impl Versions {
         }
     }
 
-    /// The keys in their state at a revision, sorted.
+    /// The versions of these keys at the given revision, sorted by key.
     pub(crate) fn read<'a>(&'a self, keys: Keys<'a>, revision: i64) -> Read<'a> {
         let range = self.places(keys);
         let now = self.current.iter_from(range.start).take(range.len());
@@ -104,7 +105,7 @@ impl Versions {
             .filter(|record| !record.is_deletion())
     }
 
-    /// The newest version of a key in `older`, without the versions after this revision.
+    /// The newest version of a key in `older` that was written at or before this revision.
     fn older_at(&self, key: &[u8], revision: i64) -> Option<&Record> {
         let behind = self.older.partition_point(|record| {
             let fields = record.fields();
@@ -136,7 +137,7 @@ impl Versions {
         (now as i64 - more.sum::<i64>()) as usize
     }
 
-    /// The places of these keys in `current`.
+    /// The index range of these keys in `current`.
     pub(crate) fn places(&self, keys: Keys<'_>) -> ops::Range<usize> {
         match keys {
             Keys::One(key) => {
@@ -147,30 +148,29 @@ impl Versions {
         }
     }
 
-    /// The place in `history` of the first change with this revision or a higher one.
+    /// The index in `history` of the first change with this revision or a higher one.
     pub(super) fn since(&self, revision: i64) -> usize {
         self.history
             .partition_point(|record| record.mod_revision() < revision)
     }
 }
 
-/// The places of these keys in a list that is sorted by key.
+/// The index range of these keys in a list that is sorted by key.
 pub(super) fn places(list: &Sequence<Record>, keys: Keys<'_>) -> ops::Range<usize> {
     let start = list.partition_point(|record| record.key() < keys.first());
     let end = list.partition_point(|record| !keys.end_before(record.key()));
     start..end.max(start)
 }
 
-/// An iterator over keys in their state at a revision.
+/// An iterator over the versions that some keys had at a given revision.
 pub(crate) struct Read<'a> {
     versions: &'a Versions,
     keys: Keys<'a>,
     revision: i64,
     /// The versions that are current now.
     now: Peekable<Take<Iter<'a, Record>>>,
-    /// The place in `older` of the next key that may have changed since the
-    /// revision. `None` if the newest revision is read. Then no older versions
-    /// are needed.
+    /// The index in `older` of the next key that may have changed since the revision.
+    /// `None` if the newest revision is read. Then no older versions are needed.
     older: Option<usize>,
 }
 
@@ -205,8 +205,9 @@ fn is_sorted_by_key(request: &RangeRequest) -> bool {
     request.sort_target() == SortTarget::Key && request.sort_order() != SortOrder::Descend
 }
 
-/// Moves the first `limit` records of the requested order to the beginning, in that order.
-/// Each client of a lock asks for the oldest key of the queue, so the others stay unsorted.
+/// Sorts partially: afterwards, `kvs` begins with the first `limit` records in the
+/// requested order. The other records stay unsorted. This matters for locks, because each
+/// client of a lock requests only the oldest key of the queue.
 fn sort_first(kvs: &mut [Record], limit: usize, request: &RangeRequest) {
     if is_sorted_by_key(request) {
         return;

@@ -1,6 +1,6 @@
-//! Restore: creates all versions from the parts of a snapshot.
+//! Restore: rebuilds all versions from the parts of a snapshot.
 //!
-//! A snapshot has each record only once, sorted by key. This builds the other
+//! A snapshot has each record only once, sorted by key. This module builds the other
 //! indexes from these records.
 
 use prost::Message;
@@ -9,7 +9,7 @@ use super::Versions;
 use crate::record::Record;
 use crate::sequence::Sequence;
 
-/// The numbers that a snapshot has in addition to the records.
+/// The revisions and counters that a snapshot stores in addition to the records.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Counts {
     #[prost(int64, tag = "1")]
@@ -29,7 +29,7 @@ pub(crate) struct Counts {
 }
 
 impl Versions {
-    /// The numbers that a snapshot has in addition to the records.
+    /// The revisions and counters that a snapshot stores in addition to the records.
     pub(crate) fn counts(&self) -> Counts {
         let first = self.history.get(0);
         Counts {
@@ -47,7 +47,7 @@ impl Versions {
         [&self.current, &self.older]
     }
 
-    /// Creates all versions. Returns `None` if the records do not belong together.
+    /// Creates all versions. Returns `None` if the records do not match `counts`.
     pub(crate) fn restore(
         counts: Counts,
         current: Vec<Record>,

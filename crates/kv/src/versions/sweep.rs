@@ -1,11 +1,10 @@
 //! Sweep: compacts old revisions at once, and frees their memory step by step.
 //!
-//! A compaction only sets the first revision that can still be read.
-//! Afterwards, a sweep visits each change before this revision once. It removes
-//! the version that this change has replaced. A million changes take seconds,
-//! so the leader distributes the work over many log records. With the same
-//! record, all managers remove the same versions. That is necessary because the
-//! quota counts all remaining versions.
+//! A compaction only sets the first revision that can still be read. Afterwards, a sweep
+//! visits each change before this revision once. It removes the version that this change
+//! has replaced. A million changes take seconds, so the leader distributes the work over
+//! many log records. All managers remove the same versions when they apply such a record.
+//! That is necessary because the quota counts all remaining versions.
 
 use super::Versions;
 use crate::error::Error;
@@ -65,7 +64,7 @@ impl Versions {
         }
     }
 
-    /// The place of a change in `older`. If it is not there, the place that it would have.
+    /// The index of a change in `older`. If the change is not there, returns its insertion point.
     fn place_of_old(&self, change: &Record) -> usize {
         let sought = (change.key(), change.place());
         self.older

@@ -1,10 +1,10 @@
 //! Index: finds all watches of a key.
 //!
-//! Each watch has a range of keys. A single key is a range, too. The index is a
-//! search tree, sorted by the first key of each range. Each node stores the
-//! last end of all ranges below it. So a search can skip all nodes whose ranges
-//! end before the key. Random priorities keep the tree balanced for any order
-//! of watches (a treap: Seidel and Aragon, Algorithmica 1996).
+//! Each watch has a range of keys. A single key is a range, too. The index is a search
+//! tree, sorted by the first key of each range. Each node stores the highest range end in
+//! its subtree. So a search can skip a subtree if all its ranges end before the key. Random
+//! priorities keep the tree balanced for any order of watches (a treap: Seidel and Aragon,
+//! Algorithmica 1996).
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ struct Node {
     id: u64,
     end: End,
     priority: u64,
-    /// The last end of all ranges in this node and below it.
+    /// The highest range end in the subtree of this node.
     last_end: End,
     left: Tree,
     right: Tree,
@@ -96,7 +96,7 @@ impl Index {
         found
     }
 
-    /// The next random number, by SplitMix64.
+    /// Generates the next random number with SplitMix64.
     fn priority(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.random;
@@ -119,7 +119,7 @@ fn find(tree: Option<&Node>, key: &[u8], found: &mut Vec<u64>) {
     }
 }
 
-/// Splits a tree into the nodes before this place, and all others.
+/// Splits a tree in two: the nodes that sort before `place`, and the remaining nodes.
 fn split(tree: Tree, place: (&[u8], u64)) -> (Tree, Tree) {
     let Some(mut node) = tree else {
         return (None, None);

@@ -1,12 +1,12 @@
 //! Watch: sends each client every change of its keys once and in order.
 //!
-//! A watch is a position in the history, not a queue. So a slow client needs no
-//! memory. When the client reads again, the watch continues at its position, if
-//! the history still has it. After each batch of commands, only the watches of
-//! changed keys have something to read. The other watches cost no time.
+//! A watch is a position in the history, not a queue. So a slow client needs no memory.
+//! When the client reads again, the watch continues at its position, unless that position
+//! was compacted. After each batch of commands, only the watches of changed keys have
+//! something to read. The other watches cost no time.
 //!
-//! The watches are not a part of the agreed state. Each manager has the watches
-//! of its own clients.
+//! The watches are not part of the replicated state. Each manager has the watches of its
+//! own clients.
 
 mod index;
 
@@ -22,7 +22,7 @@ use crate::request::{FilterType, WatchCreateRequest};
 use crate::response::{Header, bytes_field, number_field};
 use crate::store::Store;
 
-/// When a response has this many bytes of events, it gets no further revision.
+/// When the events in a response reach this size, no further revision is added to it.
 const READ_BYTES: usize = 1 << 20;
 /// If a response has more bytes than this and the client accepts fragments, the
 /// response is sent in fragments.
@@ -43,8 +43,8 @@ struct Watch {
     request: WatchCreateRequest,
     /// The first revision that the watch has not read.
     next: i64,
-    /// Whether the watch may have something to read. If not, no change since
-    /// `next` was an event for it.
+    /// Whether the watch may have something to read. If `false`, no change since revision
+    /// `next` has matched this watch.
     is_behind: bool,
 }
 
@@ -62,8 +62,8 @@ impl Watch {
         !self.request.filters().any(|unwanted| unwanted == kind())
     }
 
-    /// Called when the keys of the watch may have changed at this revision.
-    /// Returns whether the watch had nothing to read before.
+    /// Called when the keys of the watch may have changed at this revision. Returns `true`
+    /// if the watch was idle and now has something to read.
     fn wake(&mut self, revision: i64) -> bool {
         if self.is_behind || revision < self.next {
             return false;
@@ -81,7 +81,7 @@ pub struct Events {
     pub revision: i64,
     /// The events in their order. A revision is never split between two reads.
     pub events: Vec<Event>,
-    /// Whether the client accepts several responses for these events.
+    /// Whether these events may be split into several responses (fragments).
     pub in_fragments: bool,
 }
 
@@ -137,7 +137,8 @@ impl Watches {
         if request.key.is_empty() {
             request.key.push(0);
         }
-        // Each change is compared with the filters. A client can repeat them very often.
+        // Remove duplicate filters. A client can send very many of them, and each change is
+        // compared with every filter.
         let filters: BTreeSet<FilterType> = request.filters().collect();
         request.filters = filters.into_iter().map(i32::from).collect();
         let next = if start == 0 {
@@ -164,8 +165,8 @@ impl Watches {
         }
     }
 
-    /// Call this when the store has changed. Returns the watches that now have
-    /// something to read and had nothing before.
+    /// Call this when the store has changed. Returns the ids of the watches that were idle
+    /// and now have something to read.
     pub fn update(&mut self, store: &Store) -> Vec<u64> {
         let from = self.seen + 1;
         self.seen = store.revision();
@@ -203,8 +204,8 @@ impl Watches {
     /// to the client.
     ///
     /// # Errors
-    /// [`Error::Compacted`]: the client was too slow, and some of its events
-    /// were compacted. The watch has ended, so remove it.
+    /// [`Error::Compacted`]: the client was too slow, and some of its events were
+    /// compacted. The watch cannot continue, so the caller must remove it.
     pub fn read(&mut self, id: u64, store: &Store) -> Result<Option<Events>, Error> {
         let watch = self.all.get_mut(&id);
         let Some(watch) = watch.filter(|watch| watch.is_behind) else {

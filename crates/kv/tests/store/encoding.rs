@@ -296,7 +296,8 @@ fn a_large_revision_comes_in_fragments_to_those_that_take_them() {
     let puts = ["a1", "a2", "a3"].map(|key| RequestOp {
         request: Some(Operation::Put(put(key, &large))),
     });
-    // A client cannot send so much in one request. But a lease can end with so many keys.
+    // A client cannot send so much in one request. But the expiry of a lease can delete
+    // this much data in one revision.
     let txn = TxnRequest {
         success: puts.into(),
         ..TxnRequest::default()

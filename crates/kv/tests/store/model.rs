@@ -103,7 +103,7 @@ pub(crate) struct Model {
     states: Vec<State>,
     pub(crate) changes: Vec<Changed>,
     pub(crate) compacted: i64,
-    /// For each lease: its time to live in seconds, and its end in ms.
+    /// For each lease: its time to live in seconds, and its expiry time in ms.
     leases: BTreeMap<i64, (i64, u64)>,
     now_ms: u64,
 }
@@ -191,13 +191,13 @@ impl Model {
         Ok((self.revision(), answer))
     }
 
-    /// Whether a lease has ended, or does not exist.
+    /// Whether a lease has expired, or does not exist.
     fn is_over(&self, id: i64) -> bool {
         let lease = self.leases.get(&id);
         lease.is_none_or(|(_, end_ms)| *end_ms <= self.now_ms)
     }
 
-    /// Gives a lease its whole time to live again. Returns this time.
+    /// Resets a lease to its full time to live, and returns that time to live.
     fn renew(&mut self, id: i64) -> i64 {
         let (ttl, end_ms) = self.leases.get_mut(&id).unwrap();
         *end_ms = self.now_ms + *ttl as u64 * 1_000;

@@ -1,4 +1,4 @@
-//! Once: if a client sends a request again, the store does not do it again.
+//! Once: if a client sends a request again, the store does not apply it a second time.
 
 use dui_kv::{
     BadRequestId, Body, Change, Command, Error, Header, LeaseGrantRequest, Loading, Operation,

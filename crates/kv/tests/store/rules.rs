@@ -1,5 +1,5 @@
-//! Rules: tests of the quota, leases, automatic compaction, hashes, and
-//! clusters that continue from a copy.
+//! Rules: tests of the quota, leases, automatic compaction, hashes, and clusters that are
+//! restored from a copy of the store.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -95,7 +95,7 @@ fn a_full_store_admits_deletions_and_compactions_and_recovers_by_itself() {
     }
 }
 
-/// Sets or ends the alarm of a member. Returns the members in the response.
+/// Sets or clears the alarm of a member. Returns the members in the response.
 fn alarm(store: &mut Store, action: AlarmAction, member_id: u64) -> Vec<u64> {
     let request = AlarmRequest {
         action: action.into(),
@@ -194,7 +194,7 @@ fn a_lease_ends_at_its_time_and_takes_its_keys_in_one_revision() {
         (Some(11_000), None)
     );
 
-    // A client renews the lease while the leader proposes to end it.
+    // A client renews the lease while the leader proposes its expiry.
     let expire = store.due(11_000, None).unwrap();
     assert_eq!(expire, Change::Expire(LeaseIds { ids: vec![7] }));
     let renew = Change::KeepAlive(LeaseIds { ids: vec![7, 9] });
@@ -208,8 +208,8 @@ fn a_lease_ends_at_its_time_and_takes_its_keys_in_one_revision() {
         (revision, left(9))
     );
 
-    // The renewal is late because the disks were slow. The lease still has its
-    // keys, so it continues.
+    // The renewal is late because the disks were slow. The lease still has its keys, so the
+    // renewal succeeds.
     assert_eq!(store.lease(7, 20_999), None);
     let late = apply(&mut store, 20_999, renew);
     assert_eq!(late.body, Body::Leases(renewed.into()));
@@ -362,8 +362,8 @@ fn a_hundred_thousand_leases_end_in_small_steps_and_one_of_a_century_stays() {
     assert_eq!(store.lease(1, MINUTE_MS).unwrap().left, CENTURY_S - 60);
 }
 
-/// The expected numbers come from another program. That program also computes
-/// the numbers in the tests of etcd.
+/// The expected hashes were computed by a separate program. That program also reproduces
+/// the hashes in etcd's own tests.
 #[test]
 fn the_hash_is_that_of_etcd() {
     let mut store = Store::default();

@@ -1,4 +1,4 @@
-//! Watches: compares their events with a list of all changes.
+//! Watches: tests that compare the events of watches with a list of all changes.
 
 use dui_kv::{
     Change, Command, Error, Event, FilterType, PutRequest, Store, WatchCreateRequest, Watches,

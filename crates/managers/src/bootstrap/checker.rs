@@ -1,8 +1,8 @@
-//! Checker: tries every order of events for managers that bootstrap a cluster,
+//! Checker: a model checker for the bootstrap. It tries every order of events,
 //! within limits.
 //!
-//! It searches the states of the [`model`], breadth first. In no state may two
-//! clusters exist, or a manager belong to two clusters. From each state there must
+//! It searches the states of the [`model`], breadth first. No state may contain two
+//! clusters, or a manager that belongs to two clusters. From each state there must
 //! be a path to a settled state, in which no manager holds an undecided proposal.
 //! This path must not contain another crash.
 
@@ -20,10 +20,10 @@ use model::{Bounds, State, Step, Without};
 #[derive(Debug)]
 struct Report {
     states: usize,
-    /// The numbers of states with a created cluster, and with an abandoned one.
+    /// How many states have a created cluster, and how many have an abandoned proposal.
     created: usize,
     abandoned: usize,
-    /// The mistake that was found, and the steps that led to it.
+    /// The violation that was found, and the steps that led to it.
     wrong: Option<String>,
 }
 
@@ -113,7 +113,7 @@ fn print(state: &State) -> u128 {
     half(0) << 64 | half(1)
 }
 
-/// Checked with every change. These limits allow fewer than 2n ids. With 2n ids or
+/// The limits for every test run. They allow fewer than 2n ids. With 2n ids or
 /// more, two groups of managers that never saw each other could create two
 /// clusters.
 const SMALL: [Bounds; 5] = [

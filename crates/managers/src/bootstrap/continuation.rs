@@ -30,8 +30,8 @@ fn one_write_moves_a_manager_from_the_old_cluster_to_the_new_one() {
     assert_eq!(ann.record().member, Some(NEW));
     assert_eq!(ann.record().slot, None);
     assert!(ann.record().abandoned.contains(&old));
-    // Bo still asks about the old proposal. The answer from Ann's record releases
-    // Bo.
+    // Bo still asks about the old proposal. Ann answers that it was abandoned, so
+    // Bo can give it up.
     let answers = ann.handle(BO, &proposal(), Message::Query, true);
     let message = Message::Decided(Decision::Abandoned);
     assert_eq!(answers, [send(BO, &proposal(), message)]);

@@ -36,7 +36,7 @@ use crate::bugs::{Bug, Bugs};
 use crate::ids::ClusterId;
 
 /// How many vetoes a manager can write to its record. After that, it answers
-/// "pending" to further proposals. Normally there are only a few vetoes.
+/// further proposals with "pending". Normally there are only a few vetoes.
 const VETOED_MAX: usize = 1_024;
 
 /// A proposal that certain managers create a cluster together.
@@ -79,7 +79,7 @@ pub enum Message {
     /// The sender holds the proposal. If the sender is the proposer, all managers
     /// of the proposal hold it.
     Accepted,
-    /// The sender holds the proposal, and asks what has become of it.
+    /// The sender holds the proposal, and asks for its status.
     Query,
     /// The proposer is still collecting acceptances.
     Pending,
@@ -125,8 +125,8 @@ pub struct Bootstrap {
     id: NodeId,
     record: Record,
     current: Option<Current>,
-    /// Whether the proposer has accepted the held proposal. If so, all managers
-    /// have.
+    /// Whether the proposer has accepted the proposal that this manager holds. This
+    /// proves that all managers have accepted it.
     proven: bool,
     bugs: Bugs,
 }
@@ -246,14 +246,14 @@ impl Bootstrap {
     }
 
     /// Gives up this manager's own proposal, unless this manager has accepted it. A
-    /// proposal that was given up is never used again. If other managers hold it,
-    /// they ask about it, and the answer releases them.
+    /// proposal that was given up is never used again. If other managers hold the
+    /// proposal, they ask about it and get a veto. Then they give it up, too.
     pub fn abort(&mut self) {
         self.current = None;
     }
 
-    /// Asks all other managers of the held proposal for its state. The caller
-    /// repeats this every second.
+    /// Asks the other managers of the held proposal for the status of this
+    /// proposal. The caller repeats this every second.
     pub fn ask(&self) -> Vec<Output> {
         let Some(proposal) = &self.record.slot else {
             return Vec::new();
@@ -276,10 +276,10 @@ impl Bootstrap {
         vec![Output::Write, Output::Serve(cluster)]
     }
 
-    /// Creates `cluster` alone, because an operator wants it. If this manager
-    /// belongs to a cluster, that cluster is lost, and the new one continues it.
-    /// Does nothing while this manager holds a proposal: the proposal must be
-    /// decided first.
+    /// Creates `cluster` with this manager as its only member, at an operator's
+    /// request. If this manager belongs to a cluster, that cluster is lost, and the
+    /// new cluster continues it. Does nothing while this manager holds a proposal:
+    /// the proposal must be decided first.
     pub fn continue_as(&mut self, cluster: ClusterId) -> Vec<Output> {
         if self.record.slot.is_some() && self.record.member.is_none() {
             return Vec::new();
@@ -363,15 +363,15 @@ impl Bootstrap {
         if proposal.proposer() == self.id || !self.is_fresh() || refused {
             return false;
         }
-        // A manager that holds a proposal no longer collects acceptances for its
-        // own one.
+        // A manager that holds a proposal stops collecting acceptances for its own
+        // proposal.
         self.current = None;
         self.take(proposal.clone(), outputs);
         true
     }
 
-    /// Accepts the proposer's own proposal. All others have accepted before, so
-    /// this acceptance proves that all have.
+    /// Called on the proposer: accepts its own proposal when all other managers have
+    /// accepted it. So the proposer's acceptance proves that all managers have accepted.
     fn accept_last(&mut self, outputs: &mut Vec<Output>) {
         let Some(current) = &self.current else {
             return;
@@ -410,8 +410,8 @@ impl Bootstrap {
         }
     }
 
-    /// Answers a query. The answer releases the sender, or shows that the sender
-    /// still has to wait.
+    /// Answers a query. The answer shows whether the sender can stop waiting for
+    /// the proposal.
     fn answer(
         &mut self,
         proposal: &Proposal,

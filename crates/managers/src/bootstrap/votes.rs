@@ -1,10 +1,10 @@
-//! Votes: why an answer counts for the manager that gave it, and not for its
-//! address.
+//! Votes: tests that show why a vote must be counted by the id of the voter, and
+//! not by its address.
 //!
 //! Managers may restart with swapped addresses. A candidate then still sends its
-//! requests to the old addresses. Suppose that it counted each answer for the
-//! manager that it wanted to ask. Then it could count one vote twice, or even its
-//! own vote. So one term could have two leaders. The tests try every order of
+//! requests to the old addresses. Suppose that the candidate attributed each answer
+//! to the manager that it meant to ask. Then it could count one vote twice, even
+//! its own vote. So one term could have two leaders. The tests try every order of
 //! requests.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};

@@ -1,4 +1,4 @@
-//! Copies: how long the logs of a cluster's remaining managers are.
+//! Copies: compares the logs of a cluster's remaining managers, to find the longest log.
 //!
 //! Each manager reports the end of its log.
 

@@ -1,18 +1,18 @@
-//! Last copy: when one manager alone continues a cluster that has lost its
+//! Last copy: decides when a single manager continues a cluster that has lost its
 //! majority.
 //!
-//! This concerns clusters on loopback that have their data only in memory. If the
-//! processes of most voters have ended, the majority is lost for good: their data
-//! are gone, and their ids never come back. There are no partitions on loopback, so
-//! an operator could not find out more than the managers. Therefore the remaining
-//! manager with the longest log creates a new cluster from this log. The other
-//! managers learn which cluster the new one continues, and join the new one.
+//! This concerns clusters on loopback that have their data only in memory. If the processes
+//! of most voters have exited, the majority is lost permanently: their data is gone, and
+//! their ids never come back. There are no partitions on loopback, so an operator could not
+//! find out more than the managers. Therefore the remaining manager with the longest log
+//! creates a new cluster from this log. The other managers learn that the new cluster
+//! continues their old cluster, and they join it.
 //!
-//! The log of a manager might not contain the newest voters. The voters that it names
-//! have ended, but newer voters may be alive. So the manager asks all remaining
+//! The log of a manager might not contain the newest voters. The voters in this log
+//! may have exited while newer voters are alive. So the manager asks all remaining
 //! managers where their logs end. Only the manager with the longest log continues
 //! the cluster. If the answers change, two managers may both find that their log is
-//! the longest. Then the kernel allows only one of them to continue (see
+//! the longest. Then a kernel lock allows only one of them to continue (see
 //! [`JoinAction::ContinueAlone`]).
 //!
 //! ```text
@@ -41,7 +41,7 @@ impl Join {
             self.copies.clear();
             return None;
         }
-        // Another manager may have continued the cluster, and may have ended after
+        // Another manager may have continued the cluster, and may have exited after
         // that.
         let other = observed.news.as_ref();
         let other = other.filter(|news| news.cluster_id != own.0 && !self.is_over(news, observed));
@@ -59,10 +59,10 @@ impl Join {
         Some(vec![next, JoinAction::WakeIn(CHECK_AGAIN)])
     }
 
-    /// Whether most voters of this manager's cluster have ended, according to the
+    /// Whether most voters of this manager's cluster have exited, according to the
     /// log and the news. This can only be known on loopback, for managers without a
-    /// data directory. Elsewhere, a voter may be cut off and work with others, or
-    /// come back with its data.
+    /// data directory. In other setups, a missing voter may be cut off and still
+    /// work with other voters, or it may come back with its data.
     fn has_lost_its_majority(
         &self,
         own: ClusterId,
@@ -86,8 +86,8 @@ impl Join {
         !disks && !works && !raft.can_decide(left)
     }
 
-    /// All other managers that have not ended, ascending. Each of them may have a
-    /// longer log.
+    /// All other managers whose processes are not known to have exited, in
+    /// ascending order. Each of them may have a longer log.
     fn managers_left(&self, observed: &Observed) -> Vec<NodeId> {
         let managers = observed.members.iter().filter(|member| {
             let other = member.role == Role::Manager && member.id != self.setup.me;

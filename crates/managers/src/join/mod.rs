@@ -1,12 +1,12 @@
-//! Join: decides which cluster a manager joins, and when the manager gives it up.
+//! Join: decides which cluster a manager joins, and when the manager gives up its cluster.
 //!
 //! [`bootstrap`](crate::bootstrap) defines which managers may create a cluster.
 //! This module decides when a manager tries to create one, which managers it asks
-//! for their status, which cluster it joins, and when its own cluster is over. A
-//! voter that cannot be reached may still be alive. So a cluster is over only when
-//! all of its voters are gone for good. Nodes still gossip news of a cluster after
-//! all of its voters are dead. So a manager never joins a cluster because of gossip
-//! alone.
+//! for their status, which cluster it joins, and when its own cluster is dead. A
+//! voter that cannot be reached may still be alive. So a cluster is dead only when
+//! all of its voters are gone permanently. Nodes still gossip news of a cluster
+//! after all of its voters are dead. So a manager never joins a cluster because of
+//! gossip alone.
 //!
 //! The caller passes the time and the facts. Each check returns the [`JoinAction`]s
 //! to take, in their order.
@@ -29,15 +29,15 @@ use copies::Copies;
 
 /// Time between two checks while a manager bootstraps a cluster.
 pub const BOOTSTRAP_TICK: Duration = Duration::from_millis(100);
-/// Time after which a manager that holds a proposal asks the others again what has
-/// become of it.
+/// A manager that holds a proposal asks the other managers for its status at this
+/// interval.
 const QUERY_EVERY: Duration = Duration::from_secs(1);
 /// Time between two checks while a manager waits for others to come or go.
 const CHECK_AGAIN: Duration = Duration::from_secs(1);
-/// A manager on loopback knows all members that are alive after this time.
+/// This long after its start, a manager on loopback knows all members that are alive.
 const SETTLED: Duration = Duration::from_secs(1);
-/// A manager replaces its first proposal if not all have accepted it after this
-/// time.
+/// A manager replaces its first proposal if some manager has not accepted it within
+/// this time.
 const PROPOSAL_MIN: Duration = Duration::from_secs(2);
 /// Each further proposal may take twice as long as the one before, because a disk
 /// may be slow. This is the upper limit.
@@ -46,10 +46,10 @@ const PROPOSAL_MAX: Duration = Duration::from_secs(64);
 /// learner may have become a voter without knowing it. Then another voter, which
 /// knows that, is elected within this time.
 const ELECTED: Duration = Duration::from_secs(5);
-/// A leader stops reporting that it leads after it has had no answer from a
-/// majority for this long.
+/// A leader stops reporting that it leads if it cannot reach a majority for this
+/// long.
 const SILENT_MAX: Duration = Duration::from_secs(2);
-/// How many ids of members that are gone are remembered.
+/// The maximum number of ids in each list of members that are gone.
 const REMEMBERED_MAX: usize = 1_024;
 
 /// The properties of a node that stay the same while its process runs.
@@ -75,15 +75,16 @@ pub struct Observed {
     pub now: Duration,
     /// The members of the cluster, in every state.
     pub members: Vec<Member>,
-    /// The managers that an operator has removed for good. Only managers that this
-    /// one has asked about are listed.
+    /// The managers that an operator has removed permanently. The set contains only
+    /// ids that this manager has asked about.
     pub forgotten: BTreeSet<NodeId>,
     /// The newest news of a leader.
     pub news: Option<LeaderNews>,
     /// Whether no manager has confirmed `news` yet. Any node may have sent
     /// unconfirmed news.
     pub unconfirmed: bool,
-    /// Other unconfirmed news with a possible revision. Its cluster may be dead.
+    /// Other unconfirmed leader news whose revision is plausible. The cluster in
+    /// such news may be dead.
     pub claims: Vec<LeaderNews>,
 }
 
@@ -128,7 +129,7 @@ pub fn is_manager_here(member: &Member) -> bool {
         && matches!(member.state, MemberState::Alive | MemberState::Suspect)
 }
 
-/// The group of this manager's cluster, as far as this manager has a part in it.
+/// This manager's local state of the Raft group of its cluster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnGroup<'a> {
     /// The state of the group that this manager runs, according to its own log.
@@ -144,11 +145,11 @@ pub struct OwnGroup<'a> {
 pub enum JoinAction {
     /// Check again after this time, even if nothing happens.
     WakeIn(Duration),
-    /// Tell people this reason why there is no leader.
+    /// Report this reason to the user. It explains why there is no leader.
     Explain(String),
-    /// Start the group whose data or proposal this manager holds.
+    /// Start the Raft group for this manager's stored data, or for the proposal that it holds.
     Resume,
-    /// Ask the other holders of this manager's proposal what has become of it.
+    /// Ask the other managers that hold this manager's proposal for its status.
     AskHolders,
     /// Ask these managers for their status.
     Ask(Vec<NodeId>),
@@ -156,16 +157,16 @@ pub enum JoinAction {
     Propose(BTreeSet<NodeId>),
     /// Give up this manager's own proposal.
     Abort,
-    /// Bootstrap a cluster alone, if the kernel confirms that this manager is the
-    /// first.
+    /// Bootstrap a cluster alone, if this manager is the first to get the kernel
+    /// lock.
     BootstrapIfFirst,
     /// Join this cluster.
     Join(ClusterId),
     /// This manager's cluster is dead: leave it, and begin as a fresh manager.
     StartOver,
-    /// Create a new cluster alone, from this manager's copy of the agreed state, if
-    /// the kernel confirms that no other manager does so. The old cluster can never
-    /// have a majority again.
+    /// Create a new cluster alone, from this manager's copy of the agreed state.
+    /// First take a kernel lock, so that no other manager does the same. The old
+    /// cluster can never have a majority again.
     ContinueAlone,
     /// Ask whether the other cluster continues this manager's cluster.
     AskOrigins(ClusterId),
@@ -203,7 +204,7 @@ pub struct Join {
     /// How long the next proposal may take.
     proposal_timeout: Duration,
     crowd_reported: bool,
-    /// Since when all voters of this manager's cluster are gone.
+    /// The time since which all voters of this manager's cluster have been gone.
     voterless_since: Option<Duration>,
     /// What the remaining managers have answered about their logs, while there is
     /// no majority.
@@ -254,19 +255,20 @@ impl Join {
         ManagerStatus {
             expect: self.setup.expect.unwrap_or(0),
             fresh: bootstrap.is_fresh() && !departing,
-            // A leaving manager does not become a voter, so it names no cluster.
+            // A leaving manager must not become a voter, so it reports no cluster.
             member: bootstrap.record().member.filter(|_| !departing),
             ephemeral: self.setup.ephemeral,
-            // Managers with low ids bootstrap, so the lowest 64 are enough.
+            // The managers with the lowest ids bootstrap the cluster, so the lowest
+            // 64 ids are enough.
             sees: observed.managers().take(64).collect(),
             log: group.runs.map(|_| group.log),
         }
     }
 
-    /// Whether all voters in the news are gone for good. A voter that cannot be
+    /// Whether all voters in the news are gone permanently. A voter that cannot be
     /// reached may still be alive, and a voter with a data directory can come back.
-    /// The id of a voter without a data directory ends with its process. So such a
-    /// voter is gone when it has left. On loopback, where no partitions are
+    /// A voter without a data directory loses its id when its process exits. So
+    /// such a voter is gone when it has left. On loopback, where no partitions are
     /// possible, it is also gone when it has failed.
     pub fn is_over(&self, news: &LeaderNews, observed: &Observed) -> bool {
         let gone = |id| self.is_gone(id, news.ephemeral, observed);
@@ -279,9 +281,9 @@ impl Join {
         removed || (ephemeral && (self.has_ended(id, observed) || (failed && self.setup.loopback)))
     }
 
-    /// Whether it is proven that a manager's process has ended. Silence is no
-    /// proof, because the process may be stopped or cut off. If the manager has no
-    /// data directory, its id never comes back.
+    /// Whether it is proven that a manager's process has exited. Silence does not
+    /// prove this, because the process may be suspended or cut off. If the manager
+    /// has no data directory, its id never comes back.
     pub fn has_ended(&self, id: NodeId, observed: &Observed) -> bool {
         if observed.forgotten.contains(&id) || self.superseded.contains(&id) {
             return true;
@@ -307,8 +309,8 @@ impl Join {
         dead.map(|news| news.revision).max().unwrap_or(0)
     }
 
-    /// Whether this voter's own log contradicts news of a leader. This is so if
-    /// there is no leader, or if this manager leads and reaches no majority.
+    /// Whether this voter's own Raft state contradicts the news that there is a leader. This is the
+    /// case if it knows no leader, or if it is the leader and cannot reach a majority.
     pub fn doubts(&self, raft: &RaftStatus) -> bool {
         let me = self.setup.me;
         let news = self.own_news.as_ref();
@@ -320,8 +322,8 @@ impl Join {
     }
 
     /// Whether this manager campaigns when it has no contact with a leader. A voter
-    /// that was removed must not campaign. It might not know of its removal yet,
-    /// because its log ends at `revision`.
+    /// that was removed must not campaign. Its own log ends at `revision`, and
+    /// might not contain the removal yet.
     pub fn may_campaign(&self, cluster: ClusterId, raft: &RaftStatus, revision: u64) -> bool {
         let me = self.setup.me;
         let news = self.own_news.as_ref();
@@ -336,9 +338,9 @@ impl Join {
     /// proposer counts as unreachable, so this manager answers a query with a veto.
     ///
     /// Managers with a data directory and managers without one do not bootstrap
-    /// together. After a power loss, those with a data directory would return to
-    /// their cluster with their old ids. The others would have new ids, and would
-    /// create a second cluster.
+    /// together. After a power loss, the managers with a data directory would
+    /// return to their cluster with their old ids. The other managers would have
+    /// new ids, and would create a second cluster.
     pub fn judge(
         &self,
         proposal: &Proposal,
@@ -435,34 +437,34 @@ impl Join {
         check_if(answered)
     }
 
-    /// Handles that a member has left.
+    /// Called when a member has left.
     pub fn handle_left(&mut self, id: NodeId) {
         remember(&mut self.departed, id);
     }
 
-    /// Handles that another node has taken over the address of a member. The member
-    /// is then gone for good.
+    /// Called when another node has taken over the address of a member. The member
+    /// is then gone permanently.
     pub fn handle_superseded(&mut self, id: NodeId) {
         remember(&mut self.superseded, id);
     }
 
-    /// Handles that a member is no longer listed. If it has failed, but is not
-    /// proven dead, it may come back.
+    /// Called when a member is removed from the member list. If the member has
+    /// failed, but is not proven dead, it may come back.
     pub fn handle_reaped(&mut self, member: &Member) {
         if member.state == MemberState::Failed && !member.crashed {
             remember(&mut self.unseen, member.id);
         }
     }
 
-    /// Handles that the group of this manager's proposal has started. The group
-    /// decides from now on.
+    /// Called when the Raft group of this manager's proposal has started. From now
+    /// on, this group decides on the proposal.
     pub fn handle_started(&mut self, now: Duration) {
         self.proposed = None;
         self.proposal_timeout = PROPOSAL_MIN;
         self.ask_at = now + QUERY_EVERY;
     }
 
-    /// Handles that an operator has given up this manager's proposal.
+    /// Called when an operator has abandoned this manager's proposal.
     pub fn handle_abandoned(&mut self) {
         self.proposed = None;
     }
@@ -516,8 +518,8 @@ impl Join {
         vec![JoinAction::Explain(why.into())]
     }
 
-    /// Proposes a cluster if all expected managers are alive. For managers with
-    /// `--expect`.
+    /// Proposes a cluster if all expected managers are alive. Only managers with
+    /// `--expect` do this.
     fn propose_if_ready(&mut self, observed: &Observed) -> Vec<JoinAction> {
         let Some(readiness) = &mut self.readiness else {
             return Vec::new();
@@ -558,10 +560,10 @@ impl Join {
         actions
     }
 
-    /// Handles news of a cluster when this manager belongs to none. A manager that
-    /// knows of a cluster does not create another one. The cluster may be dead, so
-    /// a voter must first confirm that it still belongs to the cluster. Then this
-    /// manager joins.
+    /// Handles news of a cluster while this manager belongs to no cluster. A
+    /// manager that knows of a cluster does not create another one. But the cluster
+    /// in the news may be dead. So this manager joins only after a voter has
+    /// confirmed its own membership in that cluster.
     fn approach(&self, news: &LeaderNews, observed: &Observed) -> Vec<JoinAction> {
         let others = news.voters.iter().filter(|id| **id != self.setup.me);
         let here: Vec<NodeId> = others
@@ -586,7 +588,7 @@ impl Join {
         vec![JoinAction::WakeIn(CHECK_AGAIN), next]
     }
 
-    /// Handles news of another cluster when this manager belongs to one.
+    /// Handles news of another cluster while this manager already belongs to a cluster.
     fn handle_other_cluster(
         &mut self,
         own: ClusterId,
@@ -639,12 +641,12 @@ impl Join {
         }
     }
 
-    /// Whether all voters of this manager's cluster are gone for good. `false` if
-    /// this manager is a voter, or if others may still rely on its promises.
+    /// Whether all voters of this manager's cluster are gone permanently. `false` if this
+    /// manager is a voter, or if other managers may still rely on its promises.
     ///
-    /// Both the news and this manager's log may be old. Suppose that this manager
+    /// Both the news and this manager's log may be stale. Suppose that this manager
     /// has become a voter without knowing it. If it started over, it would forget
-    /// its vote, and a majority would rely on that vote. If the cluster ended just
+    /// its vote, although a majority relies on that vote. If the cluster died just
     /// after this manager joined it, there may be no news at all.
     fn has_no_voters_left(
         &mut self,

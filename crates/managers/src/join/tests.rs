@@ -1,4 +1,4 @@
-//! Tests: how managers join a cluster, and give it up.
+//! Tests: how managers join a cluster, and how they give up their cluster.
 
 #![allow(clippy::unwrap_used)]
 
@@ -60,8 +60,8 @@ fn news(cluster: u128, voters: &[NodeId], ephemeral: bool) -> LeaderNews {
     }
 }
 
-/// Cy, a manager without a data directory on loopback, and what it sees after a
-/// minute.
+/// Returns the manager Cy, and what Cy observes a minute after its start. Cy runs
+/// on loopback and has no data directory.
 fn cy() -> (Join, Observed) {
     let join = Join::new(Setup {
         me: CY,

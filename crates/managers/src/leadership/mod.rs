@@ -1,15 +1,15 @@
 //! Leadership: what a leader does while it leads.
 //!
 //! A leader writes a record to claim its leadership. The revision of this record is
-//! its fencing token. The leader also decides which managers vote, and makes
+//! its fencing token. The leader also decides which managers vote, and creates
 //! numbered views from its own member list. A view is due when nothing has changed
-//! for 300 ms and no member is suspect. It is due at the latest 5 s after the first
-//! change.
+//! for 300 ms and no member is suspect. At the latest, a view is due 5 s after the
+//! first change.
 //!
 //! The caller passes the time and the facts. Each check returns the
 //! [`LeaderAction`]s to take. A *round* is an action on which the group has to
-//! agree. Only one round of each kind runs at a time, and the caller reports its
-//! end. If a round fails, the next check decides again.
+//! agree. Only one round of each kind runs at a time, and the caller reports when
+//! the round has finished. If a round fails, the next check decides again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +26,7 @@ use crate::voters::{Candidate, Rules, Situation, Step};
 
 /// A view is due when nothing has changed for this long.
 const QUIET: Duration = Duration::from_millis(300);
-/// A view is due at the latest this long after the first change.
+/// The longest delay between the first change and the next view.
 const VIEW_DELAY_MAX: Duration = Duration::from_secs(5);
 /// Time between two checks while a view is due but has to wait.
 const VIEW_TICK: Duration = Duration::from_millis(10);
@@ -60,7 +60,7 @@ pub enum LeaderAction {
     Write(Round, Command),
     /// Change the voters or learners, and report the result.
     Take(Step),
-    /// Publish to all nodes what was agreed on.
+    /// Publish the agreed decisions to all nodes.
     Publish,
     /// Ask these managers for their status.
     Ask(Vec<NodeId>),
@@ -87,12 +87,12 @@ pub struct LeaderFacts<'a> {
     pub wall_ms: u64,
     /// Whether the leader is leaving.
     pub departing: bool,
-    /// Whether the leader never returns with the same id.
+    /// Whether the leader will get a new id at its next start.
     pub gives_up: bool,
     /// Whether an operator wants to abandon the proposal that this leader holds.
     pub abandons: bool,
-    /// The revision of newer news of this leader's cluster, if another node has
-    /// sent such news.
+    /// Set if another node has sent news of this cluster that is newer than the
+    /// leader's own news. The value is the revision of that news.
     pub disputed: Option<u64>,
 }
 
@@ -111,7 +111,7 @@ pub struct Leadership {
     /// The time of the first change of the members since the newest view, and the
     /// time of the last change.
     changed: Option<(Duration, Duration)>,
-    /// When this leader noticed that each missing manager was gone.
+    /// For each missing manager, the time when this leader noticed that it was gone.
     gone: BTreeMap<NodeId, Duration>,
     statuses: BTreeMap<NodeId, Option<ManagerStatus>>,
     /// Managers that gave up their votes because they leave. They never vote again.
@@ -151,8 +151,8 @@ impl Leadership {
         self.claimed && !self.claiming
     }
 
-    /// Whether a leaving leader may hand over, because another manager votes in its
-    /// place. This concerns leaders without a data directory.
+    /// Whether this leaving leader may hand over now, because another manager has
+    /// replaced it as a voter. This concerns leaders without a data directory.
     pub fn is_prepared(&self) -> bool {
         self.prepared
     }
@@ -172,7 +172,7 @@ impl Leadership {
         self.statuses.insert(id, status);
     }
 
-    /// Handles that a leaving manager gave up its vote. It never votes again.
+    /// Called when a leaving manager has given up its vote. It never votes again.
     pub fn handle_removed(&mut self, id: NodeId) {
         self.removed.insert(id);
     }
@@ -201,8 +201,8 @@ impl Leadership {
     ) -> Vec<LeaderAction> {
         let mut actions = Vec::new();
         if facts.raft.voters.len() > 1 {
-            // No event reports that a majority has become silent, or a disk slow.
-            // So check regularly.
+            // There is no event when a majority stops answering, or when a disk
+            // becomes slow. So check regularly.
             actions.push(LeaderAction::WakeIn(LEADER_TICK));
         }
         match facts.state.decision() {
@@ -220,7 +220,8 @@ impl Leadership {
 
     // --- helpers ---
 
-    /// Decides on the proposal of this group, as its first leader.
+    /// Decides on the proposal for which this group was started. The first leader
+    /// of the group does this.
     fn decide(
         &mut self,
         facts: &LeaderFacts<'_>,
@@ -234,8 +235,8 @@ impl Leadership {
         };
         self.claiming = true;
         let known = observed.highest_revision();
-        // There may have been an earlier cluster that no remaining node knows. Its
-        // data were only in memory, so all of its tokens are lower than the clock.
+        // There may have been an earlier cluster that no remaining node knows. Its data was only in
+        // memory, so all of its fencing tokens are lower than the current time in ms.
         let unknown_max = if facts.ephemeral { facts.wall_ms } else { 0 };
         let base = known.max(unknown_max);
         LeaderAction::Write(Round::Claim, Command::Decide { decision, base })
@@ -363,7 +364,7 @@ impl Leadership {
         vec![LeaderAction::Ask(asked), LeaderAction::WakeIn(tick)]
     }
 
-    /// What this leader knows about each member that is a manager, each voter and
+    /// What this leader knows about each manager in the member list, each voter and
     /// each learner.
     fn candidates(
         &mut self,
@@ -424,8 +425,8 @@ impl Leadership {
     }
 }
 
-/// The difference between the newest view and this node's member list. One record
-/// has a limit for the number of changes, so the rest comes with the next view.
+/// The difference between the newest view and this node's member list. One record can hold
+/// only a limited number of changes. The remaining changes go into the next view.
 fn changes(seen: &BTreeMap<NodeId, ViewMember>, members: &[Member]) -> Option<Command> {
     let here = |member: &&Member| matches!(member.state, MemberState::Alive | MemberState::Suspect);
     let present: BTreeMap<NodeId, ViewMember> = members

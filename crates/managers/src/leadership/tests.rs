@@ -463,7 +463,7 @@ fn a_leader_claims_leadership_anew_above_news_that_it_did_not_send() {
         fixture.disputed = None;
         assert!(!fixture.at(3).iter().any(is_claim));
     }
-    // The leader never takes a revision that other nodes could not decode. It
+    // The leader never uses a revision that other nodes could not decode. It also
     // ignores older news.
     for disputed in [LEADER_NUMBER_MAX, u64::MAX, first] {
         fixture.disputed = Some(disputed);

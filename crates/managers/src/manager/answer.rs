@@ -1,5 +1,5 @@
-//! Answer: handles the requests of other managers, and the requests of operators
-//! that they pass on.
+//! Answer: handles requests from other managers, including the operator requests
+//! that these managers forward.
 
 use dui_core::{Member, NodeId};
 
@@ -8,7 +8,7 @@ use crate::ids::ClusterId;
 use crate::join::is_manager_here;
 use crate::rpc::{Operation, Request, Response};
 
-/// An error code of the API, and a reason for people.
+/// An error code of the API, and a human-readable reason.
 type Refusal = (&'static str, String);
 
 impl Manager {
@@ -31,7 +31,7 @@ impl Manager {
                     .join
                     .status(&self.bootstrap, group, observed, departing);
                 // This manager cannot take part in an unusable group any more, so
-                // it does not name such a group.
+                // it does not report the cluster of such a group.
                 let unusable = &self.group.unusable;
                 let member = status.member.filter(|cluster| !unusable.contains(cluster));
                 Response::Status(crate::rpc::ManagerStatus { member, ..status })

@@ -21,7 +21,7 @@ impl Manager {
         let record = self.bootstrap.record();
         if let Some(cluster) = record.member {
             self.push(Output::ShowMembership(true));
-            // If the last start has failed, keep its reason until the next try.
+            // If the last start has failed, keep reporting its error until the next attempt.
             if self.group.waits(self.now.mono).is_none() {
                 self.explain("the managers of its cluster are electing a leader");
             }
@@ -59,7 +59,7 @@ impl Manager {
     /// allows.
     pub(super) fn ask_statuses(&mut self, ids: Vec<NodeId>) {
         for id in ids {
-            // Only one request to the same manager may be open.
+            // At most one request to each manager may be pending.
             if self.asked.statuses.contains(&id) {
                 continue;
             }
@@ -103,8 +103,8 @@ impl Manager {
         }
     }
 
-    /// Handles the kernel's decision: `first` says whether this manager may
-    /// bootstrap a cluster. This concerns managers on loopback without `--expect`.
+    /// Handles the result of taking the kernel lock. `first` says whether this manager got the lock
+    /// and may bootstrap a cluster. This concerns managers on loopback without `--expect`.
     pub(super) fn handle_bootstrap_lock(&mut self, first: Result<bool, String>) {
         match first {
             Ok(true) => self.propose(BTreeSet::from([self.setup.me])),
@@ -132,7 +132,7 @@ impl Manager {
         self.wake_in(BOOTSTRAP_TICK);
     }
 
-    /// A number for a new proposal. No manager has used it before.
+    /// Returns a nonce for a new proposal. No manager has used this value before.
     pub(super) fn nonce(&mut self) -> u128 {
         self.proposals += 1;
         let hash = blake3::keyed_hash(&self.setup.seed, &self.proposals.to_be_bytes());
@@ -198,7 +198,7 @@ impl Manager {
                         self.group.written = None;
                         self.write();
                     }
-                    // If the files cannot be removed, they are still never used
+                    // Even if the files cannot be removed, they are never used
                     // again.
                     self.push(Output::Remove(proposal.id()));
                     self.wake_in(BOOTSTRAP_TICK);

@@ -3,7 +3,7 @@
 //! The core reports news that must be confirmed
 //! ([`Event::LeaderClaimed`](dui_core::Event)). If this manager's own log contains
 //! the news, that is enough. Otherwise, this node asks the managers that [`claims`]
-//! selects. It asks one after the other, until one of them confirms the news.
+//! selects. It asks them one at a time, until one of them confirms the news.
 
 use dui_core::{LeaderNews, NodeId};
 
@@ -13,7 +13,7 @@ use crate::claims;
 use crate::ids::ClusterId;
 
 impl Manager {
-    /// Asks about the next claim, unless an earlier question is still open.
+    /// Asks managers about the next claim, unless an earlier request is still pending.
     pub(super) fn confirm_claims(&mut self) {
         if self.confirming.asking || self.facts.waiting.is_empty() {
             return;
@@ -38,8 +38,8 @@ impl Manager {
             }
             let mut asked = claims::witnesses(&claim, certain, &here, me);
             if is_held {
-                // Many nodes may start at once, so each of them begins with another
-                // voter.
+                // Many nodes may start at once. To spread the load, they ask the
+                // voters in different orders.
                 asked = turned(asked, me);
             }
             if asked.is_empty() {
@@ -51,8 +51,8 @@ impl Manager {
         }
     }
 
-    /// Handles the result of the questions about a claim. `message` is the news of
-    /// the manager that confirms the claim.
+    /// Handles the result of the requests about a claim. `message` is the news from
+    /// the manager that confirmed the claim, or `None` if no manager confirmed it.
     pub(super) fn handle_claim(&mut self, claim: LeaderNews, message: Option<LeaderNews>) {
         self.confirming.asking = false;
         self.handle_answer(claim, message);

@@ -1,5 +1,4 @@
-//! Group: this manager's part in a Raft group, from the start of the group to its
-//! end.
+//! Group: starts, follows and stops this manager's Raft group.
 //!
 //! A group stops by itself when its disk fails, and is started again later. This
 //! manager stops the group when files of the group are missing. It restarts the
@@ -66,8 +65,8 @@ impl Manager {
             return self.wake_in(RETRY);
         }
         if !known {
-            // At the next start, a group that the record names must have a log. So
-            // the record names the group only now, after its log was created.
+            // If the record lists a group, the next start expects a log for this group. So
+            // add the group to the record only now, after its log was created.
             self.group.written = Some(cluster);
             self.write();
         }
@@ -100,8 +99,8 @@ impl Manager {
         (group.lost, group.campaigns, group.doubts) = (None, None, false);
     }
 
-    /// Handles that the group has stopped by itself. It is started again after the
-    /// time `again`.
+    /// Called when the group has stopped by itself. The group is started again
+    /// after the delay `again`.
     fn give_up_group(&mut self, again: Duration) {
         if self.setup.ephemeral {
             self.group.mark_unusable();
@@ -111,8 +110,8 @@ impl Manager {
         self.wake_in(again);
     }
 
-    /// Handles that a file of the group is missing. The group's data must be
-    /// written again before this process ends.
+    /// Called when a file of the group is missing. The group's data must be written
+    /// again before this process exits.
     pub(super) fn handle_missing(&mut self, why: &str, remedy: &str) {
         if self.group.runs.is_some() {
             self.group.trouble.report_missing(why, remedy);
@@ -140,8 +139,8 @@ impl Manager {
         !raft.is_like(&self.group.last_status)
     }
 
-    /// Handles that the group has another leader, term, voters or learners, or has
-    /// stopped.
+    /// Called when the leader, the term, the voters or the learners of the group
+    /// have changed, or when the group has stopped.
     pub(super) fn follow_group(&mut self) {
         let Some(group) = &self.facts.group else {
             return;
@@ -178,8 +177,8 @@ impl Manager {
         }
     }
 
-    /// Handles a change of the members. The next view has to include it. If there
-    /// is no leader, enough voters for an election may be alive now.
+    /// Handles a change of the members. The next view has to include this change.
+    /// If there is no leader, enough voters may now be alive to elect one.
     pub(super) fn note_change(&mut self) {
         if let Some(leadership) = &mut self.leadership {
             let wait = leadership.note_change(self.now.mono);

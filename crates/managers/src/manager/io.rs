@@ -16,7 +16,7 @@ use crate::state::{Command, State};
 use crate::status::{FullCopy, LogEnd, RaftStatus, StoreMetrics};
 use crate::voters::Step;
 
-/// The number of a request. Its answer has the same number.
+/// The id of a request. The answer carries the same id.
 pub type Ticket = u64;
 
 /// What a manager has written to disk about its promises.
@@ -24,7 +24,7 @@ pub type Ticket = u64;
 pub struct Written {
     /// What the manager has promised in the bootstrap.
     pub record: Record,
-    /// The group of which data must exist.
+    /// The Raft group whose data must exist.
     pub group: Option<ClusterId>,
 }
 
@@ -37,7 +37,7 @@ pub struct Facts {
     pub waiting: Vec<LeaderNews>,
     /// The group that this manager runs.
     pub group: Option<GroupFacts>,
-    /// The newest view that this node has, after the id of its cluster.
+    /// The cluster id and the sequence number of the newest view that this node has.
     pub view: Option<(ClusterId, u64)>,
 }
 
@@ -81,7 +81,7 @@ pub enum Input {
     Begin,
     /// The [deadline](super::Manager::deadline) has passed.
     Time,
-    /// The group has another leader, term, voters or learners, or has stopped.
+    /// The leader, the term, the voters or the learners have changed, or the group has stopped.
     Group,
     /// The group has agreed on something.
     Agreed,
@@ -107,7 +107,7 @@ pub enum Input {
         /// The ticket for the answer.
         ticket: Ticket,
     },
-    /// Another manager considers this manager a member of that cluster's group.
+    /// Another manager treats this manager as a member of the Raft group of the given cluster.
     Wanted(ClusterId),
     /// A manager's answer to [`Output::AskStatus`].
     Status(NodeId, Option<ManagerStatus>),
@@ -133,8 +133,8 @@ pub enum Input {
     Depart(Ticket),
     /// This manager has handed over its duties, as far as possible.
     Departed(Option<Ticket>),
-    /// The result of an output. The manager waits for it, so no other input may
-    /// come before it.
+    /// The result of an output. The manager waits for this result, so the caller
+    /// must not pass another input first.
     Done(Done),
 }
 
@@ -145,8 +145,8 @@ pub enum Done {
     Started(ClusterId, Result<(), String>),
     /// The result of [`Output::TakeLock`]: whether this manager has got the lock.
     Lock(Lock, Result<bool, String>),
-    /// The result of [`Output::AskLeaders`]: whether a majority answers one of the
-    /// leaders.
+    /// The result of [`Output::AskLeaders`]: whether one of the leaders can reach a
+    /// majority.
     Majority(bool),
     /// The result of [`Output::ReadAll`].
     Read(Result<Box<FullCopy>, String>),
@@ -157,8 +157,8 @@ pub enum Done {
 }
 
 /// An instruction for the caller. The caller completes each output before it begins
-/// the next output. For some outputs, there is an input with the answer. The caller
-/// does not wait for such an answer.
+/// the next output. Some outputs are answered later by an input. The caller does
+/// not wait for such an answer.
 #[derive(Debug)]
 pub enum Output {
     /// Make this durable before the next output.
@@ -174,18 +174,18 @@ pub enum Output {
     },
     /// Write the first configuration of the new group, with these voters.
     Configure(Vec<NodeId>),
-    /// Stop the group, and start it again with the same data. This is the shortest
-    /// election timeout that is allowed.
+    /// Stop the group, and start it again with the same data. The duration is the
+    /// shortest election timeout that is allowed.
     Restart(Duration),
     /// Stop the group.
     Stop,
     /// Delete the data of a group.
     Remove(ClusterId),
-    /// Move away the data of groups to which this manager no longer belongs.
+    /// Move aside the data of groups to which this manager no longer belongs.
     PutAside(Vec<ClusterId>),
     /// Set whether this manager campaigns when it has no contact with a leader.
     SetCampaigning(bool),
-    /// Campaign at once, because this leader is dead.
+    /// Campaign at once, because the given leader is dead.
     Campaign(NodeId),
     /// Write a record in this round and this term.
     Record(Round, u64, Command),
@@ -200,15 +200,15 @@ pub enum Output {
     BackUp(ClusterId, Ticket),
     /// Hand over leadership. With `for_good`, also give up the vote.
     Depart {
-        /// Whether this manager never returns with the same id.
+        /// Whether this manager will get a new id at its next start.
         for_good: bool,
         /// The other managers that are alive.
         others: Vec<NodeId>,
         /// The ticket for [`Input::Departed`].
         ticket: Option<Ticket>,
     },
-    /// Report that this leader may leave, because another manager votes in its
-    /// place.
+    /// Report that this leader may leave, because another manager has replaced it
+    /// as a voter.
     Prepared,
 
     /// Send a message about a proposal. It need not be repeated if it is lost: the
@@ -216,17 +216,17 @@ pub enum Output {
     Send(NodeId, Request),
     /// Ask a manager for its status.
     AskStatus(NodeId),
-    /// Ask these managers, one after the other, for the views after a number.
+    /// Ask these managers, one at a time, for the views after the given view number.
     AskViews(ClusterId, u64, Vec<NodeId>),
     /// Ask these managers, one after the other, until one of them confirms this
     /// news.
     AskWitnesses(LeaderNews, Vec<NodeId>),
     /// Ask these managers which earlier clusters their cluster continues.
     AskOrigins(ClusterId, Vec<NodeId>),
-    /// Ask these leaders whether a majority answers them.
+    /// Ask these leaders whether they can reach a majority.
     AskLeaders(Vec<NodeId>),
-    /// Ask the group again and again to make this manager the leader, until the
-    /// group has decided on its proposal.
+    /// Keep asking the group to make this manager the leader, until the group has
+    /// decided on its proposal.
     AskForLead,
 
     /// Publish to all nodes what the managers have agreed on.
@@ -256,11 +256,11 @@ pub enum Output {
     Reply(Ticket, Reply),
 }
 
-/// A name that the kernel gives to only one process of a machine.
+/// A kernel lock. It is a name that only one process of a machine can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lock {
-    /// The right to bootstrap a cluster. No manager gets it while another one
-    /// belongs to a formed cluster.
+    /// The right to bootstrap a cluster. No manager gets this lock while another
+    /// manager belongs to a formed cluster.
     Bootstrap,
     /// The right to continue this cluster.
     Successor(ClusterId),
@@ -319,7 +319,7 @@ pub struct NewCluster {
     pub origin: ClusterId,
     /// The last revision of the old cluster.
     pub revision_before: u64,
-    /// How many records of the old cluster a majority might not have agreed on.
+    /// How many records of the old cluster are not known to be committed by a majority.
     pub unknown: u64,
 }
 

@@ -103,9 +103,9 @@ impl Manager {
         self.push(Output::PublishLeader(news));
     }
 
-    /// The revision of news of this leader's cluster, if that news is newer than
-    /// the news that this leader has published last. Another node has sent such
-    /// news, and other nodes may believe it.
+    /// Returns the revision of news about this cluster that is newer than the last
+    /// news that this leader has published. Such news comes from another node, and
+    /// other nodes may believe it.
     fn disputed(&self) -> Option<u64> {
         let reported = self.reported.news.as_ref()?;
         if !self.is_of(ClusterId(reported.cluster_id)) {
@@ -124,7 +124,7 @@ impl Manager {
         known.map(|news| news.revision).max()
     }
 
-    /// Lets the next check happen at once.
+    /// Schedules the next check for now.
     pub(super) fn wake_now(&mut self) {
         self.wake_in(Duration::ZERO);
     }

@@ -1,4 +1,4 @@
-//! Leave: a manager hands over its duties before its process ends.
+//! Leave: a manager hands over its duties before its process exits.
 
 use super::{Manager, Output, Reply, Ticket};
 
@@ -27,8 +27,8 @@ impl Manager {
         self.lead();
     }
 
-    /// Handles that this manager has handed over. After a reset, it also stops its
-    /// group.
+    /// Called when this manager has handed over its duties. After a reset, the
+    /// manager also stops its group.
     pub(super) fn handle_departed(&mut self, ticket: Option<Ticket>) {
         match ticket {
             Some(ticket) => self.push(Output::Reply(ticket, Reply::Departed)),

@@ -1,6 +1,6 @@
-//! Manager: one node's part in what the managers of a cluster agree on.
+//! Manager: the state machine with which one node takes part in the managers' decisions.
 //!
-//! Every node has a [`Manager`], workers too. It decides when to create a cluster
+//! Every node has a [`Manager`], even a worker. It decides when to create a cluster
 //! or to join one. It takes part in the group of that cluster, and leads the group
 //! if it is elected. It also follows the news of the cluster's leader.
 //!
@@ -165,7 +165,7 @@ impl Manager {
         self.bootstrap.record()
     }
 
-    /// Why there is no leader, as a text for people.
+    /// The human-readable reason why there is no leader.
     pub fn why(&self) -> &str {
         &self.reported.why
     }
@@ -181,9 +181,9 @@ impl Manager {
         self.group.campaigns == Some(true)
     }
 
-    /// The managers of which [`Observed::forgotten`](join::Observed::forgotten)
-    /// must be known. The managers that the news names are needed as well, but are
-    /// not listed here.
+    /// The managers for which the caller must look up
+    /// [`Observed::forgotten`](join::Observed::forgotten). The caller must also
+    /// look up the managers in the news, which this list does not include.
     pub fn concerned(&self) -> Vec<NodeId> {
         let news = self.join.own_news().into_iter();
         let named = news.flat_map(|news| &news.voters);
@@ -337,11 +337,11 @@ impl Manager {
         self.wake_at = Some(self.wake_at.map_or(at, |set| set.min(at)));
     }
 
-    /// Handles that a member is gone. If it was the leader, and it has crashed or left,
-    /// the voters campaign without a pre-vote.
+    /// Called when a member is gone. If the member was the leader, and it has
+    /// crashed or left, the voters campaign without a pre-vote.
     ///
-    /// A leader that is only silent may still lead the others, because this node may be
-    /// the one that is cut off. Then Raft's own election with its pre-vote decides.
+    /// A leader that is only silent may still lead the other voters, because this node
+    /// itself may be cut off. In that case, Raft's normal election with a pre-vote decides.
     fn handle_gone(&mut self, member: &Member) {
         let is_only_silent = member.state == MemberState::Failed && !member.crashed;
         let campaigns = !is_only_silent && self.group.lost_leader(member.id, self.setup.me);
@@ -350,7 +350,7 @@ impl Manager {
         }
     }
 
-    /// Whether the kernel decides which manager of this machine bootstraps the
+    /// Whether a kernel lock decides which manager of this machine bootstraps the
     /// cluster.
     fn has_locks(&self) -> bool {
         self.setup.manager && self.setup.loopback

@@ -1,8 +1,8 @@
 //! Views: how a node learns what the managers have agreed on.
 //!
 //! The leader gossips its latest news to all nodes. The views themselves are too
-//! long for gossip. If the news names a view that a node does not have, and its own
-//! log does not contain the view, the node asks a voter.
+//! long for gossip, so the news contains only a view number. If a node does not
+//! have this view, and its own log does not contain it, the node asks a voter.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::state::{State, View};
 const VIEWS_AGAIN: Duration = Duration::from_secs(1);
 
 impl Manager {
-    /// Handles that the group has agreed on something.
+    /// Called when the group has agreed on something.
     pub(super) fn follow_agreed(&mut self) {
         let Some(group) = &self.facts.group else {
             return;
@@ -129,16 +129,16 @@ impl Manager {
         }
     }
 
-    /// The number of the newest view of this cluster that this node has; 0 if it
-    /// has none.
+    /// The sequence number of the newest view that this node has for this cluster,
+    /// or 0 if it has no view.
     fn seen_until(&self, cluster: ClusterId) -> u64 {
         let seen = self.facts.view.filter(|(seen, _)| *seen == cluster);
         seen.map_or(0, |(_, number)| number)
     }
 }
 
-/// The same managers in another order. Each node begins with a different manager,
-/// so that they share the work.
+/// Rotates the list of managers by an amount that depends on `asker`. Different
+/// nodes then ask different managers first, which spreads the load.
 pub(super) fn turned(mut managers: Vec<NodeId>, asker: NodeId) -> Vec<NodeId> {
     if !managers.is_empty() {
         let first = (asker.0 % managers.len() as u128) as usize;

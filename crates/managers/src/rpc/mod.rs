@@ -1,11 +1,11 @@
 //! Rpc: the requests that managers send to one another, and their encoding.
 //!
-//! Each request names the cluster that it is about. Each connection has a fixed
-//! caller and a fixed responder, identified by their ids. If another manager had
-//! the same address before, it cannot get a wrong request. A response always counts
-//! for the manager that has sent it.
+//! Each request contains the id of the cluster that it is about. Each connection
+//! has a fixed caller and a fixed responder, identified by their ids. So a manager
+//! never gets a request that was meant for an earlier manager at the same address.
+//! A response is always attributed to the manager that has sent it.
 //!
-//! The requests of the Raft library have other fields in the same messages: see the
+//! The requests of the Raft library use other fields of the same messages. See the
 //! crate `dui-raft`.
 
 mod wire;
@@ -23,7 +23,7 @@ use crate::state::format::{
 };
 use crate::status::LogEnd;
 
-/// The highest number of managers in a proposal.
+/// The maximum number of managers in a proposal.
 pub const VOTERS_MAX: usize = 16;
 
 /// A manager's request to another manager.
@@ -35,11 +35,11 @@ pub enum Request {
     Proposal(Proposal, Message, Option<ManagerKind>),
     /// Asks for the manager's [`ManagerStatus`].
     Status,
-    /// Asks for the views after the one with this number.
+    /// Asks for the views after the given view number.
     Views(ClusterId, u64),
     /// An operation that only the leader can do.
     Operate(ClusterId, Operation),
-    /// Asks a leader to confirm that a majority answers it. The answer is
+    /// Asks a leader to confirm that it can reach a majority. The answer is
     /// [`Response::Done`]. Managers of earlier versions answer with a backup.
     Backup(ClusterId),
     /// Asks which earlier clusters this cluster continues.
@@ -58,8 +58,8 @@ pub enum Operation {
     Demote(NodeId),
     /// Make this manager the leader.
     Move(NodeId),
-    /// Remove this manager, because it leaves for good. It gets no vote and no
-    /// records any more.
+    /// Remove this manager, because it leaves permanently. It no longer votes or
+    /// receives records.
     Remove(NodeId),
 }
 
@@ -75,19 +75,19 @@ pub struct ManagerStatus {
     pub member: Option<ClusterId>,
     /// Whether this manager has no data directory.
     pub ephemeral: bool,
-    /// The managers that this manager considers alive, with itself. At most 64.
+    /// The managers that this manager considers alive, including itself. At most 64.
     pub sees: Vec<NodeId>,
     /// The end of this manager's log.
     pub log: Option<LogEnd>,
 }
 
-/// The views after a certain one.
+/// The views that follow a given view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Views {
     /// The next views, without a gap.
     Next(Vec<View>),
-    /// Only the newest view, with all its members as joined. The node that asked
-    /// has no views, or needs some that are no longer kept.
+    /// Only the newest view, which lists all of its members as joined. This is sent
+    /// if the requesting node has no views, or needs views that are no longer kept.
     Whole(View),
 }
 
@@ -101,7 +101,7 @@ impl Views {
 /// A manager's response.
 #[derive(Debug)]
 pub enum Response {
-    /// The request was carried out. There is nothing else to say.
+    /// The request was carried out. The response has no data.
     Done,
     /// The answer to [`Request::Status`].
     Status(ManagerStatus),
@@ -123,8 +123,7 @@ pub enum Response {
     },
 }
 
-/// The messages of the bootstrap, in the order of their numbers on the wire. The
-/// first number is 1.
+/// The bootstrap messages, ordered by their codes on the wire. The first code is 1.
 const MESSAGES: [Message; 7] = [
     Message::Propose,
     Message::Accepted,

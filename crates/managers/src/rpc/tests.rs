@@ -134,7 +134,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Clusters with two versions of dui rely on these bytes.
+/// Clusters that mix two versions of dui rely on these bytes.
 #[test]
 fn the_bytes_on_the_wire_stay_the_same() {
     let requests = requests().into_iter().map(|request| request.encode());

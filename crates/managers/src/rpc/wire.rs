@@ -1,5 +1,5 @@
-//! Wire: the fields of requests and responses. A field number never gets another
-//! meaning.
+//! Wire: the Protobuf fields of requests and responses. A field number is never
+//! reused for another meaning.
 
 use dui_core::NodeId;
 use prost::Message;
@@ -65,7 +65,7 @@ pub(super) struct Response {
     pub(super) refused: Option<Refused>,
     #[prost(bytes = "vec", optional, tag = "20")]
     pub(super) backup: Option<Vec<u8>>,
-    /// The ids in a row, 16 bytes each.
+    /// The concatenated ids, 16 bytes each.
     #[prost(bytes = "vec", optional, tag = "21")]
     pub(super) origins: Option<Vec<u8>>,
     /// The news of a leader, encoded as in packets. Empty if there is none.

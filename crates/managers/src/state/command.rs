@@ -6,7 +6,7 @@ use dui_core::NodeId;
 
 use crate::bootstrap::Decision;
 
-/// The highest number of changed members in one view.
+/// The maximum number of changed members in one view.
 pub const VIEW_CHANGES_MAX: usize = 4_096;
 
 /// A change that a leader proposes to the group.
@@ -54,7 +54,7 @@ pub enum Command {
 pub struct ViewMember {
     /// The id of the member.
     pub id: NodeId,
-    /// The name of the member, for people.
+    /// The human-readable name of the member.
     pub name: String,
     /// The peer address of the member.
     pub address: String,

@@ -3,7 +3,7 @@
 //! Managers of different versions read these bytes. So the encoding is Protocol
 //! Buffers, in which an unknown field is skipped. The crate `dui-raft` adds fields
 //! of the Raft library to the same messages. So the two crates must not use the
-//! same field number, and no field number ever gets another meaning.
+//! same field number. A field number is never reused for another meaning.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter;
@@ -17,7 +17,7 @@ use super::{Election, State, View};
 use crate::bootstrap::Decision;
 use crate::ids::ClusterId;
 
-/// The highest number of members in a view that lists all members.
+/// The maximum number of members in a view that lists all members.
 const MEMBERS_MAX: usize = 65_536;
 
 /// The bytes are not valid, or a newer dui has written them.
@@ -124,16 +124,16 @@ pub(crate) mod proto {
         pub(crate) views: Vec<View>,
         #[prost(message, optional, tag = "9")]
         pub(crate) demoted: Option<Ids>,
-        /// The ids in a row, 16 bytes each.
+        /// The concatenated ids, 16 bytes each.
         #[prost(bytes = "vec", tag = "20")]
         pub(crate) origins: Vec<u8>,
-        /// The parts of a snapshot of the consistent entries. Empty if there was
-        /// never a command for them. The module `loading` reads them.
+        /// The parts of a snapshot of the consistent entries. Empty if no command
+        /// has ever changed these entries. The module `loading` reads the parts.
         #[prost(bytes = "vec", repeated, tag = "21")]
         pub(crate) kv: Vec<Vec<u8>>,
     }
 
-    /// The ids in a row, 16 bytes each.
+    /// The concatenated ids, 16 bytes each.
     #[derive(Clone, PartialEq, Message)]
     pub(crate) struct Ids {
         #[prost(bytes = "vec", tag = "1")]
@@ -143,7 +143,7 @@ pub(crate) mod proto {
 
 // --- ids ---
 
-/// Encodes ids in a row.
+/// Encodes ids by concatenating their bytes.
 pub fn ids_out(ids: impl IntoIterator<Item = NodeId>) -> Vec<u8> {
     ids.into_iter().flat_map(|id| id.to_bytes()).collect()
 }
@@ -156,7 +156,7 @@ pub fn id_in(bytes: &[u8]) -> Result<NodeId, BadRecord> {
     NodeId::from_slice(bytes).ok_or(BadRecord("an id that is not 16 bytes"))
 }
 
-/// Decodes ids in a row.
+/// Decodes concatenated ids.
 ///
 /// # Errors
 /// The same as for [`id_in`].
@@ -164,7 +164,7 @@ pub fn ids_in(bytes: &[u8]) -> Result<Vec<NodeId>, BadRecord> {
     bytes.chunks(16).map(id_in).collect()
 }
 
-/// Encodes the ids of clusters in a row.
+/// Encodes cluster ids by concatenating their bytes.
 pub fn clusters_out(clusters: &[ClusterId]) -> Vec<u8> {
     clusters.iter().flat_map(|id| id.0.to_be_bytes()).collect()
 }
@@ -382,8 +382,8 @@ impl State {
         }
     }
 
-    /// Decodes the state. It gets these consistent entries, and all other fields from
-    /// `bytes`.
+    /// Decodes the state. The consistent entries come from `kv`, and all other
+    /// fields come from `bytes`.
     pub(super) fn decode_with(kv: dui_kv::Store, bytes: &[u8]) -> Result<Self, BadRecord> {
         let state = proto::State::decode(bytes).map_err(|_| BadRecord("not readable"))?;
         let election = state.elected.as_ref().map(|elected| {

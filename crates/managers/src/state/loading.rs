@@ -1,16 +1,17 @@
 //! Loading: reads a state from its encoding, piece by piece.
 //!
-//! Most of a large state are consistent entries. Each part of them is decoded as soon as it
-//! is complete. So the whole encoding is never in memory.
+//! A large state consists mostly of consistent entries, which are encoded in parts. Each
+//! part is decoded as soon as it is complete. So the whole encoding is never in memory.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 use super::State;
 use super::format::BadRecord;
 
-/// The number of the field that has the consistent entries.
+/// The Protobuf field number of the consistent entries.
 const KV: u32 = 21;
-/// No field is nearly as large. So incorrect bytes cannot use much memory.
+/// The size limit of a field. Valid fields are much smaller. The limit keeps
+/// invalid input from using much memory.
 const FIELD_BYTES_MAX: usize = 64 << 20;
 
 /// Reads a state from its encoding, piece by piece.
@@ -18,7 +19,7 @@ const FIELD_BYTES_MAX: usize = 64 << 20;
 pub struct Loading {
     /// The beginning of a field that is not complete yet.
     begun: Vec<u8>,
-    /// All other fields.
+    /// All fields except the consistent entries.
     others: Vec<u8>,
     kv: dui_kv::Loading,
 }
@@ -75,9 +76,9 @@ impl State {
     }
 }
 
-/// Returns the part of the consistent entries that is in the first field, and the length of
-/// the field. The part is `None` if it is another field. The result is `None` if the field
-/// is not complete.
+/// Parses the first field in `bytes`. Returns `None` if the field is incomplete.
+/// Otherwise, returns the value and the length of the field. The value is `None`
+/// unless the field holds a part of the consistent entries.
 fn first_field(bytes: &[u8]) -> Option<(Option<&[u8]>, usize)> {
     let mut rest = bytes;
     let (number, kind) = decode_key(&mut rest).ok()?;

@@ -2,8 +2,8 @@
 //!
 //! Each manager applies the same records in the same order, so each has the same
 //! [`State`]. Each record that changes something increases the revision. The
-//! revision of an election is the leader's fencing token. Terms and log indexes are
-//! no fencing tokens, because they start again when a cluster is recovered.
+//! revision of an election is the leader's fencing token. Terms and log indexes
+//! cannot be fencing tokens, because they are reset when a cluster is recovered.
 
 mod command;
 pub mod format;
@@ -19,19 +19,19 @@ use crate::ids::ClusterId;
 pub use command::{Command, Gone, Outcome, VIEW_CHANGES_MAX, ViewMember};
 pub use loading::Loading;
 
-/// How many views are kept. Nodes that were away need them.
+/// How many views are kept. Nodes that were offline need them to catch up.
 pub const VIEWS_MAX: usize = 1_024;
 /// How much the revision increases when an operator creates a new cluster from a
 /// copy. The copy may be old, and fencing tokens must never decrease.
 pub const RAISE: u64 = 1 << 40;
-/// How many revisions may be missing in the last copy of a cluster in memory. It is
-/// also the smallest possible increase of the revision. Revisions have a limit, and
-/// near this limit the increase is half of the remaining range.
+/// How many revisions the last copy of an in-memory cluster may lack. This is also
+/// the smallest increase of the revision in a recovery. Revisions have an upper
+/// limit. Near this limit, the increase is half of the remaining range.
 const RAISE_MIN: u64 = 1 << 20;
 
-/// If the revision follows the clock, it increases by 2^10 each millisecond.
+/// When the revision is derived from the clock, it increases by 2^10 each millisecond.
 const PER_MS_BITS: u32 = 10;
-/// 2026-01-01 UTC, in ms since the Unix epoch. Times count from here, so that
+/// 2026-01-01 UTC, in ms since the Unix epoch. Timestamps count from this date, so that
 /// revisions stay below 2^53 for longer. JSON numbers are exact only up to 2^53.
 const EPOCH_MS: u64 = 1_767_225_600_000;
 
@@ -49,7 +49,7 @@ pub struct Election {
 /// A numbered change of the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
-    /// The number of the view. Views count from 1, without gaps.
+    /// The sequence number of the view. The numbers start at 1 and have no gaps.
     pub number: u64,
     /// The revision of the record that created the view.
     pub revision: u64,
@@ -69,7 +69,7 @@ pub struct State {
     revision: u64,
     election: Option<Election>,
     members: Arc<BTreeMap<NodeId, ViewMember>>,
-    /// The managers that must not vote, because an operator wants that.
+    /// The managers that an operator has excluded from voting.
     demoted: Arc<BTreeSet<NodeId>>,
     /// The newest views, without gaps.
     views: Arc<VecDeque<Arc<View>>>,
@@ -80,7 +80,7 @@ pub struct State {
 }
 
 impl State {
-    /// The decision whether the cluster exists; `None` before it.
+    /// The decision whether the cluster exists. `None` until the group has decided.
     pub fn decision(&self) -> Option<Decision> {
         self.decision
     }
@@ -106,7 +106,7 @@ impl State {
         self.views.back().map_or(0, |view| view.number)
     }
 
-    /// The managers that must not vote, because an operator wants that.
+    /// The managers that an operator has excluded from voting.
     pub fn demoted(&self) -> &BTreeSet<NodeId> {
         &self.demoted
     }
@@ -143,19 +143,19 @@ impl State {
         (raise >= RAISE_MIN).then_some((known + raise).max(by_clock))
     }
 
-    /// The same as [`Self::raised`], for a cluster in memory that its last manager
-    /// continues by itself.
+    /// The same as [`Self::raised`], for an in-memory cluster that its last manager
+    /// continues without an operator.
     ///
-    /// This manager's copy may lack the newest records. The revisions of such a
-    /// cluster begin at the clock, in ms, and increase much more slowly than the
-    /// clock. So all of them are lower than `wall_ms`, and the new cluster begins
-    /// there. A higher value would be wrong: clusters that are created later also
-    /// begin at the clock, and would have lower revisions.
+    /// This manager's copy may lack the newest records. The first revision of an in-memory
+    /// cluster is the current time in ms, and its revisions increase much more slowly than
+    /// the clock. So all of them are lower than `wall_ms`, and the new cluster begins at
+    /// `wall_ms`. A higher value would be wrong: clusters that are created later also begin
+    /// at the current time, and would have lower revisions.
     ///
-    /// An operator may have raised the revision above the clock before. Then it
-    /// increases by a million, and by the time since `EPOCH_MS`. That is more than
-    /// the copy can lack. It is also more than another cluster from the same copy
-    /// can have reached.
+    /// An operator may already have raised the revision above the clock. Then the
+    /// revision increases by a million plus the time since `EPOCH_MS`. This
+    /// increase is more than the copy can lack. The result is also higher than any
+    /// revision that another cluster from the same copy can have reached.
     pub fn raised_by_itself(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let known = self.revision.max(above);
         let left = LEADER_NUMBER_MAX.checked_sub(known)?;
@@ -171,10 +171,10 @@ impl State {
         }
     }
 
-    /// The first state of a new cluster that `me` creates alone. This state is the
-    /// last one of the cluster `origin`, which the new cluster continues. The new
-    /// cluster has no leader yet, and begins at `revision`. `me` may vote, even if
-    /// an operator did not want that before.
+    /// Returns the first state of a new cluster that `me` creates alone. `self` is
+    /// the last state of the cluster `origin`, which the new cluster continues. The
+    /// new cluster has no leader yet, and begins at `revision`. `me` may vote, even
+    /// if an operator had demoted it.
     #[must_use]
     pub fn continued(mut self, me: NodeId, origin: ClusterId, revision: u64) -> State {
         Arc::make_mut(&mut self.demoted).remove(&me);
@@ -192,8 +192,8 @@ impl State {
         }
     }
 
-    /// The views after this number, oldest first. `None` if some of them are no
-    /// longer kept.
+    /// The views after this view number, oldest first. `None` if some of them are
+    /// no longer kept.
     pub fn views_after(&self, number: u64) -> Option<Vec<View>> {
         let missing = self.view().saturating_sub(number);
         let missing = usize::try_from(missing).ok()?;
@@ -284,8 +284,8 @@ impl State {
         views.push_back(Arc::new(view));
     }
 
-    /// Handles a change of the voters. It gets a revision, so that all nodes learn
-    /// of it.
+    /// Handles a change of the voters. The change increases the revision, so that
+    /// all nodes learn of it.
     pub fn note_voters(&mut self) {
         if self.is_created() {
             self.advance();

@@ -89,7 +89,7 @@ fn every_election_has_a_token_above_all_before() {
         );
         last = token;
     }
-    // A process that leads in its old term again claims leadership again.
+    // A restarted process that leads in its old term claims leadership again.
     let again = Command::Elected {
         leader: ANN,
         term: 6,
@@ -191,8 +191,8 @@ fn a_cluster_that_continues_another_begins_at_a_revision_that_every_node_can_dec
     }
 }
 
-/// A cluster that is created later begins at the clock. So its revisions are
-/// higher.
+/// A cluster that is created later takes its first revision from the clock. So its
+/// revisions are higher.
 #[test]
 fn a_cluster_in_memory_that_continues_by_itself_stays_at_the_clock() {
     let at = |revision| State {

@@ -5,7 +5,7 @@ use dui_core::NodeId;
 use dui_managers::manager::NotDone;
 use dui_raft::group::GroupError;
 
-/// The node that leads, and so can carry out a request for the leader.
+/// Where the leader is: on this node or on another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     /// This node.
@@ -24,10 +24,11 @@ pub enum Failure {
     /// Another node leads now. Nothing has changed. Ask for the leader again.
     #[error("this node does not lead")]
     NotLeader,
-    /// There is no leader that can act, for this reason. Nothing has changed.
+    /// No leader can handle the request. The string is the reason. Nothing has changed.
     #[error("{0}")]
     NoLeader(String),
-    /// It is unknown whether the request was carried out, or will still be.
+    /// It is unknown whether the request was carried out. It might also be carried out
+    /// later.
     #[error("{0}")]
     Unknown(String),
 }

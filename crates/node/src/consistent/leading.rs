@@ -1,9 +1,9 @@
-//! Leading: what the leader of the managers does for the consistent entries.
+//! Leading: the background task that the leader runs for the consistent entries.
 //!
-//! First it finds out the agreed time. For that, a majority confirms that it leads,
-//! and it applies all earlier commands. Then it follows the
-//! [policy](super::policy): it ends leases, and removes old history. When there is
-//! nothing to do, it waits.
+//! First the leader determines the agreed time, which is the clock for leases. For that, it
+//! waits until a majority confirms its leadership and all earlier commands are applied.
+//! Then it follows the [policy](super::policy): it expires leases, and compacts old
+//! history. When there is nothing to do, it waits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +20,8 @@ use crate::clock;
 
 /// The shortest time between two checks while the entries change often.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// If no majority has answered for this long, no lease may end. The leader asks the
-/// other managers more often than that.
+/// If no majority has answered for this long, leases must not expire. The leader contacts
+/// the other managers more often than that.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Updates the replica with what this manager knows. If this manager has begun to
@@ -72,8 +72,8 @@ async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(),
     }
 }
 
-/// Writes a change of the leader. If the entries have changed in the meantime, they
-/// may refuse the change. That is no error.
+/// Writes a change that the leader itself has decided on. If the entries have changed in
+/// the meantime, the store may refuse the change. That is not an error.
 pub(super) async fn carry_out(
     replica: &Replica,
     group: &Group,
@@ -81,14 +81,14 @@ pub(super) async fn carry_out(
 ) -> Result<(), GroupError> {
     match replica.propose(group, change).await {
         Ok(_) | Err(Failure::Refused(_)) => Ok(()),
-        // The library also refuses changes if this manager leads, but no majority
-        // has answered for an election timeout.
+        // The Raft library also refuses changes if this manager leads, but no majority has
+        // answered for an election timeout.
         Err(_) => await_majority(replica, group, Duration::ZERO).await,
     }
 }
 
-/// If no majority has answered for `silence_max`, waits until one answers. No lease
-/// ends in that time, because clients cannot renew leases.
+/// If no majority has answered for `silence_max`, waits until a majority answers. No lease
+/// expires during this wait, because clients cannot renew their leases.
 async fn await_majority(
     replica: &Replica,
     group: &Group,

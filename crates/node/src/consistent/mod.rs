@@ -1,9 +1,8 @@
 //! Consistent: how programs on any node use the consistent entries.
 //!
-//! Only the leader writes the entries, and only the leader answers reads that must
-//! be up to date. Every voter has a copy. That is enough to follow changes.
-//! [`Consistent::connect`] opens a stream to another node that can carry out a
-//! request.
+//! Only the leader writes the entries, and only the leader answers reads that must be up to
+//! date. Every voter has a copy. A copy is enough to watch for changes.
+//! [`Consistent::connect`] opens a stream to another node that can carry out a request.
 
 mod failure;
 mod leading;
@@ -35,7 +34,7 @@ pub(crate) use replica::Replica;
 pub use replica::member_id;
 pub(crate) use seen::Seen;
 
-/// How long a hand-over may take, until the next leader is ready.
+/// How long to wait until the next leader is ready after a leadership transfer.
 const HAND_OVER_MAX: Duration = Duration::from_secs(5);
 
 /// The consistent entries, as programs on this node use them.
@@ -60,7 +59,8 @@ impl Consistent {
         if let Some(place) = self.replica().place() {
             return Ok(place);
         }
-        // In a box, the large future needs no memory in each request.
+        // This future is large. Box it, so that it does not enlarge the future of every
+        // request.
         Box::pin(self.await_leader(limit)).await
     }
 
@@ -77,8 +77,8 @@ impl Consistent {
         })))
     }
 
-    /// Waits until this node knows another leader than `last`. If `last` is `None`, any
-    /// leader is enough.
+    /// Waits until this node knows a leader that differs from `last`. If `last` is `None`,
+    /// waits for any leader.
     pub async fn other_leader(&self, last: Option<Place>) {
         self.replica().other_leader(last).await;
     }
@@ -94,7 +94,7 @@ impl Consistent {
         self.replica().header()
     }
 
-    /// Opens a stream of bytes to the program that uses another node.
+    /// Opens a stream of bytes to the program that runs beside the node `to`.
     ///
     /// # Errors
     /// The reason why that node cannot be reached.
@@ -114,14 +114,14 @@ impl Consistent {
 
     // --- on a manager that votes ---
 
-    /// Whether [`Self::copy`] has a result. This takes less time than a copy.
+    /// Whether [`Self::copy`] would return `Some`. This is faster than making a copy.
     pub fn has_copy(&self) -> bool {
         self.replica().has_copy() && self.0.managers.group().is_some()
     }
 
-    /// This manager's own copy of the entries, which may be old. The copy never
-    /// changes, and takes no time to make. `None` if this node has no copy that is
-    /// kept up to date.
+    /// This manager's own copy of the entries, which may be stale. The copy is an immutable
+    /// snapshot, and is very cheap to make. `None` if this node has no copy that is kept up
+    /// to date.
     pub fn copy(&self) -> Option<Store> {
         self.copy_with_cluster().map(|(_, copy)| copy)
     }
@@ -133,9 +133,9 @@ impl Consistent {
         Some((group.cluster(), replica::entries_of(&group)))
     }
 
-    /// Notifies when the result of [`Self::copy`] has changed. Many records may
-    /// cause only one notification. This node may also lose its copy, or get one
-    /// again. `None` if this node has no copy.
+    /// Notifies when the result of [`Self::copy`] has changed. Many records may cause only
+    /// one notification. It also notifies when this node loses its copy, or gets one again.
+    /// `None` if this node has no copy.
     pub fn changes(&self) -> Option<watch::Receiver<()>> {
         let replica = self.replica();
         replica.has_copy().then(|| replica.changes())
@@ -152,8 +152,8 @@ impl Consistent {
         self.replica().write(change).await
     }
 
-    /// Renews a lease. Calls at the same moment share one record of the log. If
-    /// there is no such lease, the result has a time to live of 0.
+    /// Renews a lease. Concurrent calls share one record of the log. If there is no such
+    /// lease, the result has a time to live of 0.
     ///
     /// # Errors
     /// [`Failure`].
@@ -170,7 +170,7 @@ impl Consistent {
         self.replica().read().await
     }
 
-    /// The agreed time. It decides when leases end.
+    /// The agreed time. It decides when leases expire.
     pub fn now_ms(&self) -> u64 {
         self.replica().now_ms()
     }

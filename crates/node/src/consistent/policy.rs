@@ -7,10 +7,10 @@ use super::renewals::Renewals;
 /// While there are leases, the leader writes the time to the log at least this
 /// often. After a restart, a manager knows only the time of the last command.
 pub(super) const TIME_EVERY_MS: u64 = 5_000;
-/// While there are leases, the leader checks this often whether a majority answers.
-/// Without a majority, leases must not end.
+/// While there are leases, the leader checks this often whether a majority answers. Without
+/// a majority, leases must not expire.
 const LOOK_EVERY_MS: u64 = 1_000;
-/// A lease may reach its end while a client renews it. Then the leader checks the
+/// A lease may reach its expiry time while a client renews it. Then the leader checks the
 /// lease again after this time.
 const RENEWAL_MS: u64 = 20;
 
@@ -36,11 +36,10 @@ pub(super) enum Next {
 impl Policy {
     /// Creates the policy.
     ///
-    /// - `is_alarm_manual`: the alarm for a full quota stays until a client ends
-    ///   it.
+    /// - `is_alarm_manual`: the alarm for a full quota stays until a client clears it.
     /// - `compacts`: the leader removes old history.
     pub(crate) fn new(quota_bytes: u64, is_alarm_manual: bool, compacts: bool) -> Self {
-        // If the quota is the default one of a store, no record is needed for it.
+        // The store's default quota needs no log record.
         let is_default = quota_bytes == Store::default().quota_bytes();
         let settings = Settings {
             quota_bytes: if is_default { 0 } else { quota_bytes },
@@ -57,8 +56,8 @@ impl Policy {
         }
         match store.due(now_ms, keep) {
             Some(Change::Expire(LeaseIds { ids })) => {
-                // The clients have renewed these leases in time, but the disks are
-                // slow.
+                // Skip the leases that clients have renewed in time. With slow disks, these
+                // renewals might not be written yet.
                 let ids = renewals.without_renewed(ids);
                 return match ids.is_empty() {
                     true => Next::Wait(Some(now_ms + RENEWAL_MS)),

@@ -1,8 +1,9 @@
-//! Reads: all reads of one moment share one confirmation that this manager leads.
+//! Reads: batches concurrent reads, so that they share one confirmation that this manager
+//! is the leader.
 //!
 //! A read must not use a confirmation that began before the read (Raft dissertation,
-//! section 6.4). So reads join the next round, and this round accepts no more reads when
-//! it begins. Only one round runs at a time.
+//! section 6.4). So a read joins the next round of confirmation. When a round begins, it
+//! accepts no more reads. Only one round runs at a time.
 
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,8 +27,9 @@ impl<T: Clone> Reads<T> {
         }
     }
 
-    /// Returns the result of a round that begins after this call. One of the callers of
-    /// this round runs its `read`. If that caller is cancelled, another one runs its own.
+    /// Returns the result of a round that begins after this call. Only one caller in this
+    /// round runs its `read` closure. If that caller is cancelled, another caller runs its
+    /// own closure.
     pub(super) async fn join<F: Future<Output = T>>(&self, read: impl FnOnce() -> F) -> T {
         let round = self.next().clone();
         let run = || async {
@@ -37,11 +39,11 @@ impl<T: Clone> Reads<T> {
             self.close(&round);
             read().await
         };
-        // In a box, the future needs no memory in the other callers.
+        // Box the future, so that only the caller that runs it needs memory for it.
         round.get_or_init(|| Box::pin(run())).await.clone()
     }
 
-    /// Lets further reads join another round than this one.
+    /// Closes this round. Later reads join a new round.
     fn close(&self, round: &Arc<OnceCell<T>>) {
         let mut next = self.next();
         if Arc::ptr_eq(&next, round) {

@@ -50,7 +50,7 @@ impl Renewals {
         queue.is_served.then(|| std::mem::take(&mut queue.waiting))
     }
 
-    /// Removes the leases that clients are renewing from this list.
+    /// Returns `leases` without those that clients are renewing now.
     pub(super) fn without_renewed(&self, mut leases: Vec<i64>) -> Vec<i64> {
         let queue = self.lock();
         let waiting = queue.waiting.leases();
@@ -71,7 +71,7 @@ impl Batch {
         self.0.iter().map(|(lease, _)| *lease).collect()
     }
 
-    /// Sends each call the result for its lease.
+    /// Sends the result for each lease to its caller.
     pub(super) fn answer(self, renewed: Result<Vec<LeaseTtl>, Failure>) {
         for (place, (id, reply)) in self.0.into_iter().enumerate() {
             let renewed = match &renewed {

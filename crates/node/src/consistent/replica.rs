@@ -1,8 +1,8 @@
 //! Replica: this node's part in the consistent entries.
 //!
-//! Every node has a replica, which knows the leader. On a voter, the group has a
-//! copy of the entries, and the replica measures the agreed time. On the leader,
-//! the replica also writes changes.
+//! Every node has a replica, which knows the leader. On a voter, the Raft group has a copy
+//! of the entries, and the replica measures the agreed time. On the leader, the replica
+//! also writes changes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -24,9 +24,8 @@ use super::seen::Seen;
 use super::time::AgreedTime;
 use crate::clock;
 
-/// The limit for all changes on which the managers have not agreed yet, in KiB.
-/// Each change counts as at least 1 KiB, so this also limits their number. Further
-/// changes wait.
+/// The limit for the total size of uncommitted changes, in KiB. Each change counts as at
+/// least 1 KiB, so this also limits their number. Further changes wait.
 const ROOM_KIB: usize = 16 << 10;
 /// How long a renewal of a lease waits for other renewals.
 const GATHER: Duration = Duration::from_millis(20);
@@ -36,7 +35,7 @@ const GATHER: Duration = Duration::from_millis(20);
 pub(crate) struct Replica {
     me: NodeId,
     policy: Policy,
-    /// The runtime of the node. Callers may have other runtimes, which may end
+    /// The runtime of the node. Callers may have other runtimes, which may shut down
     /// earlier.
     runtime: Handle,
     known: watch::Sender<Known>,
@@ -124,7 +123,7 @@ impl Replica {
         self.known.borrow().seen.votes
     }
 
-    /// Notifies when readers may see other entries than before.
+    /// Notifies when the entries that readers see may have changed.
     pub(super) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
@@ -139,7 +138,7 @@ impl Replica {
         self.known.borrow().place(self.me)
     }
 
-    /// Waits until any node leads, or until the node `wanted` leads.
+    /// Waits until the node `wanted` leads. If `wanted` is `None`, waits for any leader.
     pub(super) async fn leader(&self, wanted: Option<NodeId>) -> Place {
         let mut updates = self.known.subscribe();
         loop {
@@ -156,7 +155,7 @@ impl Replica {
         }
     }
 
-    /// Waits until this node knows another leader than `last`.
+    /// Waits until this node knows a leader that differs from `last`.
     pub(super) async fn other_leader(&self, last: Option<Place>) {
         let mut updates = self.known.subscribe();
         let is_other = |known: &Known| known.place(self.me).is_some_and(|it| Some(it) != last);
@@ -213,7 +212,7 @@ impl Replica {
         })
     }
 
-    /// Handles that a member has come back, or has failed or left.
+    /// Called when a member has come back, or has failed or left.
     pub(crate) fn see_member(&self, id: NodeId, is_here: bool) {
         self.known.send_if_modified(|known| {
             let is_new = known.seen.leader == Some(id) && known.seen.is_here != is_here;
@@ -224,7 +223,7 @@ impl Replica {
         });
     }
 
-    /// Handles that this manager has received a message from a leader.
+    /// Called when this manager has received a message from a leader.
     pub(crate) fn note_leader(&self) {
         self.time().note_leader(clock::mono());
     }
@@ -242,14 +241,14 @@ impl Replica {
         })
     }
 
-    /// Handles that a majority answers again after `silence`. This manager has led
-    /// all the time.
+    /// Called when a majority answers again after `silence`. This manager has remained the
+    /// leader throughout.
     pub(super) fn resume_after(&self, silence: Duration) {
         let now = clock::mono();
         self.time().resume(now.saturating_sub(silence), now);
     }
 
-    /// Handles that this manager no longer has a group.
+    /// Called when this manager no longer has a group.
     pub(crate) fn lose_group(&self) {
         let seen = self.known.borrow().seen;
         let alone = Seen {
@@ -260,7 +259,7 @@ impl Replica {
         self.see(alone, |_| None);
     }
 
-    /// Handles that the node has stopped.
+    /// Called when the node has stopped.
     pub(crate) fn stop(&self) {
         self.known.send_replace(Known::default());
         self.changes.send_replace(());
@@ -273,7 +272,7 @@ impl Replica {
         change.check()?;
         let group = self.led_group()?;
         let kib = change.encoded_len() / 1_024 + 1;
-        // The semaphore is never closed, so this cannot fail.
+        // The semaphore is never closed, so `acquire_many` cannot fail.
         let is_alone = self.room.available_permits() == ROOM_KIB;
         let _room = self.room.acquire_many(kib.min(ROOM_KIB) as u32).await;
         if !is_alone {
@@ -284,8 +283,8 @@ impl Replica {
         self.propose(&group, change).await
     }
 
-    /// The same as [`Self::write`], but without waiting for room. For the leader's
-    /// own changes.
+    /// The same as [`Self::write`], but ignores the limit for uncommitted changes. The
+    /// leader uses this for its own changes.
     pub(super) async fn propose(&self, group: &Group, change: Change) -> Result<Response, Failure> {
         let command = dui_kv::Command {
             now_ms: self.now_ms(),
@@ -318,7 +317,7 @@ impl Replica {
         if is_first {
             self.runtime.spawn(self.clone().renew());
         }
-        // The task sends an answer, unless the node ends.
+        // The task sends an answer, unless the node stops.
         renewed.await.unwrap_or(Err(Failure::NotLeader))
     }
 
@@ -332,8 +331,8 @@ impl Replica {
             let renew = Change::KeepAlive(LeaseIds {
                 ids: batch.leases(),
             });
-            // Renewals do not wait for room. Otherwise, leases could end while
-            // large changes are being written.
+            // Renewals ignore the limit for uncommitted changes. Otherwise, leases could
+            // expire while large changes are being written.
             let written = match self.led_group() {
                 Ok(group) => self.propose(&group, renew).await,
                 Err(failure) => Err(failure),

@@ -19,7 +19,7 @@ pub(crate) struct Seen {
     pub(super) is_here: bool,
     /// Whether this manager leads.
     pub(super) leads: bool,
-    /// Whether this manager's own log contradicts the news. For example, this
+    /// Whether this manager's own log contradicts the leader news. For example, this
     /// manager leads, but no majority answers.
     pub(super) is_doubted: bool,
     /// Whether this manager votes. If so, it gets all records.
@@ -29,15 +29,16 @@ pub(crate) struct Seen {
 impl Seen {
     /// Selects what is needed from the facts of a manager.
     pub(crate) fn of(facts: &Facts) -> Self {
-        // A group might not count yet: the managers may still decide not to create
-        // its cluster.
+        // Ignore the group until its cluster is created. The managers may still decide
+        // against creating it.
         let group = facts.group.as_ref();
         let group = group.filter(|group| group.state.decision() == Some(Decision::Created));
         let group = group.map(|group| (group.cluster, &group.raft));
         Self::in_group(group, &facts.observed)
     }
 
-    /// The same as [`Self::of`]. `group` is the group of this manager, if it counts.
+    /// The same as [`Self::of`]. `group` is the group of this manager, if its cluster has
+    /// been created.
     pub(super) fn in_group(group: Option<(ClusterId, &RaftStatus)>, observed: &Observed) -> Self {
         let seen = Self::newest(group, observed.news.as_ref());
         Self {
@@ -46,7 +47,7 @@ impl Seen {
         }
     }
 
-    /// Adds the manager's decisions after it got the facts.
+    /// Adds what the manager has decided after it received the facts.
     pub(crate) fn with(self, manager: &Manager) -> Self {
         Self {
             is_doubted: manager.doubts(),
@@ -55,9 +56,9 @@ impl Seen {
         }
     }
 
-    /// Selects the newest information. A manager trusts its own log more than the
-    /// news, unless the log is old. A former voter gets no records any more, so it
-    /// does not learn of later terms.
+    /// Selects the newest information. A manager trusts its own log more than the leader
+    /// news, unless the news has a later term. A former voter gets no records any more, so
+    /// it does not learn of later terms.
     fn newest(group: Option<(ClusterId, &RaftStatus)>, news: Option<&LeaderNews>) -> Self {
         let is_old = |cluster: ClusterId, raft: &RaftStatus| {
             news.is_some_and(|news| news.cluster_id == cluster.0 && news.term > raft.term)

@@ -18,7 +18,7 @@ use crate::{Node, Options, Port};
 const CLUSTER: ClusterId = ClusterId(7 << 64);
 const ANN: NodeId = NodeId(1 << 64);
 const BO: NodeId = NodeId(2 << 64);
-/// The longest wait of a test. All steps take less time.
+/// The timeout for each wait in a test. No step takes that long.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 struct NoPeers;
@@ -221,7 +221,7 @@ async fn a_leader_goes_on_after_a_moment_without_a_majority() {
     };
     timeout(PATIENCE, silence).await.unwrap();
     let replica = replica();
-    // At first, the library refuses the change.
+    // At first, the Raft library refuses the change.
     let writing = leading::carry_out(&replica, leader, put("a", 0));
     let healing = async { pair.heal() };
     let (written, ()) = tokio::join!(writing, healing);

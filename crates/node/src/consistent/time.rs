@@ -1,4 +1,4 @@
-//! Time: how a manager knows the agreed time, which decides when leases end.
+//! Time: how a manager knows the agreed time, which decides when leases expire.
 //!
 //! The leader's clock decides. Each command of the leader contains the time. The
 //! other managers measure how much time has passed since the last command. So the
@@ -31,12 +31,12 @@ impl AgreedTime {
         self.clock.now_ms(now)
     }
 
-    /// Handles that a command was applied. `agreed_ms` is the time in the command.
+    /// Called when a command was applied. `agreed_ms` is the time in the command.
     pub(super) fn applied(&mut self, agreed_ms: u64, now: Duration) {
         self.agreed = now;
         self.heard.applied(agreed_ms, now);
-        // A leader applies its own commands late, so their time is too old for its
-        // clock.
+        // A leader applies its own commands with a delay. So their timestamps are too old
+        // to set its clock.
         if !self.leads {
             self.clock = self.heard;
         }
@@ -47,7 +47,7 @@ impl AgreedTime {
         self.led = now;
     }
 
-    /// Handles that this manager has begun to lead.
+    /// Called when this manager has begun to lead.
     pub(super) fn lead(&mut self, now: Duration) {
         self.follow(now);
         self.leads = true;
@@ -57,13 +57,13 @@ impl AgreedTime {
         self.clock.lead(self.led.min(agreed), now);
     }
 
-    /// Handles that a majority answers again. No majority has answered since
-    /// `lost`, but this manager has led all the time.
+    /// Called when a majority answers again. The majority was lost at the time `lost`, but
+    /// this manager has remained the leader throughout.
     pub(super) fn resume(&mut self, lost: Duration, now: Duration) {
         self.clock.lead(lost, now);
     }
 
-    /// Handles that this manager no longer leads.
+    /// Called when this manager no longer leads.
     pub(super) fn follow(&mut self, now: Duration) {
         if std::mem::take(&mut self.leads) {
             self.led = now;

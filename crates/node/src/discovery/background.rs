@@ -1,7 +1,7 @@
 //! Background: providers that look up addresses in a task of their own.
 //!
-//! To read names and files takes time. So a task reads them, and sends complete
-//! lists. Each list replaces the one before it.
+//! DNS lookups and file reads take time. So a separate task does them, and sends complete
+//! lists of addresses. Each list replaces the one before it.
 
 use std::net::SocketAddr;
 use std::task::{Context, Poll};

@@ -1,9 +1,9 @@
 //! File: reads peer addresses from a file that another program writes, one address
 //! in each line.
 //!
-//! The file is read again after each change. If a line has no address, that is
-//! reported, and the other lines are still used. If the file cannot be read, the
-//! node keeps the addresses that it knows.
+//! The file is read again after each change. An invalid line is reported, and the other
+//! lines are still used. If the file cannot be read, the node keeps the addresses that it
+//! knows.
 
 use std::fs;
 use std::io::{self, Read};
@@ -29,7 +29,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The largest file that is accepted. A list of peers is never larger.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The inode, size and time of a file. They show whether the file has changed.
+/// The inode, size and modification time of a file. They show whether the file has changed.
 type Look = (u64, u64, Option<SystemTime>);
 
 /// Starts a task that reads the file.
@@ -110,8 +110,7 @@ fn read_if_changed(path: &Path, last: Option<Look>) -> io::Result<Option<(Look, 
     Ok(Some((look, String::from_utf8_lossy(&bytes).into_owned())))
 }
 
-/// Reads the addresses in this text. Also returns an error for the first line
-/// without an address.
+/// Reads the addresses in this text. Also returns an error for the first invalid line.
 fn parse(text: &str, reach: &Reach) -> (Vec<SocketAddr>, Option<String>) {
     let (mut addresses, mut junk, mut junk_lines) = (Vec::new(), None, 0);
     // Some editors on Windows write a byte order mark at the beginning.

@@ -1,16 +1,16 @@
 //! Link: sends one packet to every node on the network, by multicast or broadcast.
 //!
-//! There are two sockets. One socket receives. It is bound to the address of the
-//! multicast group, or to the broadcast address. All nodes of a host share this
-//! address, and the kernel gives each of them a copy of every packet. The other
-//! socket sends. It is bound to the address of the interface, so that receivers see
-//! the real sender. A socket that is bound to the group has no such address. Both
-//! sockets name their interface, so no route is needed.
+//! There are two sockets. One socket receives. It is bound to the address of the multicast
+//! group, or to the broadcast address. All nodes of a host share this address, and the
+//! kernel gives each of them a copy of every packet. The other socket sends. It is bound to
+//! the address of the interface, so that receivers see the real sender. A socket that is
+//! bound to the group has no such address. Both sockets select their interface explicitly,
+//! so no route is needed.
 //!
-//! Switches can forget which hosts belong to a multicast group, if reports of the
-//! hosts were lost. An interface that was switched off belongs to no group. So both
-//! sockets are opened again every minute, and after each change of the network. On
-//! loopback this is not needed.
+//! Switches can forget which hosts belong to a multicast group, if the hosts' membership
+//! reports were lost. An interface that was switched off belongs to no group. So both
+//! sockets are opened again every minute, and after each change of the network. On loopback
+//! this is not needed.
 
 use std::future::Future;
 use std::io;
@@ -56,7 +56,7 @@ impl Kind {
         }
     }
 
-    /// Describes the receivers, for people.
+    /// A human-readable description of the receivers.
     pub(super) fn detail(self, here: HostIp, port: u16) -> String {
         let group = match (self, here.ip()) {
             (Self::Broadcast, _) => "everybody on this network".into(),

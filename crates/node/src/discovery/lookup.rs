@@ -1,12 +1,11 @@
-//! Lookup: finds peers at fixed addresses and behind names, and looks the names up
-//! again and again.
+//! Lookup: finds peers by fixed addresses and by DNS names. It resolves the names
+//! periodically.
 //!
-//! Orchestrators answer a name with the addresses of all its tasks. Examples are
-//! `tasks.web` in Swarm and headless services in Kubernetes. Such an answer has a
-//! time to live, but this time does not show when the answer will change. So the
-//! node uses its own times: one second while it knows no other node, and ten
-//! seconds after that. If a later query gets no answer, the node keeps the
-//! addresses that it has found.
+//! In an orchestrator, the name of a service resolves to the addresses of all its tasks.
+//! Examples are `tasks.web` in Swarm and headless services in Kubernetes. Such an answer
+//! has a time to live, but this time does not show when the answer will change. So the node
+//! uses its own intervals: one second while it knows no other node, and ten seconds after
+//! that. If a later query gets no answer, the node keeps the addresses that it has found.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,8 +23,8 @@ use crate::resolve::look_up;
 pub(super) const DNS: &str = "dns";
 pub(super) const STATIC: &str = "static";
 
-/// How often names are looked up while the node knows no other node, and after
-/// that.
+/// The interval between lookups while the node knows no other node. `INTERVAL` applies
+/// after that.
 const ALONE_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(10);
 

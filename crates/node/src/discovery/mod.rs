@@ -1,5 +1,5 @@
-//! Discovery: runs all ways to find addresses at the same time, as long as the node
-//! runs.
+//! Discovery: runs the providers, which find the addresses of other nodes. They run
+//! concurrently until the node stops.
 //!
 //! A provider receives beacons, or looks up addresses, or both. If a provider does
 //! not work, the node reports the error and the remedy, and tries again. The other
@@ -43,8 +43,8 @@ impl Discovery {
         let (node, situation) = watch::channel(Situation { alone: true, here });
         let board = Board::default();
         let mut providers: Vec<Box<dyn Provider>> = Vec::new();
-        // Collect the names of all options in one list. Otherwise, the lists would
-        // replace one another.
+        // Collect all fixed addresses in one list, and all DNS names in another. Otherwise,
+        // the list of one option would replace that of another option.
         let (mut fixed, mut names): (Vec<PeerPlace>, Vec<PeerPlace>) = Default::default();
         for choice in choices {
             let kind = match choice {
@@ -99,20 +99,20 @@ impl Discovery {
         self.board.clone()
     }
 
-    /// Sets whether the node knows no other nodes now.
+    /// Sets whether the node is alone, which means that it knows no other nodes.
     pub(crate) fn set_alone(&self, alone: bool) {
         self.node
             .send_if_modified(|node| std::mem::replace(&mut node.alone, alone) != alone);
     }
 
-    /// Handles that interfaces or addresses of this machine have changed.
+    /// Called when interfaces or addresses of this machine have changed.
     pub(crate) fn network_changed(&mut self) {
         for provider in &mut self.providers {
             provider.network_changed();
         }
     }
 
-    /// Handles that the node now uses the interface with this address.
+    /// Called when the node now uses the interface with this address.
     pub(crate) fn moved(&mut self, here: HostIp) {
         for provider in &mut self.providers {
             provider.moved(here);

@@ -1,4 +1,4 @@
-//! Provider: a way to find addresses, and what a provider knows about its node.
+//! Provider: the trait for discovery methods, and the data that they need about their node.
 
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
@@ -26,21 +26,21 @@ pub(crate) enum Find {
     },
 }
 
-/// A way to find addresses.
+/// A discovery method, which finds the addresses of other nodes.
 pub(crate) trait Provider: Send + std::fmt::Debug {
     /// Sends a beacon to all nodes in reach. A provider that only looks up
     /// addresses does nothing.
     fn announce(&mut self, beacon: &[u8]);
 
-    /// Handles that interfaces or addresses of this machine have changed.
+    /// Called when interfaces or addresses of this machine have changed.
     fn network_changed(&mut self);
 
-    /// Handles that the node has another address. Providers that do not use the
-    /// node's address do nothing.
+    /// Called when the node's address has changed. Providers that do not use the node's
+    /// address do nothing.
     fn moved(&mut self, _here: HostIp) {}
 
-    /// Returns what the provider has found next. The bytes of a beacon are written
-    /// to `buffer`. Registers the waker as a stream does. So the caller may stop
+    /// Returns what the provider has found next. The bytes of a beacon are written to
+    /// `buffer`. Registers the waker, as `Stream::poll_next` does. So the caller may stop
     /// polling, and start again later.
     fn poll_find(&mut self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<Find>;
 }

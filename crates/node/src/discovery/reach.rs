@@ -1,9 +1,9 @@
-//! Reach: which addresses a node can send to, and the reason for each address that
-//! it cannot use.
+//! Reach: checks whether a node can send to an address, and explains the reason if it
+//! cannot.
 //!
-//! A node uses one address family and one interface. If an operator has given an
-//! address that the node cannot use, the node reports that and the remedy.
-//! Otherwise, it would try in vain for ever.
+//! A node uses one address family and one interface. If an operator has given an address
+//! that the node cannot use, the node reports that and the remedy. Otherwise, it would
+//! retry forever without success.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -28,8 +28,8 @@ impl Reach {
         Self { here, own }
     }
 
-    /// The address of a place. It may be an error, if this node cannot use the
-    /// address. `None` if the place is given as a name.
+    /// Returns the socket address of `place`, or an error if this node cannot use that
+    /// address. Returns `None` if `place` has a host name and no IP address.
     pub(crate) fn literal(&self, place: &PeerPlace) -> Option<Result<SocketAddr, String>> {
         let ip = match &place.host {
             Host::Name(_) => return None,

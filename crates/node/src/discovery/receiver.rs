@@ -1,13 +1,12 @@
 //! Receiver: reads a discovery socket, without a wake-up for each beacon.
 //!
-//! Every node of a network receives every beacon, but only a few nodes have to
-//! answer it. When hundreds of nodes start one after another, each node would wake
-//! up hundreds of times for nothing. So after many packets within a second, the
-//! socket no longer wakes the node. The node then reads the socket when it wakes up
-//! for another reason, and at the latest after 100 ms. If packets keep coming, this
-//! time grows to 300 ms. During a flood the node reads more often, because the kernel
-//! drops packets when the socket is full. After a wait without a packet, the socket
-//! wakes the node again.
+//! Every node of a network receives every beacon, but only a few nodes have to answer it.
+//! When hundreds of nodes start one after another, each node would wake up hundreds of
+//! times for nothing. So after many packets within a second, the socket no longer wakes the
+//! node. The node then reads the socket when it wakes up for another reason, and at the
+//! latest after 100 ms. If packets keep coming, this time grows to 300 ms. During a flood
+//! the node reads more often, because the kernel drops packets when the socket is full. If
+//! no packet arrives during one such wait, each packet wakes the node again.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -30,8 +29,8 @@ const WAKES_SPAN: Duration = Duration::from_secs(1);
 /// further wait is longer by this time, up to [`LOOK_INTERVAL_MAX`].
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const LOOK_INTERVAL_MAX: Duration = Duration::from_millis(300);
-/// It is read sooner if more packets than this are expected until then. With the
-/// usual settings of the system, a socket has room for about 300.
+/// The socket is read earlier if more packets than this are expected during the wait. With
+/// the usual settings of the system, a socket has room for about 300 packets.
 const LOOK_PACKETS: u32 = 64;
 
 /// The receiving socket of a link.
@@ -86,8 +85,8 @@ impl Receiver {
                 }
                 Wakes::Time(at, waited) => match self.socket.recv_from(buffer) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        // If the node is awake for another reason, the timer starts
-                        // again. So a busy node does not wake up for it.
+                        // If the node is awake for another reason, the timer starts again.
+                        // So the timer causes no extra wake-ups on a busy node.
                         let is_early = self.since.elapsed() < LOOK_INTERVAL;
                         if is_early && at.as_mut().poll(context).is_pending() {
                             return Poll::Pending;
@@ -99,7 +98,7 @@ impl Receiver {
                     result => result,
                 },
             };
-            // Report each error only once.
+            // Ignore errors. The socket reports each error only once.
             if let Ok(packet) = result {
                 self.count();
                 return Poll::Ready(packet);
@@ -121,7 +120,7 @@ impl Receiver {
         }
     }
 
-    /// Handles that the socket was empty when the node read it.
+    /// Called when the socket was empty when the node read it.
     fn look_again(&mut self, wait_max: Duration) {
         let received = std::mem::take(&mut self.received);
         let took = std::mem::replace(&mut self.since, Instant::now()).elapsed();

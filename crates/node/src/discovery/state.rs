@@ -55,7 +55,7 @@ pub(super) struct Line {
 }
 
 impl Line {
-    /// Handles that the provider works, as far as it can know.
+    /// Records that the provider works, as far as the provider can detect.
     pub(super) fn works(&self) {
         let mut lines = self.board.lines();
         let line = &mut lines[self.place];
@@ -68,13 +68,12 @@ impl Line {
         }
     }
 
-    /// Handles that the provider now looks for peers in another place.
+    /// Records that the provider now looks for peers in another place.
     pub(super) fn looks_at(&self, detail: String) {
         self.board.lines()[self.place].detail = detail;
     }
 
-    /// Handles that the provider does not work, for this reason. The other
-    /// providers continue.
+    /// Records that the provider has failed with this error. The other providers continue.
     pub(super) fn fails(&self, error: String) {
         let mut lines = self.board.lines();
         let line = &mut lines[self.place];

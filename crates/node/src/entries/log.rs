@@ -1,5 +1,5 @@
-//! Log: the changes of entries in their order, in files that show damage by crashes
-//! and bad disks.
+//! Log: stores the changes of shared entries in order. Its file format reveals damage from
+//! crashes and bad disks.
 //!
 //! ```text
 //!   checkpoint-7   all entries after log 7
@@ -7,24 +7,23 @@
 //!   log-9          later changes; only its last record may be torn
 //! ```
 //!
-//! Each record is synced before the next one is written. So a crash leaves at most
-//! one incomplete record, at the end of the last log. No client was told that this
-//! record was stored. Any other error in a file is damage. Then the log is not
-//! used, and the error names the file. After a failed write, the contents of the
-//! file are unknown, so the log continues in a new file. The new file says where
-//! the valid part of the old one ends. But if only the space for a record was
-//! missing, the log continues in the same file. Otherwise, each refused record would
-//! need space for another file.
+//! Each record is synced before the next one is written. So a crash leaves at most one
+//! incomplete record, at the end of the last log. No client was told that this record was
+//! stored. Any other error in a file is damage. Then the log is not used, and the error
+//! contains the file name. After a failed write, the contents of the file are unknown, so
+//! the log continues in a new file. The new file says where the valid part of the old one
+//! ends. But if the write failed only because the disk was full, the log continues in the
+//! same file. Otherwise, each refused record would need space for another file.
 //!
 //! When the logs have become larger than the checkpoint, a new checkpoint is made
 //! from the core's entries. Meanwhile, writes go to the next log. The checkpoint
 //! may contain some of these writes as well. This does no harm, because an entry can
 //! be applied twice.
 //!
-//! If another process removes a file while the node runs, the node can still write
-//! to it, but nobody can read it again. So a record counts as durable only if it is
-//! synced and all files of the log still exist. Otherwise the log is *lost*: it
-//! accepts no records until a new checkpoint of all entries is written.
+//! If another process removes a file while the node runs, the node can still write to it,
+//! but the data can never be read again. So a record counts as durable only if it is synced
+//! and all files of the log still exist. Otherwise the log is *lost*: it accepts no records
+//! until a new checkpoint of all entries is written.
 
 use std::io;
 
@@ -43,8 +42,8 @@ const LOG_BYTES_MIN: u64 = 64 << 20;
 /// so several short syncs are better than a long one.
 const SYNC_BYTES: u64 = 4 << 20;
 
-/// The highest number of logs after a checkpoint. A disk that fails again and again
-/// causes many logs, and each record has to check that all of them exist.
+/// The highest number of logs after a checkpoint. A disk that fails again and again causes
+/// many logs, and each write has to check that all of them exist.
 const LOGS_MAX: u64 = 16;
 
 /// The last record of a checkpoint. It shows that the checkpoint is complete.
@@ -62,8 +61,8 @@ pub(crate) enum LogError {
 /// The result of opening a log, for the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Opened {
-    /// The file that ends with an incomplete record, and how many bytes of this
-    /// record are left. A crash has cut the record short, so it is not used.
+    /// The file that ends with an incomplete record, and how many bytes of this record are
+    /// in the file. A crash has truncated the record, so it is not used.
     pub(crate) torn: Option<(String, u64)>,
 }
 
@@ -98,8 +97,8 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Opens the log, and passes every record to `take` in order. Unfinished files
-    /// of a crash are removed. Nothing else on the disk changes.
+    /// Opens the log, and passes every record to `take` in order. Temporary files that a
+    /// crash left behind are removed. Nothing else on the disk changes.
     ///
     /// # Errors
     /// [`LogError`]. Then the records that `take` has received must not be used.
@@ -240,7 +239,7 @@ impl Log {
     }
 
     /// Allocates space for further records, if little is left. This takes much longer than
-    /// to write a record. So call it after the last record was acknowledged.
+    /// writing a record. So call it after the last record was acknowledged.
     pub(crate) fn make_room(&mut self) {
         let Some(current) = self.current.as_mut().filter(|_| self.roomy) else {
             return;
@@ -406,8 +405,8 @@ impl Log {
         }
     }
 
-    /// Begins a new log file. It gets its name only after its header is complete.
-    /// So an incomplete header in a log always means damage.
+    /// Begins a new log file. It gets its final name only after its header is complete. So
+    /// an incomplete header in a log always means damage.
     fn begin_log(&mut self) -> io::Result<()> {
         let number = self.number + 1;
         let log = self.begin_segment(Kind::Log, number, self.end)?;
@@ -468,8 +467,8 @@ impl Log {
             if whole { Ok(()) } else { take(body) }
         });
         let ended = ended.map_err(|error| of(name, error))?;
-        // A checkpoint gets its name only when it is complete. So a missing end
-        // means damage.
+        // A checkpoint gets its final name only when it is complete. So a missing end
+        // marker means damage.
         if !whole || ended.torn_bytes > 0 {
             return Err(wrong(name, damaged(ended.offset, "its end is missing")));
         }
@@ -494,7 +493,7 @@ struct Found {
     checkpoint: Option<u64>,
     /// The numbers of the logs after the checkpoint, ascending.
     logs: Vec<u64>,
-    /// The names of unfinished files, and of files that the checkpoint replaces.
+    /// The names of temporary files, and of files that the checkpoint replaces.
     useless: Vec<String>,
 }
 

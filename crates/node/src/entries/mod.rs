@@ -34,7 +34,7 @@ pub(crate) struct Kept {
     path: PathBuf,
 }
 
-/// Removes files that a crash has left unfinished. Returns how many there were. Call
+/// Removes the temporary files that a crash left behind. Returns how many there were. Call
 /// this only before [`load`].
 ///
 /// # Errors

@@ -1,8 +1,8 @@
 //! Queue: the jobs that wait for the thread that writes entries.
 //!
-//! To wake a thread takes a system call and often a thread switch. So the thread says
-//! how many client requests it waits for. The job with the last of these requests wakes
-//! the thread, and the jobs before it do not.
+//! Waking a thread takes a system call and often a thread switch. So the thread registers
+//! how many client requests it waits for. The job with the last of these requests wakes the
+//! thread, and the jobs before it do not.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -49,7 +49,8 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// Adds a job for which this many client requests wait. `None`: the job is urgent.
+    /// Adds a job for which this many client requests wait. If `requests` is `None`, the
+    /// job is urgent.
     pub(super) fn push(&self, job: T, requests: Option<usize>) {
         let mut state = self.state();
         state.jobs.push(job);
@@ -58,7 +59,7 @@ impl<T> Queue<T> {
         self.wake(state);
     }
 
-    /// No more jobs follow.
+    /// Closes the queue. No more jobs will be added.
     pub(super) fn close(&self) {
         let mut state = self.state();
         state.closed = true;
@@ -66,7 +67,7 @@ impl<T> Queue<T> {
     }
 
     /// Waits until there are jobs for this many client requests, or an urgent job, or until
-    /// the queue is closed. Returns `false` if the deadline was earlier.
+    /// the queue is closed. Returns `false` if the deadline passes first.
     pub(super) fn wait(&self, requests: usize, deadline: Option<Instant>) -> bool {
         let mut state = self.state();
         while !state.has(requests) {

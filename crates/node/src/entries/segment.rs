@@ -1,11 +1,10 @@
 //! Segments: the files of the entry log. Each record is a frame with checksums.
 //!
-//! A crash leaves at most one incomplete record, after all others. After it there
-//! are only zeros or bytes of this record. If the end of a log is known, an invalid
-//! record before it means damage. No client was told that data after the end was
-//! stored. If the end is not known, an invalid record may be the incomplete one.
-//! But if a valid record follows, the file is damaged: each record is synced before
-//! the next one is written.
+//! A crash leaves at most one incomplete record, at the end of the file. Only zeros or
+//! parts of this record follow the valid records. If the end of a log is known, an invalid
+//! record before it means damage. No client was told that data after the end was stored. If
+//! the end is not known, an invalid record may be the incomplete one. But if a valid record
+//! follows, the file is damaged: each record is synced before the next one is written.
 
 use dui_disk::{FRAME_BYTES_MAX, Format, Frames, ReadError};
 
@@ -33,12 +32,13 @@ pub(crate) enum Kind {
 pub(crate) struct End {
     /// The end of the last valid record.
     pub(crate) offset: u64,
-    /// How many bytes are left of a record that a crash cut short.
+    /// How many bytes of a torn record are in the file. A torn record is one that a crash
+    /// has truncated.
     pub(crate) torn_bytes: u64,
 }
 
-/// Passes every record to `take`, up to `end`. If `end` is `None`, stops at the
-/// first record that a crash cut short.
+/// Passes every record to `take`, up to `end`. If `end` is `None`, stops at the first torn
+/// record.
 pub(crate) fn read(
     mut frames: Frames,
     end: Option<u64>,

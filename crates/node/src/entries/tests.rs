@@ -176,7 +176,8 @@ fn a_full_disk_loses_only_what_it_refused_and_goes_on_when_there_is_room() {
     assert_eq!(open(&disk).unwrap().2, kept);
 }
 
-/// Each of these files would take a block of the disk, and each write would look for them.
+/// Each new log file would take a disk block, and each write would have to check that all
+/// these files exist.
 #[test]
 fn a_disk_that_stays_full_does_not_get_a_new_log_for_each_refused_record() {
     let disk = Memory::default();
@@ -277,8 +278,8 @@ proptest! {
         let disk = Memory::default();
         let (kept, _) = live(&disk);
         let mut without_last = kept.clone();
-        // The last step was number 39, which wrote this key. Step 32 had written
-        // this value before.
+        // The last step was number 39, which wrote this key. Without that write, the key
+        // has the value from step 32.
         without_last.insert(39 % 7, vec![32; 32 * 97 % 3_000 + 1]);
         let names = disk.names();
         let name = &names[which.index(names.len())];

@@ -5,10 +5,9 @@
 //! gets its answer, it often writes again at once. So a group waits for a moment, if
 //! there are several clients. Otherwise, the same writes would need more syncs.
 //!
-//! If another process has removed files, the thread writes all entries again, as
-//! soon as the directory exists. No write is answered before that. A sync blocks
-//! the thread, so the node has another thread, which can answer probes in that
-//! time.
+//! If another process has removed files, the thread writes all entries again, as soon as
+//! the directory exists. No write is answered before that. A sync blocks its thread. So the
+//! writer has its own thread, and the node can answer probes during a sync.
 
 use std::io;
 use std::sync::Arc;
@@ -47,9 +46,10 @@ enum Job {
 /// The results that the thread reports, in their order.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// All batches up to this batch are durable, or were reported as failed.
+    /// Each batch up to this one is durable, unless it was already reported as failed.
     Stored { batch: u64 },
-    /// All batches after the last report, up to this batch, are not durable.
+    /// The batches since the last report, up to this one, have failed. They are not
+    /// durable.
     Failed {
         batch: u64,
         reason: String,
@@ -187,16 +187,16 @@ struct Desk {
 /// Decides how long a group waits for further writes.
 #[derive(Debug, Default)]
 struct Pace {
-    /// A group waits until it has this many requests. It is the number of requests in
-    /// the last group, and of those that arrived while that group was written.
+    /// A group waits until it has this many requests. It is the number of requests in the
+    /// last group, plus the requests that arrived while that group was written.
     expected: usize,
     /// How long it took to write the last group.
     sync: Duration,
 }
 
 impl Pace {
-    /// How long a group waits at most: a quarter of a sync. With a fast disk it does
-    /// not wait, because there the CPU is the limit.
+    /// How long a group waits at most: a quarter of a sync. With a fast disk it does not
+    /// wait, because the CPU is then the bottleneck.
     fn wait(&self) -> Duration {
         const SYNC_MIN: Duration = Duration::from_millis(1);
         const WAIT_MAX: Duration = Duration::from_millis(5);
@@ -356,7 +356,7 @@ impl Desk {
             true => copied.and_then(|()| self.log.finish_checkpoint()),
             false => copied,
         };
-        // If the checkpoint failed earlier, the last part is no success.
+        // If the checkpoint has already failed, do not report success for its last part.
         if making && (last || copied.is_err()) {
             self.note_copy(copied);
         }
@@ -382,9 +382,9 @@ impl Desk {
         self.copies_fail = copied.is_err();
     }
 
-    /// Handles that a record was written. A full disk may still accept small
-    /// records. So the disk counts as working again only if the largest record that
-    /// failed would fit, too.
+    /// Called after a record was written. A full disk may still accept small records. So
+    /// the disk counts as working again only if the largest record that failed would fit,
+    /// too.
     fn note_success(&mut self, bytes: usize) {
         let Some(largest) = self.failing else {
             return;
@@ -400,8 +400,8 @@ impl Desk {
         tracing::info!(target: "dui", event = "entries_stored", dir = self.path);
     }
 
-    /// Returns the reason for people, and whether the disk is full. The reason is
-    /// logged once until the disk works again.
+    /// Returns a human-readable reason, and whether the disk is full. Logs only the first
+    /// error, until the disk works again.
     fn complain(&mut self, error: &io::Error) -> (String, bool) {
         let remedy = remedy(error);
         if self.failing.is_none() {
@@ -414,7 +414,7 @@ impl Desk {
     }
 
     fn tell(&self, outcome: Outcome) {
-        // This fails only when the node ends. Then nothing needs the outcome.
+        // This fails only when the node stops. Then nothing needs the outcome.
         let _ = self.outcomes.send(outcome);
     }
 }
@@ -492,7 +492,7 @@ mod tests {
         assert!(found[1..] == large);
     }
 
-    /// A writer on this disk without its thread, and its outcomes.
+    /// Creates the state of a writer on this disk, without starting a thread.
     fn desk(disk: &Memory) -> Desk {
         let (log, _) = Log::open(Box::new(disk.clone()), |_| Ok(())).unwrap();
         Desk {
@@ -528,7 +528,8 @@ mod tests {
         for _ in 0..5 {
             write(&mut desk, 1 << 20);
             assert_eq!(desk.failing, Some(1 << 20));
-            // Small records fit. A question about earlier entries needs no space.
+            // Small records fit. An empty batch needs no space. It only checks that earlier
+            // entries are durable.
             for bytes in [10, 0] {
                 write(&mut desk, bytes);
                 assert_eq!(desk.failing, Some(1 << 20));

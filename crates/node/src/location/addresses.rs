@@ -32,12 +32,12 @@ impl Location {
         self.bind
     }
 
-    /// The address that other nodes get.
+    /// The address that is advertised to other nodes.
     pub fn advertise(&self) -> IpAddr {
         self.advertise
     }
 
-    /// Describes the rule that has selected the advertised address, for people.
+    /// A human-readable description of the rule that selected the advertised address.
     pub fn reason(&self) -> String {
         self.rule.to_string()
     }
@@ -77,5 +77,5 @@ impl fmt::Display for Rule {
     }
 }
 
-/// The last answers for each name.
+/// The last DNS answers for each host name.
 pub(super) type Answers = BTreeMap<String, Vec<IpAddr>>;

@@ -1,12 +1,11 @@
 //! Follow: finds the address that a node has to use after a change of the network.
 //!
-//! This is a task of its own, because the lookup of names takes time, and the
-//! driver must not wait. When the kernel reports a change, the task reacts at once,
-//! and uses the answers that it already has for names. At the same time, it looks
-//! the names up again, and corrects the result if necessary. One change of the
-//! network causes several notices: for example, an address is removed, another one
-//! is added, and then a route. So the task handles all notices of a few
-//! milliseconds together.
+//! This is a task of its own, because DNS lookups take time, and the driver must not wait.
+//! When the kernel reports a change, the task reacts at once, and uses the DNS answers that
+//! it already has. At the same time, it looks the names up again, and corrects the result
+//! if necessary. One change of the network causes several notifications: for example, an
+//! address is removed, another one is added, and then a route. So the task handles all
+//! notifications within a few milliseconds together.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -21,11 +20,11 @@ use super::{Answers, Candidate, Location, Rules, View, ask, candidates, source_t
 use crate::error::StartError;
 use crate::interfaces::Watch;
 
-/// After a notice of the kernel was handled, later notices are collected for this
-/// long.
+/// After a notification from the kernel was handled, later notifications are collected for
+/// this long.
 const GATHER: Duration = Duration::from_millis(20);
 
-/// How often everything is checked if there is no notice.
+/// How often everything is checked if there is no notification.
 const INTERVAL: Duration = Duration::from_secs(30);
 
 /// How many reports can wait for the driver.
@@ -161,7 +160,7 @@ impl Follow {
     /// The new address of the node; `None` if it keeps the old one. If there is no
     /// usable address, that is logged.
     fn look(&mut self) -> Option<Location> {
-        // If the system does not answer now, it may do so the next time.
+        // If the addresses cannot be listed now, the next check tries again.
         let here = candidates().ok()?;
         let known = self.known.borrow().clone();
         let view = self.view(&here, &known);
@@ -202,7 +201,7 @@ impl Follow {
     }
 }
 
-/// Waits for the next notice of the kernel. Without a watch, this waits for ever.
+/// Waits for the next notification from the kernel. Without a watch, this waits for ever.
 async fn changed(watch: &Option<Watch>) {
     match watch {
         Some(watch) => watch.changed().await,
@@ -210,8 +209,7 @@ async fn changed(watch: &Option<Watch>) {
     }
 }
 
-/// Waits for the answers for the names. If no lookup is running, this waits for
-/// ever.
+/// Waits for the results of the DNS lookups. If no lookup is running, this waits for ever.
 async fn answered(asking: &mut Option<JoinHandle<Answers>>) -> Answers {
     match asking {
         // The lookup was interrupted, so it has found nothing.

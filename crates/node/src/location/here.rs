@@ -31,8 +31,8 @@ pub(super) enum Rank {
     Stable,
     /// A temporary address for privacy, which is replaced within a day (RFC 8981).
     Temporary,
-    /// An address that expires soon. It must not be used for new connections (RFC
-    /// 4862, section 5.5.4).
+    /// A deprecated address, which expires soon. It must not be used for new connections
+    /// (RFC 4862, section 5.5.4).
     Deprecated,
     /// An address that the machine has chosen itself, because none was assigned
     /// (RFC 3927). It is replaced when one is assigned.
@@ -45,9 +45,9 @@ impl Candidate {
         HostIp::new(self.address, self.link.index)
     }
 
-    /// Whether an address means all hosts of this candidate's network. This is the
-    /// last address of the network. Some hosts also use the first one in this way,
-    /// as old standards allowed.
+    /// Whether `address` is a broadcast address of this candidate's network. The broadcast
+    /// address is the last address of the network. Some hosts also use the first address
+    /// for broadcasts, as old standards allowed.
     pub(super) fn is_for_all(&self, address: IpAddr) -> bool {
         let (IpAddr::V4(own), IpAddr::V4(it)) = (self.address, address) else {
             return false;
@@ -58,9 +58,9 @@ impl Candidate {
         same && mask.count_zeros() > 1 && (host == 0 || host == !mask)
     }
 
-    /// How suitable this address is for a node. Smaller values are better. IPv4
-    /// comes first, because operators often give IPv4 addresses to the other nodes,
-    /// and these nodes must reach this node.
+    /// How suitable this address is for a node. Smaller values are better. IPv4 is
+    /// preferred, because operators often configure the other nodes with IPv4 addresses.
+    /// These nodes must be able to reach this node.
     pub(super) fn worth(&self) -> (bool, bool, bool, Rank) {
         let made_up = self.rank == Rank::LinkLocal;
         (self.inside, made_up, self.address.is_ipv6(), self.rank)
@@ -80,7 +80,7 @@ impl Candidate {
 /// # Errors
 /// If the system does not answer.
 pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
-    // Without `/proc`, all addresses count as stable, and most addresses are.
+    // Without `/proc`, all addresses count as stable. That is correct for most addresses.
     let flags = ipv6_flags(&std::fs::read_to_string("/proc/net/if_inet6").unwrap_or_default());
     // On an error, each interface has only one name, and no bridge counts as empty.
     let links = links().unwrap_or_default();
@@ -147,7 +147,7 @@ fn is_for_guests(name: &str) -> bool {
         "vmnet",
         "weave",
     ];
-    // Docker names the bridge of a network after twelve digits of the network's id.
+    // The name of a Docker bridge is `br-` and twelve hex digits of the network's id.
     let of_docker = |id: &str| id.len() == 12 && id.bytes().all(|b| b.is_ascii_hexdigit());
     NAMES.iter().any(|prefix| name.starts_with(prefix))
         || name.strip_prefix("br-").is_some_and(of_docker)

@@ -4,9 +4,8 @@
 //! decide. The most reliable rule comes first:
 //!
 //! 1. `--advertise`: an address, a subnet, an interface, or a name.
-//! 2. `POD_IP`, the value of an orchestrator, if this machine has that address.
-//! 3. The address of this machine to which the discovery name leads, if there is
-//!    exactly one.
+//! 2. `POD_IP`, which an orchestrator sets, if this machine has that address.
+//! 3. The DNS name for discovery, if it resolves to exactly one address of this machine.
 //! 4. The source address that the kernel uses to reach a known peer.
 //! 5. The only plausible address. The address of a container bridge is less
 //!    plausible than any other. So this rule also works on a host with Docker.
@@ -39,7 +38,7 @@ use addresses::{Answers, Rule};
 use here::{Candidate, candidates, source_toward};
 use view::{View, list, show};
 
-/// How long the start of a node waits for names.
+/// How long the start of a node waits for DNS lookups.
 const START_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The highest number of peers that rule 4 uses.
@@ -47,9 +46,8 @@ const PEERS_MAX: usize = 16;
 
 impl Options {
     /// Decides which addresses a node with these options would use now.
-    /// [`Node::start`](crate::Node::start) calls this first. A program can also
-    /// call it, to open its own sockets at the same address. Waits at most two
-    /// seconds for names.
+    /// [`Node::start`](crate::Node::start) calls this first. A program can also call it, to
+    /// open its own sockets at the same address. Waits at most two seconds for DNS lookups.
     ///
     /// # Errors
     /// [`StartError::AddressUnsettled`], [`StartError::NoKey`],
@@ -80,8 +78,7 @@ impl Options {
     }
 }
 
-/// Looks up all names at the same time. Waits at most as long as the start of a
-/// node may wait.
+/// Looks up all names at the same time. Waits at most `START_PATIENCE`.
 async fn ask(names: BTreeSet<String>, ipv4: Option<bool>) -> Answers {
     let mut asked = JoinSet::new();
     for name in names {
@@ -108,9 +105,9 @@ pub(crate) struct Rules {
     bind: Place,
     advertise: Option<Place>,
     pod_ip: Option<IpAddr>,
-    /// Names behind which all nodes are, including this node.
+    /// DNS names that resolve to the addresses of all nodes, including this node.
     own_names: Vec<String>,
-    /// The peers that the options name.
+    /// The peers that are listed in the options.
     peers: Vec<(Host, u16)>,
     beyond_loopback: bool,
 }
@@ -124,7 +121,7 @@ impl Rules {
                     if let Host::Name(name) = &place.host {
                         own_names.push(name.clone());
                     }
-                    // The other nodes behind this name are peers.
+                    // The other addresses of this name belong to peers.
                     peers.push((place.host.clone(), place.port));
                 }
                 Provider::Static(places) => {
@@ -240,7 +237,7 @@ impl Rules {
         })
     }
 
-    /// The address that a configured place means on this machine.
+    /// Resolves a configured `Place` to an address on this machine.
     fn said(
         &self,
         place: &Place,
@@ -293,7 +290,7 @@ impl Rules {
         }
     }
 
-    /// The address that `--advertise` means (rule 1). A name may lead to an address
+    /// Resolves `--advertise` to an address (rule 1). A host name may resolve to an address
     /// of another machine, such as a router that forwards packets to this machine.
     fn told(
         &self,
@@ -349,8 +346,7 @@ impl Rules {
         }
     }
 
-    /// If the advertised name leads only to loopback, returns this loopback
-    /// address.
+    /// If the advertised name resolves only to a loopback address, returns this address.
     fn told_loopback(&self, view: &View<'_>, family: Option<bool>) -> Option<IpAddr> {
         let Some(Place::Named(name)) = &self.advertise else {
             return None;
@@ -443,8 +439,8 @@ impl Rules {
         peers
     }
 
-    /// Checks the location for a node that may have other options. The address is
-    /// already known to belong to a single host.
+    /// Checks a location that may have been selected with different options. It is already
+    /// known that the address identifies a single host.
     pub(crate) fn allow(&self, at: &Location) -> Result<(), StartError> {
         self.check(at, &[])
     }

@@ -15,8 +15,7 @@ fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()
 }
 
-/// A simulated machine, the answers for names, and the current location of the
-/// node.
+/// A simulated machine, the DNS answers, and the current location of the node.
 struct Scene {
     options: Options,
     here: Vec<Candidate>,
@@ -200,7 +199,7 @@ fn a_discovery_name_that_leads_to_foreign_addresses_or_to_several_of_ours_settle
             .resolves("tasks.web", to)
     };
     named(&["10.9.9.9"]).settles("10.0.0.7", "10.0.0.7", "toward 10.1.1.1:7781");
-    // The name leads to another machine, so this is a peer. The route to it
+    // The name resolves to another machine, which is a peer. The route to this peer
     // decides.
     let peer = named(&["10.9.9.9"]).routes("10.9.9.9:7781", "192.168.1.2");
     peer.settles("192.168.1.2", "192.168.1.2", "toward 10.9.9.9:7781");

@@ -1,4 +1,5 @@
-//! View: what the rules know about this machine, its names and its routes.
+//! View: the input of the rules that select a node's address. It consists of this machine's
+//! addresses, DNS answers and routes.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -22,9 +23,9 @@ pub(super) struct View<'a> {
 }
 
 impl View<'_> {
-    /// Whether the node must use IPv4. `None` if both versions are possible. A
-    /// running node keeps its version, because some of its peers might not support
-    /// the other one.
+    /// Whether the node must use IPv4. `None` if both IP versions are possible. A running
+    /// node keeps its IP version, because some of its peers might not support the other
+    /// one.
     pub(super) fn family(&self, bind: &Place) -> Option<bool> {
         match (self.current, bind) {
             (Some(current), _) => Some(current.bind().ip().is_ipv4()),
@@ -40,8 +41,8 @@ impl View<'_> {
         self.here.iter().any(|candidate| candidate.address == ip)
     }
 
-    /// The address with its interface. Several interfaces may have the same
-    /// link-local address.
+    /// Returns `ip` once for each interface that has it. Several interfaces may have the
+    /// same link-local address.
     pub(super) fn own(&self, ip: IpAddr) -> Vec<HostIp> {
         let ours = self.here.iter().filter(|it| it.address == ip);
         ours.map(Candidate::ip).collect()
@@ -115,9 +116,9 @@ impl View<'_> {
         plausible
     }
 
-    /// The addresses that the names lead to, without duplicates. Loopback addresses
-    /// are left out: `/etc/hosts` often has one for the machine's own name, but
-    /// other nodes cannot use it.
+    /// The addresses that the names resolve to, without duplicates. Loopback addresses are
+    /// left out: `/etc/hosts` often has one for the machine's own name, but other nodes
+    /// cannot use it.
     pub(super) fn behind<'a>(
         &self,
         names: impl IntoIterator<Item = &'a String>,

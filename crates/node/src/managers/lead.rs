@@ -1,8 +1,9 @@
-//! Lead: carries out the rounds that a leader wants, each in its own task.
+//! Lead: runs the Raft operations that a leader requests, each in its own task.
 //!
-//! In a round, the group agrees on something. Only one round of each kind runs at a
-//! time. Its task reports when the round ends. If a round fails, it is not repeated
-//! here: the manager decides again at its next check.
+//! Such an operation is called a round: the group commits a record or a change of its
+//! members. Only one round of each kind runs at a time. Its task reports when the round
+//! ends. If a round fails, it is not repeated here: the manager decides again at its next
+//! check.
 
 use std::time::Duration;
 
@@ -23,17 +24,17 @@ use super::state::Message;
 use crate::clock;
 use crate::rpc::RpcClient;
 
-/// How long a request may take if others wait for it.
+/// The timeout for a request whose result other work waits for.
 pub(crate) const ASK_MAX: Duration = Duration::from_secs(1);
-/// How long a leaving manager has time to hand over leadership and to give up its
-/// vote.
+/// How much time a leaving manager has to hand over leadership and to give up its vote.
 const DEPART_MAX: Duration = Duration::from_secs(2);
 /// How long a leaving leader waits until another manager votes in its place.
 const PREPARE_MAX: Duration = Duration::from_millis(750);
-/// How long to wait for an answer that shows that a manager has read its state. Such a
-/// manager answers much sooner.
+/// The timeout for a request that checks whether a manager has loaded its state. If it has,
+/// it answers much sooner.
 const READY_MAX: Duration = Duration::from_millis(100);
-/// How long a leader that has handed over waits for the first records of its successor.
+/// After a leader has handed over leadership, it waits this long for the first records of
+/// its successor.
 const CLAIM_MAX: Duration = Duration::from_millis(100);
 
 /// How long a round may take. With a majority, all rounds are faster.
@@ -155,7 +156,7 @@ fn refused(error: &GroupError) -> Response {
     Response::refused(code, error.to_string())
 }
 
-/// Answers with a copy of the agreed state, which takes no time to make. A majority must
+/// Answers with a copy of the agreed state, which is very cheap to make. A majority must
 /// first confirm that the state is up to date.
 pub(crate) fn back_up(
     group: Group,
@@ -185,8 +186,8 @@ pub(crate) fn back_up(
     });
 }
 
-/// Asks for the leadership of a group again and again, until the group has decided
-/// on its proposal. If the group creates the cluster, the leader stays.
+/// Repeatedly asks the group's leader to hand over leadership to this manager, until the
+/// group has decided on its proposal. If the group creates the cluster, the leader stays.
 pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClient) {
     let (mut watch, mut agreed) = (group.watch_status(), group.agreed());
     let asking = async {
@@ -211,13 +212,13 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
             }
         }
     };
-    // The operator does not wait any longer.
+    // Give up after this timeout, because the operator has stopped waiting by then.
     let _ = timeout(ABANDON_MAX, asking).await;
 }
 
-/// Waits until the claim of a leader after `term` is applied here. Then all writes of
-/// this manager's clients have their results. If the process ended before, these clients
-/// would not know whether their writes were done.
+/// Waits until this manager has applied the `Elected` record of a leader whose term is
+/// above `term`. Then all writes of this manager's clients have their results. If the
+/// process exited earlier, these clients would not know whether their writes were done.
 async fn await_successor(group: &Group, term: u64) {
     let mut agreed = group.agreed();
     let is_claimed = |agreed: &Agreed| agreed.state.election().is_some_and(|it| it.term > term);
@@ -241,9 +242,8 @@ pub(crate) struct Departure {
 }
 
 impl Departure {
-    /// Hands over leadership. If the manager never returns, it also gives up its
-    /// vote. It stops trying when the time is over, because the other managers can
-    /// work without it.
+    /// Hands over leadership. If the manager never returns, it also gives up its vote. It
+    /// stops trying after a timeout, because the other managers can work without it.
     pub(crate) async fn go(mut self, ticket: Option<Ticket>, sender: mpsc::Sender<Message>) {
         let by = Instant::now() + DEPART_MAX;
         let going = async {
@@ -251,7 +251,7 @@ impl Departure {
             let status = watch.status();
             if status.leads {
                 if self.ephemeral {
-                    // The other manager has to vote before this manager hands over.
+                    // Another manager must become a voter before this manager hands over.
                     // Otherwise, the next leader might be the only voter.
                     let _ = tokio::time::timeout(PREPARE_MAX, &mut self.prepared).await;
                 }
@@ -274,8 +274,8 @@ impl Departure {
         let _ = sender.send(Message::Input(Input::Departed(ticket))).await;
     }
 
-    /// Hands leadership over to the voter with the longest log, and waits until it
-    /// leads. Voters that are still reading their state after a start come last.
+    /// Hands leadership over to the voter with the longest log, and waits until it leads.
+    /// Voters that are still loading their state after a start are tried last.
     async fn hand_over(&self, by: Instant) -> Result<(), GroupError> {
         let mut watch = self.group.watch_status();
         let status = watch.status();

@@ -116,7 +116,7 @@ impl Handle {
         }
     }
 
-    /// Sends a request to a node. It may be this node itself.
+    /// Sends a request to the node `to`, which may be this node itself.
     async fn request_of(&self, to: NodeId, call: Request) -> Result<Response, NotDone> {
         let no_answer = |why: String| NotDone {
             code: "no_answer".into(),

@@ -10,8 +10,8 @@
 //!   others cannot bind the name, so they join.
 //! - Each member of a formed cluster binds one of the sixteen names `seat/N`. A
 //!   manager creates a cluster only if all of these names are free.
-//! - If a cluster has lost its majority for good, the manager that binds `heir/ID`
-//!   continues it.
+//! - If a cluster has lost its majority permanently, the manager that binds `heir/ID`
+//!   continues the cluster.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt;

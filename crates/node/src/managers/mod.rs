@@ -1,9 +1,9 @@
-//! Managers: this node's part in what the managers agree on.
+//! Managers: connects this node to the Raft consensus of the managers.
 //!
-//! Every node runs this part, workers too. A manager takes part in the bootstrap
-//! and in the Raft group if necessary. The leader gossips what the group has agreed
-//! on, and all other nodes follow that gossip. The rules are in the crate
-//! `dui-managers`. This module adds the disk, the connections and the clock.
+//! This module runs on every node, including workers. A manager takes part in the bootstrap
+//! and in the Raft group if necessary. The leader gossips what the group has agreed on, and
+//! all other nodes follow that gossip. The rules are in the crate `dui-managers`. This
+//! module adds the disk, the connections and the clock.
 
 mod lead;
 mod leader;

@@ -54,8 +54,8 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
             let request = ManagerRequest::Rpc(from, request);
             match managers.request(request).await? {
                 Reply::Response(response) => response,
-                // The backup itself may be too large for one message. The caller only asks
-                // whether a majority answers this leader.
+                // The backup itself may be too large for one message. The caller only wants
+                // to know whether this leader still has a majority.
                 Reply::Backup(_) => Response::Done,
                 _ => return None,
             }

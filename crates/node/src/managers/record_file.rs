@@ -1,10 +1,10 @@
 //! Record file: stores what a manager has promised in the bootstrap.
 //!
-//! It is one small file next to the node's state. Each change replaces the whole
-//! file. The file names the node that has written it. If another node wrote the
-//! file, or if the file is missing although the state says that it exists, then the
-//! directory was put together from parts. So nobody knows what this node has
-//! promised. Then it must become a new node, which has promised nothing.
+//! It is one small file next to the node's state. Each change replaces the whole file. The
+//! file contains the id of the node that wrote it. The id may belong to another node, or
+//! the file may be missing although the state says that it exists. In both cases, the files
+//! in the directory do not belong together, so the promises of this node are unknown. Then
+//! the node must get a new id, and start without promises.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -39,7 +39,7 @@ struct Proto {
     slot: Vec<u8>,
     #[prost(bytes = "vec", tag = "3")]
     slot_voters: Vec<u8>,
-    /// The ids in a row, 16 bytes each.
+    /// The concatenated ids, 16 bytes each.
     #[prost(bytes = "vec", tag = "4")]
     vetoed: Vec<u8>,
     #[prost(bytes = "vec", tag = "5")]
@@ -64,7 +64,7 @@ pub(crate) enum Lost {
 }
 
 impl Lost {
-    /// The reason as a word for the log.
+    /// The reason as a keyword for log messages.
     pub(crate) fn word(&self) -> &'static str {
         match self {
             Self::Record => "record",
@@ -118,8 +118,7 @@ pub(crate) fn write(store: &Store, id: NodeId, written: &Written) -> io::Result<
 /// Reads the record that the node `id` has written.
 ///
 /// # Errors
-/// [`Lost`], if the record cannot be used. The outer error is one of the file
-/// system.
+/// [`Lost`], if the record cannot be used. The outer error is a file system error.
 pub(crate) fn read(store: &Store, id: NodeId) -> io::Result<Result<Written, Lost>> {
     let Some(bytes) = store.read(FILE, RECORD_BYTES_MAX)? else {
         return Ok(Err(Lost::Record));
@@ -138,7 +137,7 @@ pub(crate) fn read(store: &Store, id: NodeId) -> io::Result<Result<Written, Lost
     Ok(Ok(written))
 }
 
-/// Removes files that a crash has left unfinished in the data of this group. Returns
+/// Removes the temporary files that a crash left in the directory of this group. Returns
 /// how many there were. Call this only before the group starts.
 ///
 /// # Errors
@@ -163,8 +162,8 @@ pub(crate) fn put_aside(dir: &Path, stamp_ms: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Moves away the data of a group to which this node no longer belongs, if there
-/// are any.
+/// Renames the directory of a group to which this node no longer belongs. Does nothing if
+/// the directory does not exist.
 ///
 /// # Errors
 /// An error of the file system.
@@ -176,8 +175,8 @@ pub(crate) fn put_group_aside(dir: &Path, cluster: ClusterId, stamp_ms: u64) -> 
     }
 }
 
-/// Marks the directory, so that this is a new node after its next start. On return
-/// the mark is durable.
+/// Marks the directory, so that the node gets a new id at its next start. On return the
+/// mark is durable.
 ///
 /// # Errors
 /// An error of the file system.
@@ -186,7 +185,7 @@ pub(crate) fn give_up(store: &Store) -> io::Result<()> {
     store.replace(GIVEN_UP, why.into())
 }
 
-/// Whether the directory is marked, so that this must become a new node.
+/// Whether the directory has the reset mark. If so, the node must get a new id.
 ///
 /// # Errors
 /// An error of the file system. Then it is unknown whether the directory is marked.
@@ -194,11 +193,10 @@ pub(crate) fn is_given_up(dir: &Path) -> io::Result<bool> {
     is_there(&dir.join(GIVEN_UP))
 }
 
-/// Removes the mark. The caller has already written that this is a new node.
+/// Removes the mark. The caller has already stored the node's new id.
 ///
 /// # Errors
-/// An error of the file system. Then the next start makes this a new node once
-/// more.
+/// An error of the file system. Then the node gets yet another id at its next start.
 pub(crate) fn begun_anew(store: &Store) -> io::Result<()> {
     store.remove(GIVEN_UP)
 }
@@ -313,8 +311,8 @@ mod tests {
         write(&store, ANN, &written()).unwrap();
         let aside = dir.path().join("aside");
         for name in [group, dir.path().join(RAFT), dir.path().join(FILE)] {
-            // A link that leads to itself causes an error. So it is unknown whether
-            // the file exists.
+            // A symlink that points to itself causes an error. So it is unknown whether the
+            // file exists.
             std::fs::rename(&name, &aside).unwrap();
             symlink(&name, &name).unwrap();
             read(&store, ANN).unwrap_err();

@@ -1,5 +1,4 @@
-//! Recover: commands that only an operator gives to a manager, and backups of the
-//! agreed state.
+//! Recover: an operator's recovery commands for a manager, and backups of the agreed state.
 //!
 //! The runner carries out these commands one after the other. This module waits for
 //! the results. A backup can have gigabytes, so the callers encode and decode it on
@@ -29,21 +28,21 @@ const LOOK: Duration = Duration::from_millis(50);
 pub struct Recovered {
     /// The id of the new cluster.
     pub cluster: ClusterId,
-    /// The id of the cluster that it continues.
+    /// The id of the old cluster, whose state the new cluster continues.
     pub origin: ClusterId,
     /// The last revision of the old cluster.
     pub revision_before: u64,
     /// The first revision of the new cluster. It is also the first fencing token.
     pub revision: u64,
-    /// How many records of the manager's log a majority might not have agreed on.
-    /// The new cluster contains them.
+    /// The number of records in the manager's log that might not have been committed. The
+    /// new cluster contains these records.
     pub records_unknown: u64,
 }
 
 impl Handle {
-    /// Creates a new cluster from this manager's data, after most voters of the old
-    /// one were lost for good. This manager does that alone. Returns an error if a
-    /// majority is alive, unless `force` is set.
+    /// Creates a new cluster from this manager's data, after most voters of the old one
+    /// were lost permanently. This manager does that alone. Returns an error if a majority
+    /// is alive, unless `force` is set.
     ///
     /// # Errors
     /// [`NotDone`]. Nothing was changed, unless its code is `no_answer` or
@@ -78,16 +77,16 @@ impl Handle {
     /// not belong to a cluster.
     ///
     /// # Errors
-    /// The same as for [`Self::recover_quorum`], and `bad_backup` if the backup is of
-    /// another cluster than this node.
+    /// The same as for [`Self::recover_quorum`], and `bad_backup` if the cluster name in
+    /// the backup differs from this node's cluster name.
     pub async fn restore(&self, backup: Backup) -> Result<Recovered, NotDone> {
         let order = Order::Restore(Box::new(backup));
         let new_cluster = self.order(order, new_cluster).await??;
         self.leads(new_cluster).await
     }
 
-    /// Makes this a new node at its next start, without any promises. Before that,
-    /// the manager hands over leadership and gives up its vote.
+    /// Resets this node: at its next start, it gets a new id and has no promises. Before
+    /// that, the manager hands over leadership and gives up its vote.
     ///
     /// # Errors
     /// [`NotDone`]. Nothing was changed.

@@ -33,7 +33,7 @@ pub(crate) enum Message {
 
 /// A request to the manager.
 pub(crate) enum ManagerRequest {
-    /// A request of another node. It is not for the Raft library.
+    /// A request from another node, other than a request for the Raft library.
     Rpc(NodeId, Request),
     /// A command of an operator to this manager.
     Order(Order),
@@ -70,9 +70,9 @@ pub struct LeaderStatus {
     pub state: LeaderState,
     /// The leader; `None` if there is none.
     pub leader: Option<Member>,
-    /// The latest news of the leader and of what the managers have agreed on.
+    /// The latest leader news: the gossip about the leader and the managers' decisions.
     pub news: Option<LeaderNews>,
-    /// The reason why there is no leader, and what to do about it. For people.
+    /// A human-readable explanation of why there is no leader, and what to do about it.
     pub why: Option<String>,
 }
 
@@ -99,7 +99,7 @@ pub struct GroupInfo {
     pub store: StoreMetrics,
 }
 
-/// What the runner lets the rest of the node know.
+/// The state that the runner shares with the rest of the node.
 #[derive(Debug)]
 pub(crate) struct ManagersState {
     pub(super) messages: mpsc::Sender<Message>,
@@ -114,7 +114,7 @@ pub(crate) struct ManagersState {
     waits: Option<Waits>,
 }
 
-/// What decides when a manager with `--expect` is ready.
+/// The settings that decide when a manager with `--expect` is ready.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Waits {
     pub(crate) me: NodeId,
@@ -123,10 +123,9 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
-    /// Whether the manager has waited long enough. There must be a leader. A
-    /// manager without a data directory must also vote, unless there are enough
-    /// other voters. So in a rolling restart, the next manager is stopped only
-    /// after this manager votes.
+    /// Whether the manager is ready. There must be a leader. A manager without a data
+    /// directory must also vote, unless there are enough other voters. So in a rolling
+    /// restart, the next manager is stopped only after this manager votes.
     pub(crate) fn is_over(self, leader: &LeaderStatus) -> bool {
         let voters = leader.news.iter().flat_map(|news| &news.voters);
         let full = voters.clone().count() >= self.expect as usize;
@@ -157,7 +156,7 @@ impl ManagersState {
         lock(&self.group).clone()
     }
 
-    /// Handles that the group has stopped, or will stop now.
+    /// Called when the group has stopped, or will stop now.
     pub(super) fn drop_group(&self) {
         *lock(&self.group) = None;
         self.replica.lose_group();
@@ -177,7 +176,7 @@ impl ManagersState {
 
     /// Lets the manager hand over its duties. Waits at most for `limit`.
     pub(crate) async fn depart(&self, limit: Duration) {
-        // The node also leaves if the time is over.
+        // The node leaves even if this times out.
         let _ = tokio::time::timeout(limit, self.request(ManagerRequest::Depart)).await;
     }
 }

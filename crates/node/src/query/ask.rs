@@ -17,7 +17,7 @@ use crate::handle::Handle;
 
 /// How many members are asked at the same time. Each needs a connection.
 const TOGETHER_MAX: usize = 64;
-/// The part of the time that is reserved for sending the answer back.
+/// The part of the timeout that is reserved for sending the answer back.
 const WAY_BACK: Duration = Duration::from_millis(200);
 
 /// The answer of a member to a query.
@@ -38,7 +38,7 @@ pub enum NoAnswer {
     /// No program at this member answers queries of this name.
     #[error("no program there answers this query")]
     Nobody,
-    /// The time was over before the member answered.
+    /// The timeout expired before the member answered.
     #[error("it did not answer in time")]
     Late,
     /// The member runs an older version, which does not know queries.

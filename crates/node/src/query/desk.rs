@@ -53,8 +53,8 @@ struct Program {
 }
 
 impl Desk {
-    /// Registers a program for the queries of this name. `None`: for all queries
-    /// without another program.
+    /// Registers a program for the queries of this name. If `name` is `None`, the program
+    /// gets all queries that no other program answers.
     pub(super) fn open(&self, name: Option<String>) -> mpsc::Receiver<Query> {
         let (queries, received) = mpsc::channel(WAITING_MAX);
         self.programs().push(Program { name, queries });
@@ -99,8 +99,8 @@ impl Desk {
         }
     }
 
-    /// The program that has registered last for this name. If there is none, the
-    /// last one for all names.
+    /// Returns the program that registered last for this name. If there is none, returns
+    /// the program that registered last without a name.
     fn program(&self, name: &str) -> Option<mpsc::Sender<Query>> {
         let programs = self.programs();
         let open = programs

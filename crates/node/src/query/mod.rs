@@ -1,5 +1,4 @@
-//! Query: lets a program send questions to other nodes, where other programs answer
-//! them.
+//! Query: lets a program send queries to other nodes, where other programs answer them.
 //!
 //! A node sends a separate request to each member, all at the same time, and waits
 //! for the answers until a deadline. Nodes store neither queries nor answers. A

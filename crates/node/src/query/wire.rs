@@ -48,7 +48,7 @@ pub(super) struct Question {
     pub(super) from: NodeId,
     pub(super) name: String,
     pub(super) payload: Vec<u8>,
-    /// How long the node that has asked will wait.
+    /// How long the sender of the query waits for the answer.
     pub(super) time: Duration,
 }
 
@@ -101,8 +101,7 @@ impl Reply {
         Response { answer }.encode_to_vec()
     }
 
-    /// Reads the reply from a response. `None` if the other node does not know
-    /// queries.
+    /// Reads the reply from a response. `None` if the other node does not support queries.
     pub(super) fn decode(response: &[u8]) -> Option<Self> {
         let Answered { how, payload } = Response::decode(response).ok()?.answer?;
         match how {

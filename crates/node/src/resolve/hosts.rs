@@ -1,13 +1,13 @@
 //! Hosts: finds the addresses of a name in `/etc/hosts`.
 //!
-//! For each query, the file is searched for one name. The library of the resolver
-//! would build a table of the whole file each time. It would also log a warning for
-//! each line that it does not understand.
+//! For each query, the file is searched for one name. The resolver library would build a
+//! table of the whole file each time. It would also log a warning for each line that it
+//! does not understand.
 
 use std::net::IpAddr;
 
-/// The addresses that this file has for `name`, either of IPv4 or of IPv6. The
-/// format is that of hosts(5).
+/// Returns the addresses of `name` in a hosts(5) file: IPv4 addresses if `ipv4` is true,
+/// otherwise IPv6 addresses.
 pub(super) fn addresses(file: &[u8], name: &str, ipv4: bool) -> Vec<IpAddr> {
     let name = bare(name.as_bytes());
     let lines = file.split(|byte| *byte == b'\n');

@@ -28,8 +28,8 @@ use servers::Servers;
 const HOSTS: &str = "/etc/hosts";
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
-/// The largest file that is read. Some machines have a `/etc/hosts` of some
-/// megabytes, with lists of blocked names.
+/// The largest file that is read. Some machines have a `/etc/hosts` of several megabytes,
+/// with lists of blocked names.
 const FILE_BYTES_MAX: u64 = 32 << 20;
 
 /// The time limit for one query to one server. Each server is asked twice.
@@ -49,7 +49,8 @@ pub async fn addresses_of(name: &str) -> Result<Vec<IpAddr>, String> {
     }
 }
 
-/// The addresses of a name, either of IPv4 or of IPv6.
+/// Returns the addresses of `name`: IPv4 addresses if `ipv4` is true, otherwise IPv6
+/// addresses.
 ///
 /// # Errors
 /// Why the name cannot be looked up, and what to do.

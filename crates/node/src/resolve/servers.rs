@@ -1,8 +1,8 @@
 //! Servers: reads the name servers and search domains from `/etc/resolv.conf`.
 //!
-//! The crate `resolv-conf` reads the lines. A line that it does not understand is
-//! ignored, as the C library does. Such a line is reported only if the file names
-//! no valid server.
+//! The crate `resolv-conf` reads the lines. A line that it does not understand is ignored,
+//! as the C library does. Such a line is reported only if the file contains no valid
+//! server.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -28,7 +28,7 @@ impl Servers {
     /// Reads the file.
     ///
     /// # Errors
-    /// Why there is no server to ask, as a text for people.
+    /// A human-readable reason why there is no server to ask.
     pub(super) fn read(file: io::Result<Vec<u8>>) -> Result<Self, String> {
         let file = file.map_err(|error| format!("cannot be read ({error})"))?;
         let (config, problems) = Config::parse_with_errors(&file);
@@ -50,8 +50,8 @@ impl Servers {
     pub(super) fn connections(&self) -> Vec<NameServerConfig> {
         let server = |server: &ScopedIp| {
             let mut config = NameServerConfig::udp_and_tcp(server.into());
-            // The address of a link-local server names the interface that leads to
-            // the server.
+            // The zone of a link-local address is the interface through which the server is
+            // reached.
             if let ScopedIp::V6(_, Some(zone)) = server {
                 let from = link_local_on(zone).map(|ip| ip.at(0));
                 set_source(&mut config, from);
@@ -99,7 +99,7 @@ impl Servers {
     }
 }
 
-/// The number and the beginning of the line that is not valid.
+/// Returns the line number and the beginning of the invalid line.
 fn line(file: &[u8], problem: &ParseError) -> Option<String> {
     let (ParseError::InvalidUtf8(index, _)
     | ParseError::InvalidValue(index)

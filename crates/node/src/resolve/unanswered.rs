@@ -1,7 +1,7 @@
 //! Unanswered: explains to an operator why a name has no address.
 //!
-//! The message names the servers, their answer and a remedy. The messages of the
-//! resolver's library are for developers, and may change with each version.
+//! The message contains the servers, their answer and a remedy. The messages of the
+//! resolver library are for developers, and may change with each version.
 
 use std::net::IpAddr;
 
@@ -36,7 +36,7 @@ pub(super) fn lookup(name: &str, ipv4: bool, servers: &[IpAddr], error: &NetErro
             format!("it cannot be reached ({error})"),
             "see that a name server runs there and that port 53 passes, UDP and TCP",
         ),
-        // Any other answer has no address.
+        // Any other error means that no usable answer arrived.
         _ => (
             "nothing that is an answer".into(),
             "see that what runs there is a name server",

@@ -1,9 +1,8 @@
-//! Assembly: joins the frames of a connection to messages.
+//! Assembly: reassembles messages from the frames of a connection.
 //!
-//! A message takes bytes from the node's [budget](Budget) when its first frame
-//! arrives. If there are no free bytes, the connection stops reading until there
-//! are some. If a message stops in the middle, its connection is closed, and the
-//! bytes are free again.
+//! A message takes bytes from the node's [budget](Budget) when its first frame arrives. If
+//! there are no free bytes, the connection stops reading until there are some. If the rest
+//! of a message does not arrive, its connection is closed, and the bytes are free again.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -15,7 +14,8 @@ use crate::budget::{Account, Budget};
 use crate::buffer::Buffer;
 use crate::pace::Pace;
 
-/// Each mebibyte of a message must arrive within this time, and so must the rest.
+/// Each MiB of a message must arrive within this time. The same limit applies to a shorter
+/// last part.
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The incomplete messages of one connection.
@@ -42,8 +42,8 @@ pub(super) struct Message {
     pub(super) account: Account,
 }
 
-/// The connection must be closed: the other side has sent something that belongs to
-/// no message, or too much, or too slowly.
+/// The connection must be closed: the other side has sent an invalid frame or too much
+/// data, or it sends too slowly.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Unfit;
 
@@ -94,7 +94,8 @@ impl Assembly {
         self.forget(number);
     }
 
-    /// When the connection will be too slow. `None` if no message is incomplete.
+    /// The deadline after which the connection counts as too slow. `None` if no message is
+    /// incomplete.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.open.values().map(|part| part.pace.deadline()).min()
     }

@@ -31,7 +31,7 @@ struct Shared {
     me: NodeId,
     core: CoreHandle,
     budget: Budget,
-    /// The address of this node. Its connections start from there.
+    /// The address of this node. It is the source address of outgoing connections.
     bound: watch::Receiver<SocketAddr>,
     security: Arc<Security>,
     slots: Mutex<HashMap<(NodeId, Lane), Slot>>,
@@ -76,9 +76,9 @@ impl RpcClient {
         self.0.made.load(Ordering::Relaxed)
     }
 
-    /// Makes sure that no later request uses an old connection. A key that secures
-    /// the old connections will soon be removed. Each old connection is closed
-    /// after its last request.
+    /// Makes sure that no later request uses an old connection. This is needed because the
+    /// key of the old connections will soon be removed. Each old connection is closed after
+    /// its last request.
     pub(crate) fn reconnect(&self) {
         lock(&self.0.slots).clear();
     }

@@ -103,7 +103,7 @@ impl Connection {
                 () = hearing => {}
                 () = key_removed => {}
             }
-            // No more responses can arrive, so end the waiting of all callers.
+            // No more responses can arrive, so wake all waiting callers with an error.
             lock(&asking.waiting).clear();
         });
         Self { frames, shared }

@@ -1,10 +1,10 @@
 //! Rpc: requests between nodes that do not fit into one packet, and their
 //! responses.
 //!
-//! A connection for requests is a stream between peers, encrypted like all others.
-//! Its first frame begins with a zero byte. No packet begins with this byte. The
-//! frame names the caller and the node that must answer. If it reaches another
-//! node, that node closes the connection. After that, each side sends frames:
+//! A connection for requests is a stream between peers, encrypted like all others. Its
+//! first frame begins with a zero byte. No packet begins with this byte. The frame contains
+//! the ids of the caller and of the called node. If the frame reaches a different node,
+//! that node closes the connection. After that, each side sends frames:
 //!
 //! ```text
 //!   hello     0 · kind 1 · cluster name, caller's id, id of the called node
@@ -34,14 +34,14 @@ pub(crate) use tunnels::Tunnels;
 
 /// The highest number of bytes in a request, and in a response.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// If a connection is idle for this long, the node that has opened it closes it.
+/// If a connection is idle for this long, it is closed by the node that opened it.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// How many requests one connection can have at the same time.
 const OPEN_MAX: usize = 64;
 /// How many frames can wait in each direction of a connection. Further data waits
 /// in places where the budget counts it.
 const QUEUE_FRAMES_MAX: usize = 4;
-/// The bytes before the data of a frame: the number, and whether this is the last
+/// The bytes before the data of a frame: the message number, and whether this is the last
 /// frame.
 const HEAD_BYTES: usize = 5;
 const PART_BYTES_MAX: usize = dui_core::wire::FRAME_BYTES_MAX - HEAD_BYTES;
@@ -98,7 +98,7 @@ fn caller(frame: &[u8], cluster: &ClusterName, me: NodeId) -> Option<(Kind, Node
     Some((kind, from))
 }
 
-/// The number of the message to which a frame belongs.
+/// Reads the message number of a frame.
 fn number_of(frame: &[u8]) -> Option<u32> {
     frame.first_chunk().copied().map(u32::from_be_bytes)
 }

@@ -16,7 +16,7 @@ use crate::budget::Budget;
 use crate::buffer::Buffer;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry};
 
-/// Answers requests. If the answer is `None`, the connection is closed.
+/// Answers requests. If the answer is `None`, no response is sent.
 pub(crate) trait Service: Send + Sync + 'static {
     /// Answers a request of the node `from`.
     fn answer(
@@ -30,7 +30,8 @@ pub(crate) trait Service: Send + Sync + 'static {
 pub(crate) struct RpcServer {
     cluster: ClusterName,
     me: NodeId,
-    /// The service that answers requests. Requests wait until it is set.
+    /// The service that answers requests. Until it is set, connections for requests are
+    /// closed.
     service: OnceLock<Arc<dyn Service>>,
     tunnels: Arc<Tunnels>,
     /// The budget for requests and their responses.

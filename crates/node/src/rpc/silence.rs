@@ -16,8 +16,8 @@ const UNANSWERED_MAX: u32 = 3;
 #[derive(Debug)]
 pub(super) struct Silence {
     unanswered: u32,
-    /// When the last of these requests was given up, or when something last
-    /// arrived. The later time counts.
+    /// The later of two times: when a caller last gave up such a request, and when data
+    /// last arrived.
     since: Instant,
 }
 

@@ -10,9 +10,9 @@ use std::path::Path;
 
 use nix::unistd::Uid;
 
-/// What other users can do, and the command that prevents it. `None` if there is no
-/// danger. A group may list the directory, because only the owner can read its
-/// files.
+/// Returns what other users can do to the directory, and the command that prevents it.
+/// `None` if there is no danger. It is safe if the group can list the directory, because
+/// only the owner can read its files.
 pub(super) fn of_others(dir: &Path, found: &Metadata) -> Option<(String, String)> {
     let (us, owner, mode) = (Uid::effective().as_raw(), found.uid(), found.mode() & 0o777);
     let dir = dir.display();

@@ -1,5 +1,5 @@
-//! Format: the contents of the state file. They are a line with a version and a
-//! checksum, and then JSON.
+//! Format: the contents of the state file. The first line has a version and a checksum. The
+//! rest is JSON.
 //!
 //! The checksum covers the bytes of the JSON text. So a reader can check them
 //! before it decodes anything, and can distinguish a newer version from damage.
@@ -35,8 +35,8 @@ struct Body {
     founding: bool,
     known: Vec<KnownLine>,
     forgotten: Vec<String>,
-    /// The last exchange with each node. Files from before shared entries do not
-    /// have this field.
+    /// The last exchange with each node. Files that were written before dui had shared
+    /// entries do not have this field.
     #[serde(default)]
     contacts: Vec<ContactLine>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,10 +6,10 @@
 //! the node runs. So no second node can use the directory. Two nodes with the same
 //! id would accuse each other of being dead.
 //!
-//! Another process may remove, move or replace the directory while the node runs.
-//! Then all syncs still succeed, but nothing is durable. [`Store::heal`] notices
-//! that. When there is a directory again, it writes the small files again. It locks
-//! the directory first, so that no other node can use it.
+//! Another process may remove, move or replace the directory while the node runs. Then all
+//! syncs still succeed, but nothing is durable. [`Store::heal`] notices that. When the
+//! directory exists again, `heal` writes the small files again. It locks the directory
+//! first, so that no other node can use it.
 
 mod access;
 mod format;
@@ -44,8 +44,8 @@ const LOCK_FILE: &str = "lock";
 /// Directories that other modules use.
 const DIRECTORIES: [&str; 2] = ["entries", "raft"];
 
-/// The largest state that is read. A state with 1,024 peers and 10,000 forgotten
-/// ids has half a MiB.
+/// The largest state that is read. A state with 1,024 peers and 10,000 forgotten ids takes
+/// half a MiB.
 const STATE_BYTES_MAX: u64 = 16 << 20;
 
 /// Why a data directory cannot be used. The directory was not changed.
@@ -199,7 +199,7 @@ impl Store {
         self.root.path()
     }
 
-    /// The root directory. Every subdirectory also checks the files of the root.
+    /// The root directory. A check of a subdirectory also checks the files of the root.
     pub(crate) fn root(&self) -> &Arc<Directory> {
         &self.root
     }
@@ -314,8 +314,7 @@ impl Store {
     /// is not overwritten.
     fn check_owner(&self, kept: &BTreeMap<&'static str, Vec<u8>>) -> io::Result<()> {
         let own = kept.get(STATE_FILE).map(|bytes| format::decode(bytes));
-        // Do not use `root` for this, because it would hold the other node's file
-        // open.
+        // Do not use `root` for this, because `root` would keep the other node's file open.
         let there = read_whole(&Directory::new(self.dir()), STATE_FILE, STATE_BYTES_MAX)?;
         let there = there.map(|bytes| format::decode(&bytes));
         match (own, there) {
@@ -572,7 +571,7 @@ mod tests {
         store.save(&state()).unwrap_err();
         store.heal().unwrap();
         assert_eq!(fs::read(dir.join("founding")).unwrap(), b"promised");
-        // Only this node can use the directory again.
+        // This node has locked the directory again, so no other node can use it.
         let error = Store::open(&dir).unwrap_err();
         assert!(matches!(error, StorageError::Locked { .. }), "{error}");
         drop(store);

@@ -1,15 +1,15 @@
-//! Owner: names the process that uses a data directory, for error messages.
+//! Owner: identifies the process that uses a data directory, for error messages.
 //!
-//! The kernel manages the lock itself. The lock file only names the process that
-//! has the lock. Its process id alone is not enough: every container numbers its
-//! processes from 1, and several hosts can share a directory. So the file also has
-//! the namespace of the process id and the name of the host, such as `42
-//! pid:[4026531836] grace`.
+//! The kernel manages the lock itself. The contents of the lock file only describe the
+//! process that holds the lock. Its process id alone is not enough: every container numbers
+//! its processes from 1, and several hosts can share a directory. So the file also has the
+//! namespace of the process id and the name of the host, such as
+//! `42 pid:[4026531836] grace`.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
 
-/// The longest text that is read. A valid text is shorter.
+/// How many bytes of the lock file are read at most. Valid contents are shorter.
 const OWNER_BYTES_MAX: u64 = 1_024;
 
 /// The namespace of process ids, and the name of the host. Empty if there is no
@@ -20,7 +20,7 @@ fn place() -> String {
     format!("{} {}", namespace.display(), host.trim())
 }
 
-/// Writes that this process has the lock.
+/// Writes the identity of this process to the lock file.
 ///
 /// # Errors
 /// An error of the file system.

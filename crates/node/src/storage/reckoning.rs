@@ -1,8 +1,9 @@
-//! Reckoning: shows whether the wall clock has jumped while the node was stopped.
+//! Reckoning: estimates the current time without the wall clock. This shows whether the
+//! wall clock has jumped while the node was stopped.
 //!
-//! `CLOCK_BOOTTIME` counts the time since the machine has booted. Nobody can set
-//! it. The node stores the value of this clock together with the time. So if a
-//! later process runs before the next boot, it can calculate the right time.
+//! `CLOCK_BOOTTIME` counts the time since the machine has booted. Nobody can set it. The
+//! node stores the value of this clock together with the Unix time. So if a later process
+//! runs before the next boot, it can calculate the right time.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,7 @@ use dui_core::Mono;
 
 use crate::clock;
 
-/// A value of `CLOCK_BOOTTIME`, and the time at that moment.
+/// A value of `CLOCK_BOOTTIME`, and the Unix time at that moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reckoning {
     /// The id of the boot of the machine.

@@ -15,10 +15,10 @@ pub(crate) struct State {
     pub(crate) founding: bool,
     /// The peers that the node knew last, latest first.
     pub(crate) known: Vec<Known>,
-    /// The ids of the members that an operator has removed for good.
+    /// The ids of the members that an operator has removed permanently.
     pub(crate) forgotten: Vec<NodeId>,
     /// When this node last exchanged shared entries with each other node.
     pub(crate) contacts: Vec<(NodeId, u64)>,
-    /// The time at a certain value of the machine's clock.
+    /// A value of `CLOCK_BOOTTIME`, and the Unix time at that moment.
     pub(crate) reckoning: Option<Reckoning>,
 }

@@ -97,8 +97,7 @@ async fn write_jobs(mut disk: Disk, mut jobs: watch::Receiver<Job>, tried: watch
     loop {
         let more = tokio::select! {
             changed = jobs.changed() => {
-                // The last record is received before the end of the channel is
-                // reported.
+                // The channel delivers the last record before it reports that it is closed.
                 if changed.is_ok() {
                     pending = jobs.borrow_and_update().clone();
                 }
@@ -304,7 +303,7 @@ mod tests {
         assert_eq!(on_disk(dir.path()), None);
         store.root().fill(false);
         drop(store);
-        // At its end, the writer tries once more.
+        // When it stops, the writer tries once more.
         writer.finish().await;
         assert_eq!(on_disk(dir.path()), Some(1));
     }

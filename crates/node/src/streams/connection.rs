@@ -1,8 +1,8 @@
 //! Connection: the task of one stream, which reads and writes at the same time.
 //!
-//! Between two frames, a stream may be silent for any time. During a frame it may
-//! not be silent for long: the sender has five seconds to send the frame, and the
-//! receiver has five seconds to read it.
+//! Between two frames, a stream may be silent for any time. Within a frame, there is a time
+//! limit: the sender has five seconds to send the frame, and the receiver has five seconds
+//! to read it.
 
 use std::io;
 use std::net::SocketAddr;
@@ -85,7 +85,7 @@ pub(super) async fn report(
 /// Why no first frame has arrived on an accepted stream.
 #[derive(Debug)]
 pub(super) enum NoFrame {
-    /// The other side uses this protocol in place of ours.
+    /// The other side speaks a different protocol, which has this name.
     Foreign(&'static str),
     /// How the stream has ended.
     Ended(EndOfStream),
@@ -136,7 +136,7 @@ pub(crate) async fn carry(
     queue: mpsc::Receiver<Vec<u8>>,
     events: mpsc::Sender<StreamEvent>,
 ) {
-    // The end of the channel tells the receiver enough.
+    // Ignore the result. The receiver only needs to know that the channel is closed.
     let _ = run(StreamId(0), socket, sealing, queue, &events).await;
 }
 
@@ -217,7 +217,7 @@ pub(super) async fn run(
     }
 }
 
-/// How an open stream has ended, if `error` was the reason.
+/// Converts an I/O error on an open stream to the reason why the stream ended.
 fn end_of(error: &io::Error) -> EndOfStream {
     match error.kind() {
         io::ErrorKind::ConnectionReset

@@ -5,7 +5,7 @@ use dui_core::{EndOfStream, Refusal, Stranger, StreamId};
 /// A report about a stream.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum StreamEvent {
-    /// A complete frame has arrived. Its length is left out.
+    /// A complete frame has arrived. The bytes do not include the length prefix.
     Frame(StreamId, Vec<u8>),
     /// The other side does not belong to the cluster. An event for the end of the
     /// stream follows.

@@ -1,12 +1,11 @@
 //! Foreign: recognizes other protocols at the peer port by their first bytes.
 //!
-//! An operator may have given the wrong port to the health check of an
-//! orchestrator. Then it connects to the peer port every few seconds. The log names
-//! its protocol. Otherwise, the operator would search for a node of another
-//! version.
+//! An operator may have configured an orchestrator's health check with the wrong port. Then
+//! the health check connects to the peer port every few seconds. The log shows which
+//! protocol it uses. Otherwise, the operator would search for a node of another version.
 
-/// The protocol that begins with these bytes. `None` if it is unknown. Then it may
-/// be a node.
+/// The protocol that begins with these bytes. `None` if it is unknown. In that case, the
+/// sender may be a node.
 pub(super) fn protocol_of(start: [u8; 4]) -> Option<&'static str> {
     const METHODS: [&[u8; 4]; 10] = [
         b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI", b"PATC", b"CONN", b"TRAC",

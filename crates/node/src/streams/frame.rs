@@ -1,8 +1,8 @@
 //! Frame: reads and writes frames in parts. A frame is its length (a big-endian
 //! u32) and its bytes.
 //!
-//! Both directions store how far they are. So a task can wait for both directions
-//! of a socket at the same time, and does not lose a part of a frame.
+//! The reader and the writer both store their progress. So a task can wait for both
+//! directions of a socket at the same time, and does not lose a part of a frame.
 
 use std::io;
 
@@ -25,8 +25,8 @@ pub(super) enum Step {
     Partial,
     /// The other side has closed the stream.
     End,
-    /// The length is above [`WIRE_BYTES_MAX`], so this is not a frame. The value
-    /// has the bytes that were read.
+    /// The length is above [`WIRE_BYTES_MAX`], so this is not a frame. The value contains
+    /// the four bytes of the length.
     TooLarge([u8; LENGTH_BYTES]),
 }
 

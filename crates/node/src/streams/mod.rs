@@ -1,4 +1,5 @@
-//! Streams: TCP connections for whole frames. Each stream has its own task.
+//! Streams: TCP connections between nodes, which carry length-prefixed frames. Each stream
+//! has its own task.
 //!
 //! The driver never waits for a stream. Frames to send are put into a queue with a
 //! limit. If the queue of a stream is full, the stream is closed. Received frames
@@ -58,11 +59,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Streams {
     open: HashMap<StreamId, Open>,
     events: mpsc::Sender<StreamEvent>,
-    /// Limits the accepted streams. A stream that belongs to a peer is never closed
-    /// for a new one. The other side would take that for a failure of this node.
+    /// Limits the accepted streams. A stream that belongs to a peer is never closed to make
+    /// room for a new stream. The peer would interpret that as a failure of this node.
     admission: Admission,
     rates: Rates,
-    /// The number for the next accepted stream. Such numbers are odd.
+    /// The id of the next accepted stream. Accepted streams have odd ids.
     next_accepted: u64,
     /// The address from which streams connect. It must be the address that other
     /// nodes know.
@@ -79,7 +80,7 @@ struct Open {
 }
 
 impl Streams {
-    /// Begins without streams. Their events will arrive at the receiver.
+    /// Creates an empty set of streams, and the receiver for their events.
     pub(crate) fn new(
         source: HostIp,
         security: Arc<Security>,
@@ -89,7 +90,8 @@ impl Streams {
         let total = Descriptors::of_process().peers;
         let bounds = Bounds {
             total,
-            // Names are only used for clients of the API.
+            // Only API clients authenticate with a name. All peer connections are unnamed,
+            // so they may use the whole limit.
             unnamed: total,
             per_address: PER_ADDRESS_MAX.min(total.div_ceil(4)),
             // All nodes of a host share this address.
@@ -108,7 +110,7 @@ impl Streams {
         (streams, received)
     }
 
-    /// Handles that the node has moved. New streams connect from its new address.
+    /// Called when the node has moved. New streams connect from its new address.
     pub(crate) fn moved(&mut self, source: HostIp) {
         self.source = source;
     }

@@ -1,16 +1,15 @@
 //! Rate: limits how many streams one address can open in a second.
 //!
-//! A sender without the key can only repeat recorded handshakes. For such a
-//! handshake, the node computes at most one multiplication on a curve. This limit
-//! makes sure that even many handshakes take little CPU time.
+//! A sender without the key can only replay recorded handshakes. For such a handshake, the
+//! node computes at most one elliptic-curve multiplication. This limit makes sure that even
+//! many handshakes take little CPU time.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 
 use tokio::time::Instant;
 
-/// How many streams one address can open per second. Up to twice as many can be
-/// opened at once.
+/// How many streams one address can open per second. A burst can have twice as many.
 const PER_SECOND: f64 = 64.0;
 
 /// The same limit for a loopback address, which all nodes of a host share.

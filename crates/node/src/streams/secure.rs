@@ -6,13 +6,12 @@
 //!      or   2 │ card 14: its key's fingerprint, its clock, a check of its cluster's name
 //! ```
 //!
-//! The Noise pattern is `NNpsk0`. Both sides use fresh keys, which gives forward
-//! secrecy. The cluster key is mixed in first, and proves each side to the other.
-//! So a client without the key is refused after one failed decryption, before any
-//! multiplication on a curve.
+//! The Noise pattern is `NNpsk0`. Both sides use fresh keys, which gives forward secrecy.
+//! The cluster key is mixed in first, and authenticates both sides. So a client without the
+//! key is refused after one failed decryption, before any elliptic-curve multiplication.
 //!
-//! Message 1 may be a recording that an attacker sends again. The answer is useless
-//! to the attacker. So the acceptor trusts only the frames that come later.
+//! An attacker can replay a recorded message 1. But the attacker cannot use the answer. So
+//! the acceptor trusts only the frames that come later.
 //!
 //! After the handshake, the frames do not depend on the cluster key. But an
 //! operator may remove a key because an attacker knows it. So a stream is closed
@@ -63,7 +62,8 @@ pub(crate) struct Security {
 /// Why a stream could not be encrypted.
 #[derive(Debug)]
 pub(crate) enum Unsecured {
-    /// The other side does not belong to the cluster. It may have sent its card.
+    /// The other side does not belong to the cluster. It may have sent its card, which has
+    /// its key's fingerprint, its clock and a check of its cluster name.
     Refused(Refusal, Option<Stranger>),
     /// The other side has closed the stream, was too slow, or has sent invalid
     /// data.
@@ -114,8 +114,9 @@ impl Security {
         self.keys.send_replace(keys);
     }
 
-    /// Resolves when this key is removed. Then the streams that it has secured must
-    /// be closed. `None`: the stream is not encrypted, so this never resolves.
+    /// Resolves when this key is removed. Then the streams that were opened with this key
+    /// must be closed. If `key` is `None`, the stream is not encrypted, and this never
+    /// resolves.
     pub(crate) async fn removed(&self, key: Option<KeyFingerprint>) {
         let Some(key) = key else {
             return std::future::pending().await;

@@ -1,8 +1,8 @@
-//! Tunnel: a stream of bytes between the programs that use two nodes.
+//! Tunnel: a stream of bytes between two programs on different nodes.
 //!
-//! It is a stream between peers, encrypted like all others, and its bytes are sent
-//! in frames. When the program reads or writes, that directly uses the socket. So
-//! no other task and no queue is needed.
+//! It is a stream between peers, encrypted like all others, and its bytes are sent in
+//! frames. The program's reads and writes go directly to the socket. So no other task and
+//! no queue is needed.
 
 use std::io;
 use std::pin::Pin;
@@ -26,11 +26,11 @@ pub struct Tunnel {
     socket: TcpStream,
     sealing: Sealing,
     incoming: Incoming,
-    /// The last frame that has arrived, until all of it was read.
+    /// The last frame that has arrived. It is kept until the program has read all of it.
     frame: Vec<u8>,
     read: usize,
     outgoing: Option<Outgoing>,
-    /// This sender is closed when the node has to end the tunnel.
+    /// This sender is closed when the node has to close the tunnel.
     open: oneshot::Sender<()>,
 }
 

@@ -1,5 +1,5 @@
-//! Agreement: which managers create a cluster, which one leads, and what all nodes
-//! learn of it.
+//! Agreement: tests how managers create a cluster and elect a leader, and that all nodes
+//! learn the result.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -28,7 +28,7 @@ pub(crate) async fn id(node: &Node) -> NodeId {
     node.handle().this().await.unwrap().member.id
 }
 
-/// Waits until this node has news of a leader that `wanted` accepts.
+/// Waits until this node has a leader, and `wanted` accepts the leader news.
 pub(crate) async fn leads(
     handle: &Handle,
     what: &str,

@@ -93,8 +93,8 @@ async fn a_flood_of_packets_keeps_nobody_from_handles_and_streams() {
     let town = Town::new();
     let ann = town.start("ann").await;
     let address = ann.peer_address();
-    // The first packet looks like one from a node with a key, and the second like
-    // one without a key.
+    // The first packet looks encrypted, and the second looks like a packet from a node
+    // without a key.
     let mut in_clear = [7; 80];
     in_clear[..5].copy_from_slice(&[1, 0, 0, 0, 0]);
     for packet in [[1; 80], in_clear] {

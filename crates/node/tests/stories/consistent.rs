@@ -97,8 +97,7 @@ async fn a_leader_hands_over_and_the_next_one_has_all_entries() {
     assert!(has_color(&entries.read().await.unwrap()));
 }
 
-/// Starts two nodes with a key, and opens a tunnel between the programs that use
-/// them.
+/// Starts two nodes with a key, and opens a tunnel between them.
 async fn tunnel() -> (Vec<Node>, Vec<Tunnel>) {
     let town = Town::new();
     let key = Key::from_slice(&[1; 32]).unwrap();

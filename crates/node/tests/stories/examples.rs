@@ -1,4 +1,4 @@
-//! Examples: they work if a reader copies them.
+//! Examples: tests that the example programs work.
 
 use std::process::Command;
 

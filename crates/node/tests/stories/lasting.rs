@@ -1,12 +1,13 @@
-//! Lasting: the voters have no disks, and end one by one or all at once. There is
-//! always a leader again, without an operator.
+//! Lasting: tests that a cluster without disks always gets a new leader, without an
+//! operator. Its voters stop one by one or all at once.
 
 use crate::agreement::{agree, id};
 use crate::town::{Town, sees};
 use dui_node::Node;
 use dui_node::core::{LeaderNews, MemberState, NodeId};
 
-/// Removes the first node whose id `wanted` accepts from the list.
+/// Finds the first node whose id `wanted` accepts. Removes this node from the list, and
+/// returns it.
 async fn take(nodes: &mut Vec<Node>, wanted: impl Fn(NodeId) -> bool) -> Node {
     for place in 0..nodes.len() {
         if wanted(id(&nodes[place]).await) {
@@ -16,7 +17,7 @@ async fn take(nodes: &mut Vec<Node>, wanted: impl Fn(NodeId) -> bool) -> Node {
     panic!("nobody is left");
 }
 
-/// Ends a node as `kill -9` does, so it tells no other node.
+/// Stops a node without notifying the other nodes, like `kill -9`.
 async fn kill(node: Node, seen_by: &[Node]) {
     let name = node.handle().this().await.unwrap().member.name.to_string();
     node.stop().await;
@@ -39,8 +40,8 @@ async fn the_seat_of_a_voter_that_was_killed_goes_to_a_stand_by_at_once() {
     let killed = take(&mut nodes, votes).await;
     let gone = id(&killed).await;
     kill(killed, &nodes).await;
-    // The stand-by gets the vote at once, because the voter is proven dead. If it
-    // were only silent, that would take a minute.
+    // The stand-by becomes a voter at once, because there is proof that the old voter is
+    // dead. If the old voter were only silent, that would take a minute.
     let all: Vec<&Node> = nodes.iter().collect();
     let seated = |news: &LeaderNews| news.voters.len() == 3 && !news.voters.contains(&gone);
     let after = agree(&all, "the stand-by votes", seated).await;

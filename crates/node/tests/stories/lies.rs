@@ -1,4 +1,4 @@
-//! Lies: what a false packet must not cause.
+//! Lies: tests that forged packets do no harm.
 
 use std::net::UdpSocket;
 
@@ -31,7 +31,7 @@ async fn cookie(socket: &UdpSocket, of: &Member, cluster: &ClusterName) -> Optio
     answer.challenge
 }
 
-/// Sends false news of a leader to each of these nodes.
+/// Sends forged leader news to each of these nodes.
 async fn gossip(nodes: &[&Node], lie: &LeaderNews, counter: u64) {
     for node in nodes {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -69,9 +69,9 @@ async fn news_of_a_leader_that_never_was_leave_the_leader_and_recovery_as_they_a
     };
     gossip(&nodes, &far, 1).await;
     gossip(&nodes, &stranger, 2).await;
-    // If the revision in the false news is only a little higher, all nodes receive
-    // the news, and the leader takes a higher revision. So when that happens, the
-    // nodes have also received the earlier packets.
+    // If the revision in the forged news is only a little higher, all nodes receive the
+    // news, and the leader takes a higher revision. So when that happens, the nodes have
+    // also received the earlier packets.
     let mut above = before.revision;
     for counter in 3..6 {
         let near = LeaderNews {

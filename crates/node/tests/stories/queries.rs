@@ -1,4 +1,5 @@
-//! Queries: programs answer them at their nodes, in time or not at all.
+//! Queries: tests that a query gets either an answer or an error from each member before
+//! its timeout.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
-//! Recovery: commands that only an operator gives, after managers were lost for
-//! good.
+//! Recovery: tests the commands with which an operator recovers a cluster after managers
+//! were lost permanently.
 
 use std::fs;
 use std::path::Path;
@@ -108,7 +108,7 @@ async fn after_a_majority_is_lost_for_good_the_last_one_founds_anew_with_what_it
     assert!(kept.iter().any(|name| name.starts_with(&aside)), "{kept:?}");
     assert!(kept.contains(&refounded.cluster.to_string()), "{kept:?}");
 
-    // New managers join the new cluster, and get votes.
+    // New managers join the new cluster, and become voters.
     let di = Node::start(durable(&town, "di", dirs.path(), 3))
         .await
         .unwrap();
@@ -260,9 +260,9 @@ async fn a_healthy_cluster_is_left_alone_unless_forced() {
     assert_ne!(forced.cluster.0, old.cluster_id);
 }
 
-/// Creates a cluster of three managers, destroys one, and starts another one again
-/// with a log that it cannot read. So two of three managers are alive, but cannot
-/// elect a leader. `blind_leader`: whether the one with the bad log was the leader.
+/// Creates a cluster of three managers, destroys one manager, and restarts a second one
+/// with an unreadable log. So two of three managers are alive, but cannot elect a leader.
+/// `blind_leader`: whether the one with the bad log was the leader.
 async fn half_blind(town: &Town, dirs: &Path, blind_leader: bool) -> (Node, Node, LeaderNews) {
     let names = ["ann", "bo", "cy"];
     let (nodes, _) = founded(town, dirs, &names).await;
@@ -294,15 +294,16 @@ async fn half_blind(town: &Town, dirs: &Path, blind_leader: bool) -> (Node, Node
         fs::write(file, bytes).unwrap();
     }
     sees(&left.handle(), lost_name, MemberState::Failed).await;
-    // Otherwise the next wait could end for the old run, which fails afterwards.
+    // Wait until the old process is marked as failed. Otherwise, the wait for *alive* below
+    // could match the old process.
     sees(&left.handle(), name, MemberState::Failed).await;
     let blind = Node::start(durable(town, name, dirs, 3)).await.unwrap();
     sees(&left.handle(), name, MemberState::Alive).await;
     (blind, left, old)
 }
 
-/// Recovers the cluster that [`half_blind`] returns. This must take as long as the
-/// managers have time for an election.
+/// Recovers the cluster that [`half_blind`] returns. The recovery must first wait for
+/// `ELECTION`, so that the managers have time to elect a leader.
 async fn found_anew_after_a_while(left: &Node, old: &LeaderNews) -> LeaderNews {
     let began = Instant::now();
     let refounded = left.handle().recover_quorum(false).await.unwrap();

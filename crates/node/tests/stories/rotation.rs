@@ -1,4 +1,4 @@
-//! Rotation: running nodes get another cluster key, and stay in contact.
+//! Rotation: tests that running nodes stay in contact while their cluster key is replaced.
 
 use std::time::Duration;
 

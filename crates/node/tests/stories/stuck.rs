@@ -1,5 +1,5 @@
-//! Stuck: a bootstrap that cannot continue. Managers have accepted and stored a
-//! proposal, and the manager that made it is lost for good.
+//! Stuck: tests a bootstrap that cannot continue. Managers have accepted and stored a
+//! proposal, and the manager that made it is lost permanently.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,9 +16,9 @@ use dui_node::core::{MemberState, NodeId};
 use dui_node::{Handle, Node, NotDone};
 use tokio::task::JoinHandle;
 
-/// Managers that hold a proposal give it up by themselves, when they have had a
-/// leader for five seconds and still have no proof that all have accepted. If they
-/// give it up earlier, an operator was the reason.
+/// Managers abandon a proposal automatically if they have had a leader for five seconds,
+/// and still have no proof that all managers have accepted it. So if they abandon it
+/// earlier, the operator's command was the cause.
 const AT_ONCE: Duration = Duration::from_secs(4);
 
 /// The id of the lost manager. It is lower than all others.
@@ -38,9 +38,9 @@ struct Record {
     slot_voters: Vec<u8>,
 }
 
-/// Writes the records of these managers, as if each had accepted a proposal of all
-/// of them and the lost manager. They do not know whether the lost manager has
-/// accepted it, too.
+/// Writes the records of these managers, as if each had accepted a proposal. The proposed
+/// voters are these managers and the lost manager. They do not know whether the lost
+/// manager has accepted it, too.
 async fn accepted(town: &Town, dirs: &Path, names: &[&str]) {
     let mut ids = Vec::new();
     for name in names {
@@ -157,8 +157,8 @@ async fn where_most_who_accepted_are_destroyed_the_last_one_is_told_to_reset() {
     let old = id(&bo).await;
     let promised = fs::read(dirs.path().join("bo/founding")).unwrap();
 
-    // The managers cannot decide on the proposal. This one also cannot create a
-    // cluster from its data, because there are none.
+    // The managers cannot decide on the proposal. This manager also cannot create a new
+    // cluster from its data, because it has no data.
     let stuck = bo.handle().abandon_bootstrap().await.unwrap_err();
     assert_eq!(stuck.code, "no_quorum", "{stuck}");
     assert!(stuck.why.contains("--reset"), "{stuck}");

@@ -1,5 +1,5 @@
-//! Town: starts a few nodes in this process, which use a discovery port of their
-//! own.
+//! Town: a test cluster. It starts a few nodes in this process, and gives them their own
+//! discovery port.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
@@ -10,7 +10,7 @@ use dui_node::{EventStream, Handle, Node, NodeEvent, Options, Port, Provider};
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
 
-/// The longest wait of a test. All steps take less time, even on the slowest
+/// The timeout for each wait in a test. No step takes that long, even on the slowest
 /// machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -22,8 +22,8 @@ pub(crate) struct Town {
 
 impl Town {
     pub(crate) fn new() -> Self {
-        // Use a free port and its number in the cluster's name. So the nodes of
-        // other tests do not find ours.
+        // Use a free port for discovery, and put the port number into the cluster name. So
+        // the nodes of other tests do not find ours.
         let free = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr();
         let port = free.unwrap().port();
         Self {

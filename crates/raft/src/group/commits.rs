@@ -1,12 +1,13 @@
 //! Commits: a busy leader reports a commit together with its next records.
 //!
-//! After each commit, the library sends a request without records, which only has the
-//! commit index. A follower gets one request at a time. So if a client writes one change
-//! after the other, each change needs two requests, and waits for the one before it.
+//! After each commit, the Raft library sends a request that has only the commit
+//! index and no records. A follower gets one request at a time. So if a client
+//! writes one change after the other, each change needs two requests. Each change
+//! also waits for the commit request of the previous change.
 //!
-//! While records follow each other closely, such a request waits for a moment. If the next
-//! records come in this time, they replace it, because their request has the commit index,
-//! too. In a quiet cluster, followers learn of each commit at once.
+//! While records follow each other closely, a request without records is delayed for a moment. If
+//! the next records arrive in this time, their request replaces the delayed one, because it
+//! contains the commit index, too. In a quiet cluster, followers learn of each commit at once.
 
 use std::time::Duration;
 
@@ -16,14 +17,14 @@ use tokio::time::{Instant, timeout};
 
 use crate::types::Types;
 
-/// The leader is busy if less than this time is between two requests with records.
+/// The leader is busy if two requests with records are less than this time apart.
 const BUSY_WITHIN: Duration = Duration::from_millis(3);
 /// How long a request without records waits for the next request.
 const WAIT_MAX: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<Types>;
 
-/// The requests for one follower, without those that the next request replaces.
+/// Filters the requests for one follower. A request is dropped if the next request replaces it.
 pub(super) fn merged(requests: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
     let start = (requests.fuse(), None::<Instant>, false);
     stream::unfold(start, |(mut requests, mut last, mut is_busy)| async move {
@@ -52,8 +53,8 @@ mod tests {
     use super::*;
     use crate::group::probes::tests::request;
 
-    /// Plays requests, each at its time in ms and with this many records. Returns when
-    /// requests are sent, and how many records they have.
+    /// Feeds requests into `merged`. Each item of `made` has the time of a request in ms,
+    /// and its record count. Returns the same pairs for the requests that are sent.
     async fn sent(made: &'static [(u64, usize)]) -> Vec<(u128, usize)> {
         let began = Instant::now();
         let requests = stream::iter(made).then(|&(ms, records)| async move {

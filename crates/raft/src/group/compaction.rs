@@ -1,14 +1,14 @@
 //! Compaction: when a snapshot replaces the beginning of the log, and how much of
 //! the log stays.
 //!
-//! The library would only count records, which may have 16 MiB each. The whole
-//! log is in memory, so its bytes are limited as well.
+//! The Raft library would limit only the number of records, but each record may have
+//! 16 MiB. The whole log is in memory, so this module also limits its size in bytes.
 //!
-//! If the disk has no space for a snapshot, the group continues, and the log grows. After
-//! a pause, there is another attempt.
+//! If the disk has no space for a snapshot, the group keeps running, and the log
+//! grows. After a pause, the manager tries again.
 
 use openraft::async_runtime::watch::WatchReceiver;
-// In simulations, its time is virtual.
+// In simulations, tokio's clock is virtual.
 use tokio::time::{Instant, sleep_until};
 
 use crate::state_machine::StateMachine;
@@ -16,15 +16,15 @@ use crate::store::{LogStore, Snapshots};
 use crate::types::{LogId, Types};
 
 /// A snapshot is made after this many records, or after this many bytes of records. But a
-/// snapshot has the whole state, and a large state must not be written too often. So the
-/// new records must also have at least half as many bytes as the last snapshot. A higher
-/// limit would make a start slower, because it has to apply these records again.
-/// Simulations are short, but also need snapshots.
+/// snapshot contains the whole state, and a large state must not be written too often. So
+/// the new records must also have at least half as many bytes as the last snapshot. A
+/// higher limit would slow down a restart, because the manager has to apply these records
+/// again. Simulations are short but also need snapshots, so their limit is lower.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
-/// The log keeps the last records that are also in the snapshot, up to these limits. So if
-/// a manager was away for a short time, it gets these records, and not the whole snapshot.
-/// The log keeps more than [`KEPT_RECORDS`] if together they are smaller than the snapshot.
+/// The log keeps the last records that are also in the snapshot, up to these limits. So if a
+/// manager was offline for a short time, it gets these records, and not the whole snapshot. The log
+/// keeps more than [`KEPT_RECORDS`] records if their total size is smaller than the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
 
@@ -32,9 +32,9 @@ const IS_SIMULATED: bool = cfg!(feature = "simulation");
 
 /// A snapshot that the library is making.
 struct Asked {
-    /// The index after its last record, or a lower one.
+    /// A lower bound for the index after the last record in the snapshot.
     next: u64,
-    /// The value of `appended_bytes` when it was requested.
+    /// The value of `appended_bytes` at the time when the snapshot was requested.
     appended: u64,
 }
 
@@ -47,7 +47,7 @@ pub(super) async fn run(
     let mut metrics = raft.data_metrics();
     let attempts = snapshots.attempts();
     let mut asked: Option<Asked> = None;
-    // The value of `appended_bytes` when the last snapshot was requested that was saved.
+    // The value of `appended_bytes` at the time when the last successful snapshot was requested.
     let mut appended = 0;
     // The index after the last purged record.
     let mut purged = 0;

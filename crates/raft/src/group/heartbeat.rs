@@ -1,12 +1,12 @@
-//! Heartbeat: a manager also answers its leader while its own disk is busy.
+//! Heartbeat: a manager answers the heartbeats of its leader even while its own disk is busy.
 //!
-//! The library answers a request of the leader when all earlier records are on
-//! disk. If a sync took a second, every heartbeat of that second would fail, and
-//! the leader would believe that it has lost its majority.
+//! The Raft library answers a request of the leader only when all earlier records
+//! are on disk. If a sync took a second, every heartbeat in that second would fail,
+//! and the leader would believe that it has lost its majority.
 //!
 //! But a request without records asks only two things: whether this manager still
-//! follows the leader, and whether its log has the record before the request. If
-//! that record is on disk already, the answer need not wait for later ones.
+//! follows the leader, and whether its log has the record `prev_log_id`. If that
+//! record is already on disk, the answer need not wait for later records.
 
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -24,7 +24,8 @@ pub(super) async fn answer(
 ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
     let (vote, before) = (append.vote, append.prev_log_id);
     let on_disk = raft.watch_log_progress().get();
-    // The log on disk is this leader's own, so it has all records up to its last.
+    // If the log on disk was written under this leader's vote, it matches the
+    // leader's log up to its last record.
     let has_all = append.entries.is_empty()
         && on_disk.is_some_and(|end| end.vote == vote && end.last_log_id >= before);
     let answering = raft.append_entries(append);
@@ -32,7 +33,7 @@ pub(super) async fn answer(
         return answering.await;
     }
     tokio::select! {
-        // The library must get the request before the question.
+        // The library must get the append request before the query in `follows`.
         biased;
         answer = answering => answer,
         true = follows(raft, vote) => Ok(AppendEntriesResponse::Success),

@@ -1,16 +1,16 @@
 //! Group: one manager's part in the Raft group of a cluster.
 //!
-//! The Raft library decides. This module gives it its timings, disk and
-//! network, and passes the [`Request`]s of other managers to it.
+//! The Raft library makes the decisions. This module provides the library with timeouts, a
+//! disk and a network, and passes it the [`Request`]s of other managers.
 //!
-//! A leader sends heartbeats every 300 ms, which is little traffic. If a
-//! follower gets no heartbeat for 700 ms, and for 600 to 700 ms more, it asks
-//! the others whether they would vote for it. Only if a majority would, it
-//! campaigns (pre-vote, Raft dissertation, section 9.6). If the leader's
-//! *process* died, this is faster: membership has evidence of that within
-//! milliseconds, and [`Group::leader_died`] campaigns at once, as if the leader
-//! had handed over. On a slow disk, everything but the heartbeats takes longer:
-//! see `election_timeout`.
+//! A leader sends heartbeats every 300 ms, which causes little traffic. If a
+//! follower gets no heartbeat for 700 ms, it waits another 600 to 700 ms. Then it
+//! asks the others whether they would vote for it. It campaigns only if a majority
+//! says yes (pre-vote, Raft dissertation, section 9.6). If the leader's *process*
+//! died, the election starts sooner. The membership protocol has evidence of the
+//! crash within milliseconds, and [`Group::leader_died`] campaigns at once, as if
+//! the leader had handed over. On a slow disk, everything except the heartbeats
+//! takes longer: see `election_timeout`.
 
 mod commits;
 mod compaction;
@@ -56,10 +56,10 @@ pub use transport::{Lane, ResponseFuture, Transport, Unreached};
 
 /// Time between two heartbeats, and how long each of them may take.
 const HEARTBEAT_MS: u64 = 300;
-/// A part of a snapshot takes longer than other calls: the last one waits until
-/// the snapshot is on disk.
+/// The timeout for a part of a snapshot. It is longer than for other calls, because
+/// the last part waits until the snapshot is on disk.
 const SNAPSHOT_MS: u64 = 10_000;
-/// The highest number of records in one request, which also has a limit in bytes.
+/// The maximum number of records in one request. A request also has a limit in bytes.
 const PAYLOAD_MAX: u64 = 256;
 /// How many batches of records can wait while the state is still being read. If there are
 /// more, the library no longer answers other managers.
@@ -69,7 +69,7 @@ const BATCHES_MAX: u64 = 1 << 16;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GroupError {
-    /// Its data cannot be used.
+    /// The stored data of the group cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// Another manager leads, or no manager leads.
@@ -78,15 +78,15 @@ pub enum GroupError {
     /// Another change of the voters is under way. Nothing was changed.
     #[error("another change of the managers is under way: try again in a moment")]
     Busy,
-    /// No majority has answered a read in time. Nothing was changed.
+    /// The leader could not reach a majority in time to confirm a read. Nothing was changed.
     #[error(
         "no majority of the managers answers the last leader: start the others again, or repair \
          the network between them"
     )]
     NoMajority,
-    /// The record was in this manager's log when another manager became the
-    /// leader, or when the log stopped. Others may have agreed on it, or may
-    /// still do so. A second write may apply it twice.
+    /// The record was in this manager's log when another manager became the leader,
+    /// or when the log stopped. The other managers may have committed the record,
+    /// or may commit it later. So a retry may apply the record twice.
     #[error(
         "it is unknown whether this was done: {0} while it was being agreed on. Check the result \
          before you try again"
@@ -97,7 +97,7 @@ pub enum GroupError {
     Stopped(String),
 }
 
-/// One manager's part in a group. It can be cloned at little cost.
+/// One manager's part in a group. Clones are cheap.
 #[derive(Clone)]
 pub struct Group {
     cluster: ClusterId,
@@ -118,8 +118,8 @@ pub struct Group {
 }
 
 impl Group {
-    /// Takes part in the group of `cluster` as `me`, with the data in `dir`, or
-    /// in memory only. No election timeout is shorter than `floor`.
+    /// Starts the Raft node `me` in the group of `cluster`. The data is stored in `dir`, or
+    /// only in memory if `dir` is `None`. No election timeout is shorter than `floor`.
     ///
     /// On return, the manager votes and accepts records. It may still be reading its state,
     /// so call [`Self::loaded`] before you use the state.
@@ -179,8 +179,9 @@ impl Group {
         )
         .await
         .map_err(|fatal| GroupError::Stopped(fatal.to_string()))?;
-        // Begin to read the state only now. Until now, the library has asked which snapshot
-        // is on the disk. When the state is in memory, the answer is the newest state.
+        // Start to read the state only now. While it was built, the library asked
+        // for the snapshot on the disk. If the state were already in memory, the
+        // library would get the newest state instead.
         if let Some(loading) = loading {
             // A manager does not campaign before it has its state. As a leader, it could not
             // answer clients. It also does not know yet whether it was removed.
@@ -208,8 +209,8 @@ impl Group {
         })
     }
 
-    /// Waits until the state is in memory. It then has all records that were known to be
-    /// agreed on when the manager last stopped.
+    /// Waits until the state is in memory. The state then includes all records that
+    /// were known to be committed when the manager last stopped.
     ///
     /// # Errors
     /// [`GroupError::Stopped`], if the state cannot be read. Then the group has stopped.
@@ -230,7 +231,7 @@ impl Group {
     /// [`GroupError`]. Then the group has stopped.
     pub async fn started_anew(self, floor: Duration) -> Result<Self, GroupError> {
         let me = self.raft.node_id().0;
-        // A panic in there was reported where it happened.
+        // If the library has panicked, the panic was already reported.
         let _ = self.raft.shutdown().await;
         let opened = store::Opened {
             log: self.log,
@@ -239,9 +240,9 @@ impl Group {
         Self::start_on(self.cluster, me, opened, self.transport, floor).await
     }
 
-    /// Writes the first configuration. It is the same on each of these
-    /// managers, so it does not matter which one writes it first. Does nothing
-    /// if the group has begun.
+    /// Writes the first configuration. It is the same on each of these managers, so
+    /// it does not matter which one writes it first. Does nothing if the group is
+    /// already initialized.
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
@@ -257,8 +258,8 @@ impl Group {
 
     // --- getters ---
 
-    /// Checks that the files of the group are still in place. It is no error if the disk
-    /// does not answer.
+    /// Checks that the files of the group still exist. If the disk does not answer,
+    /// this is not reported as an error.
     ///
     /// # Errors
     /// If a file is missing. Then no later write is durable.
@@ -289,7 +290,7 @@ impl Group {
         self.agreed.clone()
     }
 
-    /// The metrics of its store.
+    /// The metrics of the group's store.
     pub fn store_metrics(&self) -> StoreMetrics {
         StoreMetrics {
             snapshot: self.snapshots.attempts().last(),
@@ -297,9 +298,9 @@ impl Group {
         }
     }
 
-    /// The state of its elections. The group is outpaced if its disk has become
-    /// so slow since the start that elections cannot succeed. A new start
-    /// measures the disk again.
+    /// The state of the group's elections. `outpaced` is set if the disk has become
+    /// so slow since the start that elections cannot succeed. A restart measures
+    /// the disk again.
     pub fn elections(&self) -> Elections {
         let store = self.log.metrics();
         let ms =
@@ -312,7 +313,7 @@ impl Group {
         }
     }
 
-    /// Whether its elections wait for slow disks.
+    /// Whether the election timeout was raised because of slow disks.
     pub fn is_stretched(&self) -> bool {
         self.election_timeout.is_stretched()
     }
@@ -323,7 +324,7 @@ impl Group {
         Duration::from_millis(self.election_timeout.max_ms())
     }
 
-    /// The end of its own log.
+    /// The end of this manager's log.
     pub fn log_end(&self) -> LogEnd {
         let last = self.raft.data_metrics().borrow_watched().last_log;
         last.map_or(LogEnd::default(), |last| LogEnd {
@@ -380,8 +381,8 @@ impl Group {
         self.change(ChangeMembers::AddNodes(nodes), true).await
     }
 
-    /// Makes these managers the only voters, in one joint change. Former voters
-    /// get no more records.
+    /// Makes these managers the only voters, in one joint consensus change. Former
+    /// voters get no more records.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -390,7 +391,7 @@ impl Group {
         self.change(voters.into(), false).await
     }
 
-    /// Sends no more records to these managers. None of them votes.
+    /// Sends no more records to these managers. None of them may be a voter.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -413,9 +414,9 @@ impl Group {
         handed.map_err(|fatal| GroupError::Stopped(fatal.to_string()))
     }
 
-    /// Campaigns at once, though the leader's lease has not ended: there is
-    /// evidence that the leader's process died. If the leader is still alive,
-    /// another manager leads after it, and nothing is lost.
+    /// Campaigns at once, even if the leader's lease has not expired. Call this
+    /// when there is evidence that the leader's process died. If the leader is in
+    /// fact alive, another manager replaces it, and nothing is lost.
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
@@ -432,15 +433,15 @@ impl Group {
             .map_err(|fatal| GroupError::Stopped(fatal.to_string()))
     }
 
-    /// Sets whether this manager campaigns when it has no contact with a
-    /// leader. A manager that was removed from the group must not, and might not
+    /// Sets whether this manager campaigns when it has no contact with a leader. A
+    /// manager that was removed from the group must not campaign, but it might not
     /// know that it was removed.
     pub fn set_campaigning(&self, campaigns: bool) {
         self.raft.runtime_config().elect(campaigns);
     }
 
-    /// Waits until a majority has confirmed that this manager leads, and until
-    /// all earlier records are applied here. A read after that is not old.
+    /// Waits until a majority has confirmed that this manager leads, and until all
+    /// earlier records are applied here. A read after this call is not stale.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -463,13 +464,12 @@ impl Group {
         }
     }
 
-    /// Everything that this manager has: the agreed state, as far as it is
-    /// applied here, and every later record in its own log. Works after
-    /// [`Self::stop`], too.
+    /// Returns all data of this manager: the agreed state that it has applied, plus
+    /// every later record in its own log. This also works after [`Self::stop`].
     ///
-    /// An acknowledged record is in the logs of a majority, and this manager
-    /// may be the only one of them that is left. It might not know that the
-    /// record was agreed on, since the leader reports that with the next
+    /// An acknowledged record is in the logs of a majority, and this manager may be
+    /// the only survivor of that majority. It might not know that the record was
+    /// committed, because the leader reports a commit together with the next
     /// record.
     ///
     /// # Errors
@@ -498,7 +498,7 @@ impl Group {
 
     /// Leaves the group and closes its files.
     pub async fn stop(&self) {
-        // A panic in there was reported where it happened.
+        // If the library has panicked, the panic was already reported.
         let _ = self.raft.shutdown().await;
         let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
         let close = move || {
@@ -578,8 +578,8 @@ impl Group {
             snapshot: Some(state.clone()),
         };
         let answer = self.raft.install_full_snapshot(vote, snapshot).await;
-        // If the library has a newer state, it has dropped its copy at once. Then this may be
-        // the last copy, and nothing needs the file.
+        // If the library has a newer state, it has dropped its copy of this snapshot at
+        // once. Then `state` may be the last copy, and the prepared file is not needed.
         let (snapshots, index) = (self.snapshots.clone(), state.index());
         let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
         state_machine::free(state).await;
@@ -605,7 +605,7 @@ impl Group {
         if present.membership().get_node(self.raft.node_id()).is_none() {
             return Err(GroupError::NotLeader(None));
         }
-        // Another change may remove this manager before the library gets this one.
+        // Another change may remove this manager before the library gets this change.
         let unchanged = Precondition::LastMembershipLogId {
             last_membership_log_id: *present.log_id(),
         };
@@ -647,10 +647,10 @@ fn config(election_timeout: ElectionTimeout) -> Config {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
-        // A leader that restarts must not continue in its own term, because it knows less
-        // than before. The commit index is written only with the next record, so it is
-        // missing for the last one. The leader would confirm old reads. After an election,
-        // the leader appends a record, and then all earlier records are applied.
+        // A leader that restarts must not continue in its old term, because it knows less than
+        // before. The commit index is written only with the next record, so the commit of the last
+        // record is not on disk. The leader would then confirm stale reads. After an election, the
+        // leader appends a record, and then all earlier records are applied.
         enable_leader_restore: Some(Bug::LeaderRestore.is_made()),
         // These waits are short, so that a manager soon gets its records when it has come
         // back.
@@ -670,8 +670,8 @@ fn write_error(error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {
             let leader = leader.map_or_else(|| "another manager".into(), |id| id.to_string());
             GroupError::Unknown(format!("{leader} became the leader"))
         }
-        // Only changes of the managers have conditions. If that of the second record fails,
-        // the first record is already agreed on.
+        // Only membership changes have preconditions. If the precondition of the
+        // second record fails, the first record is already committed.
         RaftError::APIError(ClientWriteError::PreconditionFailed(failed)) => {
             GroupError::Unknown(format!("the managers were changed otherwise ({failed})"))
         }

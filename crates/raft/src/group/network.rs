@@ -1,9 +1,9 @@
-//! Network: the requests of the library to the other managers of the group.
+//! Network: sends the requests of the Raft library to the other managers of the group.
 //!
-//! The library lets each request of a leader take as long as the time between
-//! two heartbeats. A manager answers a request with records when they are on its
-//! disk, which may take longer. Then the leader would send the same records again
-//! and again. So these requests may take as long as the slowest disk needs.
+//! The library's timeout for each request of a leader is the heartbeat interval. But a
+//! manager answers a request with records only when the records are on its disk, which may
+//! take longer. Then the leader would send the same records again and again. So requests
+//! with records get a timeout that is long enough for the slowest disk.
 
 use std::future::Future;
 use std::mem;
@@ -34,12 +34,12 @@ use crate::state_machine::{Snapshot, pieces};
 use crate::store::SYNC_BYTES;
 use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 
-/// The shortest limit for a request with records: four syncs of the slowest disk
-/// that does not raise the election timeout.
+/// The shortest timeout for a request with records. It allows for four syncs of
+/// 300 ms. A slower disk raises the election timeout.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 
-/// Time until a snapshot is sent again that the other manager could not save. The library
-/// would send it again at once, but a disk can stay full for hours.
+/// If the other manager could not save a snapshot, the snapshot is sent again after this
+/// pause. The library would send it again at once, but a disk can stay full for hours.
 const NOT_SAVED_PAUSE: Duration = Duration::from_secs(5);
 
 /// The answers to a stream of requests with records.
@@ -55,7 +55,7 @@ pub(super) struct Network {
     pub(super) election_timeout: ElectionTimeout,
     /// The longest election timeout that a voter has reported, in ms.
     pub(super) reported: Arc<AtomicU64>,
-    /// How many times a snapshot was sent. The number identifies the parts of one attempt.
+    /// Counts the attempts to send a snapshot. All parts of one attempt carry the count as an id.
     pub(super) sendings: Arc<AtomicU64>,
 }
 
@@ -64,7 +64,7 @@ pub(super) struct Link {
     network: Network,
     to: NodeId,
     lane: Lane,
-    /// Whether the manager has lacked a record of an earlier leader.
+    /// Whether the manager was found to lack a record from an earlier leader.
     is_behind: bool,
 }
 
@@ -88,7 +88,7 @@ impl Network {
 
     /// How long the slowest disk may need to save a snapshot of this size.
     fn save_timeout(&self, bytes: u64) -> Duration {
-        // The limit for records has room for four syncs.
+        // The timeout for records allows for four syncs.
         self.append_timeout() / 4 * (bytes / SYNC_BYTES) as u32
     }
 }
@@ -154,8 +154,8 @@ impl Link {
         }
     }
 
-    /// Sends a snapshot. Most are too large for one request, and are sent in parts, one
-    /// after the other. If a part is lost, the library sends the whole snapshot again.
+    /// Sends a snapshot. Most snapshots are too large for one request, so they are sent in parts,
+    /// one after the other. If a part is lost, the library sends the whole snapshot again.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
@@ -163,7 +163,7 @@ impl Link {
         pieces: Box<dyn Iterator<Item = Vec<u8>> + Send>,
         option: &RPCOption,
     ) -> Result<SnapshotResponse<Types>, RPCError<Types>> {
-        // The numbers in a part need fewer bytes than this.
+        // An upper bound for the encoded size of the numeric fields of a part.
         const REST_BYTES: usize = 64;
         let empty = Request::Snapshot(vote, meta.clone(), Vec::new());
         let head = empty.encode(self.network.cluster).len() + REST_BYTES;
@@ -188,9 +188,9 @@ impl Link {
                 };
                 Request::SnapshotPart(vote, meta.clone(), part)
             };
-            // The answer to the last part comes when the other manager has saved the
-            // snapshot. After a timeout the library would send a newer state, which takes as
-            // long again: while clients write, that would never end.
+            // The other manager answers the last part only when it has saved the
+            // snapshot. After a timeout, the library would send a newer state,
+            // which would time out too. This would repeat as long as clients write.
             let limit = match rest {
                 Some(_) => option.hard_ttl(),
                 None => option.hard_ttl() + self.network.save_timeout(end),
@@ -238,7 +238,7 @@ struct Unsent {
 }
 
 impl Unsent {
-    /// Returns the next bytes, at most `room`, and the rest if there is one.
+    /// Returns up to `room` of the next bytes, and the rest of the snapshot if bytes remain.
     async fn split(mut self, room: usize) -> Result<(Vec<u8>, Option<Self>), RPCError<Types>> {
         let splitting = spawn_blocking(move || {
             while self.bytes.len() <= room
@@ -321,8 +321,8 @@ impl RaftNetworkV2<Types> for Link {
             return Err(StreamingError::Unreachable(Unreachable::new(&loading)));
         };
         let pieces = Box::new(pieces(&state));
-        // Now only `pieces` has this copy of the state. So another thread frees it, after it
-        // has encoded the last piece.
+        // Now only `pieces` holds this copy of the state. So the copy is freed on
+        // the thread that encodes the last piece.
         drop(state);
         let sent = self.send_snapshot(vote, snapshot.meta, pieces, &option);
         tokio::select! {
@@ -356,7 +356,7 @@ mod tests {
     use super::super::transport::ResponseFuture;
     use super::*;
 
-    /// A manager that accepts everything, and notes the limit of each request.
+    /// A manager that accepts everything, and records the timeout of each request.
     #[derive(Default)]
     struct Follower(Mutex<Vec<Duration>>);
 
@@ -368,7 +368,7 @@ mod tests {
         }
     }
 
-    /// A manager with a log of this length. It notes how many records each request has.
+    /// A manager with a log of this length. It stores the record count of each request.
     struct Holder(u64, Mutex<Vec<usize>>);
 
     impl Transport for Holder {

@@ -1,4 +1,4 @@
-//! Parts: snapshots that arrive in several requests.
+//! Parts: reassembles snapshots that arrive in several requests.
 //!
 //! Each sender sends one snapshot at a time. Its parts come in order, because the
 //! sender waits for each answer. A part that is out of order is refused, and then
@@ -23,11 +23,11 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub(super) struct Parts {
     arriving: Arc<Mutex<BTreeMap<NodeId, Arriving>>>,
-    /// The limit for all senders together.
+    /// The size limit for the snapshots of all senders together.
     bytes_max: u64,
 }
 
-/// The parts of one snapshot, from its beginning.
+/// The parts of one snapshot that have arrived so far.
 #[derive(Debug)]
 struct Arriving {
     vote: Vote,
@@ -95,7 +95,8 @@ impl Parts {
         Ok(whole.map(|arriving| arriving.pieces))
     }
 
-    /// Runs until no snapshot of this sender is arriving any more.
+    /// Drops this sender's incomplete snapshot when no part has arrived for
+    /// `IDLE_MAX`. Returns when the sender has no incomplete snapshot.
     async fn drop_when_idle(self, from: NodeId) {
         loop {
             let heard = {
@@ -111,7 +112,7 @@ impl Parts {
     }
 
     fn arriving(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arriving>> {
-        // No code panics in the middle of a change.
+        // No code panics in the middle of a change, so a poisoned lock still has a valid value.
         self.arriving.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,18 +1,19 @@
-//! Probes: a new leader does not send records that a follower already has.
+//! Probes: shortens the requests with which a new leader finds the end of a follower's log.
 //!
-//! A new leader does not know how long the log of a follower is. The library finds this
-//! out by a binary search, and each step sends a full request of old records. Clients wait
-//! for this search, and with a long log it sends thousands of records.
+//! A new leader does not know how long the log of a follower is. The library finds this out by a
+//! binary search, and each step sends a full request of old records. Clients wait for this search.
+//! With a long log, the search sends thousands of records that the follower already has.
 //!
 //! Usually the follower has all records of earlier terms. So the leader first sends the
-//! request without them, and names the last of them as the record before the request. If
-//! the follower has this record, it has all records before it (Raft, section 5.3).
+//! request without these records, and sets `prev_log_id` to the last of them. If the
+//! follower has this record, it has all records before it (Raft, section 5.3).
 
 use openraft::raft::AppendEntriesRequest;
 
 use crate::types::Types;
 
-/// The same request without the records of earlier leaders. `None` if it has none.
+/// The same request without the records of earlier leaders. `None` if the request
+/// has no such records.
 pub(super) fn without_old_records(
     request: &AppendEntriesRequest<Types>,
 ) -> Option<AppendEntriesRequest<Types>> {
@@ -35,8 +36,8 @@ pub(super) mod tests {
     use super::*;
     use crate::types::{Entry, LogId, RaftId, Vote};
 
-    /// A request of the leader of `term`, with the first records of a log. They are from
-    /// these terms.
+    /// A request from the leader of `term` that contains the first records of a
+    /// log. `terms` has the term of each record.
     pub(in crate::group) fn request(term: u64, terms: &[u64]) -> AppendEntriesRequest<Types> {
         let vote = |term| Vote::new_committed(term, RaftId(NodeId(1)));
         let entry = |(index, &term)| Entry {

@@ -18,9 +18,9 @@ use crate::types::{LogId, RaftId, Types};
 /// The state of a group, as one of its managers sees it.
 pub struct StatusWatch {
     all: WatchReceiverOf<Types, RaftMetrics<Types>>,
-    /// The part that records do not change.
+    /// The metrics that do not change when records are added.
     server: WatchReceiverOf<Types, RaftServerMetrics<Types>>,
-    /// `server` has changed, and [`Self::changed`] has not returned since.
+    /// Whether `server` has changed since [`Self::changed`] last returned.
     is_pending: bool,
 }
 
@@ -33,9 +33,9 @@ impl StatusWatch {
         }
     }
 
-    /// Waits until the leader, the term, the voters or the learners change.
-    /// While there is a learner, new records count, too: it may have caught up.
-    /// `false`: there will be no further change. Cancel safe.
+    /// Waits until the leader, the term, the voters or the learners change. While there is
+    /// a learner, this also returns for new records, because the learner may have caught
+    /// up. Returns `false` if there will be no further change. This method is cancel safe.
     pub async fn changed(&mut self) -> bool {
         if self.has_learners() {
             return self.all.changed().await.is_ok();

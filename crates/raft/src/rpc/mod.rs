@@ -21,17 +21,17 @@ use crate::codec::{
 };
 use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
 
-/// Records in one request, at most.
+/// The maximum number of records in one request.
 pub const ENTRIES_MAX: usize = 1_024;
-/// The size of a request, unless a single record is larger.
+/// The maximum size of a request, unless a single record is larger.
 pub(crate) const REQUEST_BYTES: usize = 1 << 20;
-/// The code of the response of a manager whose disk cannot save a snapshot.
+/// The error code that a manager returns if it cannot save a snapshot to its disk.
 pub(crate) const NOT_SAVED: &str = "not_saved";
 
 /// A message of the Raft library.
 #[derive(Debug)]
 pub enum Request {
-    /// Records; without any it is a heartbeat.
+    /// Appends records. A request without records is a heartbeat.
     Append(AppendEntriesRequest<Types>),
     /// A candidate asks for a vote.
     Vote(VoteRequest<Types>),
@@ -63,9 +63,9 @@ pub struct SnapshotPart {
 const NUMBER_MAX: u64 = 1 << 62;
 
 impl Request {
-    /// Checks whether this manager could have sent the message. No manager votes or leads
-    /// with the id of another manager. The library does not check its input, and ends the
-    /// process if the input is impossible.
+    /// Checks whether the manager `from` could have sent the message. No manager
+    /// votes or leads with the id of another manager. The library does not check
+    /// its input, and terminates the process if the input is impossible.
     ///
     /// # Errors
     /// What is wrong with the message.
@@ -118,14 +118,14 @@ impl Request {
 /// A response to the library.
 #[derive(Debug)]
 pub enum Response {
-    /// To [`Request::Append`].
+    /// The response to [`Request::Append`].
     Append(AppendEntriesResponse<Types>),
-    /// To both vote requests, with the voter's election timeout in ms. It is 0 if the voter
-    /// has an older version, which does not send its timeout.
+    /// The response to a vote or pre-vote request, with the voter's election timeout in ms.
+    /// The timeout is 0 if the voter has an older version, which does not send it.
     Vote(VoteResponse<Types>, u64),
-    /// To [`Request::Snapshot`].
+    /// The response to [`Request::Snapshot`].
     Snapshot(SnapshotResponse<Types>),
-    /// To [`Request::Transfer`], and every refusal.
+    /// The response to [`Request::Transfer`], or the refusal of any request.
     Other(rpc::Response),
 }
 
@@ -214,9 +214,9 @@ impl Request {
     }
 }
 
-/// Counts the records of a request before it is decoded, because each record takes
-/// a hundred times its size in memory. `None` if there are too many. This does not
-/// check whether the request is readable, because the decoder does that.
+/// Counts the records of a request before it is decoded, because a decoded record takes a
+/// hundred times its encoded size in memory. Returns `None` if there are too many records.
+/// This does not check whether the request is valid, because the decoder does that.
 fn counts(bytes: &[u8]) -> Option<()> {
     const APPEND: u32 = 2;
     const ENTRIES: u32 = 4;
@@ -229,7 +229,7 @@ fn counts(bytes: &[u8]) -> Option<()> {
     (entries <= ENTRIES_MAX).then_some(())
 }
 
-/// The length-delimited fields of a message, as far as it is readable.
+/// The length-delimited fields of a message, up to the first invalid field.
 fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 

@@ -1,5 +1,5 @@
-//! Wire: the fields of the library's requests and responses in their messages.
-//! A field number never gets another meaning; `dui-managers` uses the others.
+//! Wire: the Protobuf fields of the Raft library's requests and responses. A field number
+//! is never reused for another meaning. `dui-managers` uses the other field numbers.
 
 use prost::Message;
 
@@ -31,7 +31,7 @@ pub(super) struct Append {
     pub(super) prev: Option<LogId>,
     #[prost(message, optional, tag = "3")]
     pub(super) commit: Option<LogId>,
-    /// Records as in the log.
+    /// The records, encoded as in the log.
     #[prost(bytes = "vec", repeated, tag = "4")]
     pub(super) entries: Vec<Vec<u8>>,
 }
@@ -60,7 +60,7 @@ pub(super) struct Snapshot {
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SnapshotPart {
-    /// With the bytes of this part.
+    /// The snapshot's metadata. Its `bytes` field has only the bytes of this part.
     #[prost(message, optional, tag = "1")]
     pub(super) snapshot: Option<Snapshot>,
     #[prost(uint64, tag = "2")]

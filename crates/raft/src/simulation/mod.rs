@@ -1,12 +1,12 @@
 //! Simulation: groups in one thread and in virtual time. A seed decides everything that
 //! happens.
 //!
-//! It replaces `runtime`. The caller provides a runtime of tokio with one thread and a
-//! paused clock. Usually, two things are random: the choices of the Raft library, and
-//! the order in which a `watch` channel wakes its receivers. Here, the choices follow
-//! from the seed, and [`watch`] has a fixed order.
+//! This module replaces `runtime`. The caller provides a single-threaded tokio
+//! runtime with a paused clock. Usually, two things are random: the choices of the
+//! Raft library, and the order in which a `watch` channel wakes its receivers.
+//! Here, the choices follow from the seed, and [`watch`] has a fixed order.
 //!
-//! The checksums of the log on disk also have random keys, but nothing depends on these.
+//! The checksums of the log on disk also use random keys, but no behavior depends on these keys.
 
 pub mod watch;
 
@@ -30,7 +30,7 @@ pub fn seeded<F: Future>(seed: u64, future: F) -> impl Future<Output = F::Output
     Seeded::scope(seed, future)
 }
 
-/// Starts a task whose randomness follows from that of the current one.
+/// Starts a task whose random numbers are derived from those of the current task.
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
@@ -39,13 +39,14 @@ where
     Seeded::spawn(future)
 }
 
-/// Does the work at once. If threads did it, a seed could not repeat their order.
+/// Does the work at once, on this thread. With other threads, the order would not
+/// be reproducible from a seed.
 pub(crate) async fn spawn_blocking<T>(work: impl FnOnce() -> T) -> io::Result<T> {
     Ok(work())
 }
 
-/// Runs the tasks of the Raft library. It is the runtime of tokio with other `watch`
-/// channels.
+/// Runs the tasks of the Raft library. It is the tokio runtime, but with
+/// deterministic `watch` channels.
 #[derive(Debug)]
 pub struct Runtime(Seeded);
 

@@ -1,7 +1,8 @@
 //! Watch: a channel that wakes its receivers in the order in which they began to wait.
 //!
-//! Each receiver of tokio waits in one of eight queues, which is chosen at random. So this
-//! channel asks tokio only whether there is something new, and has a queue of its own.
+//! In tokio's `watch` channel, each receiver waits in one of eight queues, which is
+//! chosen at random. So this channel uses tokio's channel only to check for a new
+//! value, and has its own wait queue.
 
 use std::sync::Arc;
 
@@ -19,8 +20,8 @@ pub struct Ordered;
 #[derive(Debug)]
 pub struct Sender<T> {
     value: watch::Sender<T>,
-    // It is dropped after the value. Then the receivers learn that there is no sender any
-    // more.
+    // This field is dropped after `value`. So when it wakes the receivers, they see
+    // that the sender is gone.
     queue: Queue,
 }
 
@@ -112,7 +113,7 @@ impl<T: OptionalSend + OptionalSync> WatchSender<Ordered, T> for Sender<T> {
 impl<T: OptionalSend + OptionalSync> WatchReceiver<Ordered, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // This begins to listen before it checks, so it misses no signal.
+            // Start listening before the check, so that no notification is missed.
             let woken = self.queue.notified();
             if let Some(changed) = unconstrained(self.value.changed()).now_or_never() {
                 return changed.map_err(|_| RecvError(()));

@@ -1,5 +1,5 @@
-//! Readers keep old states while records are applied, and wake only for those
-//! that concern them.
+//! Tests that readers can keep old states while records are applied, and that
+//! readers wake up only for relevant records.
 
 #![allow(clippy::unwrap_used)]
 
@@ -104,7 +104,7 @@ async fn a_snapshot_that_was_built_late_does_not_replace_a_newer_one() {
     assert_eq!(built.meta.last_log_id, Some(log_id(1)));
     let kept = machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(kept.meta, newest);
-    // The log begins behind the newer one: a start needs that.
+    // The log begins after the newer snapshot, so a restart needs that snapshot.
     let (machine, loading) = StateMachine::open(&opened.log, opened.snapshots).unwrap();
     loading.unwrap().run(|| ());
     assert_eq!(machine.agreed.borrow().state.members().len(), 1);
@@ -162,7 +162,7 @@ async fn a_state_that_cannot_be_read_is_never_applied_to_or_saved() {
     builder.build_snapshot().await.unwrap_err();
 }
 
-/// What an observer was told.
+/// The notifications that an observer has received.
 #[derive(Debug, Default)]
 struct Told(Mutex<Vec<(u64, bool)>>);
 

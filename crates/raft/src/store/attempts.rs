@@ -1,4 +1,4 @@
-//! Attempts: when a manager saves a snapshot again after it could not save one.
+//! Attempts: decides when a manager retries after it failed to save a snapshot.
 //!
 //! A manager votes and serves without a new snapshot, as long as it can write its log. But
 //! the log grows until a snapshot is saved. So the manager tries again. A disk often stays
@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
-// In simulations, its time is virtual.
+// In simulations, tokio's clock is virtual.
 use tokio::time::Instant;
 
 /// The pause after the first failure. Each further failure doubles it.
@@ -22,7 +22,7 @@ pub(crate) struct Attempts(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     state: Mutex<State>,
-    /// Notified when the library gets no snapshot, although it has asked for one.
+    /// Notified when a snapshot that the library has requested could not be saved.
     refused: Notify,
 }
 
@@ -54,24 +54,24 @@ impl Attempts {
         self.state().last.clone()
     }
 
-    /// The end of the present pause; `None` if there is no pause now.
+    /// The end of the current pause; `None` if there is no pause now.
     pub(crate) fn paused_until(&self) -> Option<Instant> {
         let next_at = self.state().next_at;
         next_at.filter(|at| *at > Instant::now())
     }
 
-    /// Reports that the library gets no snapshot, although it has asked for one.
+    /// Reports that a snapshot that the library has requested could not be saved.
     pub(crate) fn refuse(&self) {
         self.0.refused.notify_one();
     }
 
-    /// Waits until the library gets no snapshot, although it has asked for one.
+    /// Waits until `refuse` reports a failed snapshot.
     pub(crate) async fn refused(&self) {
         self.0.refused.notified().await;
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code panics in the middle of a change.
+        // No code panics in the middle of a change, so a poisoned lock still has a valid value.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

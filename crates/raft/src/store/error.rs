@@ -16,7 +16,7 @@ pub enum StoreError {
         /// The error of the system.
         source: io::Error,
     },
-    /// Written by a newer dui.
+    /// The file was written by a newer dui.
     #[error("{} has format {found}, this dui reads up to {supported}: upgrade it", file.display())]
     Newer {
         /// The file.
@@ -26,7 +26,7 @@ pub enum StoreError {
         /// The newest format that this dui reads.
         supported: u32,
     },
-    /// The log is missing although it existed: its votes are unknown.
+    /// The log existed before, but is missing now. So the votes in it are unknown.
     #[error(
         "the managers' log in {} is gone: put it back; or start this node again, which makes it \
          a new one, and forget the old one", dir.display()
@@ -35,8 +35,8 @@ pub enum StoreError {
         /// The directory where it was.
         dir: PathBuf,
     },
-    /// Damaged. A copy from a backup is no remedy: a manager that forgot its
-    /// vote votes twice.
+    /// A file is damaged. It must not be restored from a backup, because a manager
+    /// that has forgotten its vote can vote twice.
     #[error(
         "{} is damaged at byte {offset} ({what}): look at the disk, then start this node with a \
          fresh data directory, as a new node, and forget the old one; do not restore the file \
@@ -53,7 +53,7 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// The error for a file of this format that cannot be read.
+    /// Converts an error from reading `file`, which has the given format.
     pub(super) fn of(file: &Path, format: &Format, error: ReadError) -> Self {
         let file = file.to_owned();
         match error {

@@ -1,4 +1,4 @@
-//! File: a part of the log of a Raft group on disk, in checked frames.
+//! File: one file of a Raft log on disk. It consists of frames with checksums.
 //!
 //! Each frame is synced before the next one is written. So a crash leaves at most one
 //! incomplete frame, at the end of the newest file. That frame was never acknowledged, so
@@ -9,9 +9,9 @@
 //! An unreadable frame alone does not show whether it is incomplete or damaged. It is
 //! damaged if a good frame or another file follows. It is also damaged if it is before the
 //! offset in the header, because everything before that offset was synced before the file
-//! got its name. When the log is closed, an extra frame ends the newest file. So damage to
-//! the frame before it is recognized as well. This is not possible if the process has
-//! crashed right after that frame.
+//! got its final name. When the log is closed, an extra frame is appended to the newest
+//! file. So damage to the last real frame is detected as well. Such damage cannot be
+//! detected if the process crashed right after it wrote that frame.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
@@ -29,24 +29,24 @@ pub(super) const FORMAT: Format = Format {
     mismatch: "not a log of managers",
 };
 
-/// The log begins with this file. If there are older files, a crash has left them.
+/// The log begins with a file of this kind. Any older files are leftovers from a crash.
 pub(super) const WHOLE: u32 = 0;
-/// This file continues the file before it.
+/// A file of this kind continues the previous file.
 pub(super) const NEXT: u32 = 1;
 
-/// The end of a file's name once another one follows it. So a start notices if the newest
-/// file is missing.
+/// The suffix that a file name gets when a newer file exists. With it, a restart
+/// can detect that the newest file is missing.
 const FOLLOWED: &str = ".full";
 
-/// Space that is allocated ahead of the frames.
+/// How much space is preallocated after the last frame.
 pub(super) const AHEAD_BYTES: usize = 256 << 10;
 
-/// How long to wait for a file descriptor before names are synced again, and
-/// how often.
+/// If no file descriptor is free to sync the directory, the sync is retried. These
+/// are the pause between the attempts and the maximum number of retries.
 const SYNC_AGAIN: Duration = Duration::from_millis(100);
 const SYNCS_MAX: usize = 50;
 
-/// A file that is complete and synced, and has no name yet.
+/// A file that is complete and synced, but still has its temporary name.
 #[derive(Debug)]
 pub(super) struct Prepared {
     number: u64,
@@ -99,8 +99,8 @@ impl Prepared {
     }
 }
 
-/// A random value, so that no two files have the same one. The keys of a hash map come
-/// from the entropy of the system, and are good enough for this.
+/// Returns a random salt, so that no two files have the same salt. The random keys of a
+/// hash map come from the system's entropy, and are good enough for this purpose.
 pub(super) fn salt() -> u128 {
     let half = || RandomState::new().build_hasher().finish();
     u128::from(half()) << 64 | u128::from(half())
@@ -135,31 +135,31 @@ pub(super) fn read(
     Ok(rest.bytes)
 }
 
-/// The name of the file with this number, as long as it is the newest.
+/// The name that the file with this sequence number has while it is the newest file.
 pub(super) fn name_of(number: u64) -> String {
     format!("log-{number:010}")
 }
 
-/// The number of the file with this name.
+/// Parses the sequence number from a file name.
 pub(super) fn number_of(name: &str) -> Option<u64> {
     let name = name.strip_suffix(FOLLOWED).unwrap_or(name);
     let number = name.strip_prefix("log-")?.parse().ok()?;
     (name_of(number) == name).then_some(number)
 }
 
-/// Whether another file has followed the one with this name.
+/// Whether this file name shows that a newer file exists.
 pub(super) fn is_followed(name: &str) -> bool {
     name.ends_with(FOLLOWED)
 }
 
-/// Notes in the name of this file that another one follows it, whose name must be durable.
-/// Returns the new name.
+/// Renames this file to show that a newer file exists. The name of the newer file
+/// must already be durable. Returns the name that this file has now.
 pub(super) fn note_followed(disk: &dyn Disk, number: u64) -> String {
     let name = name_of(number);
     let followed = format!("{name}{FOLLOWED}");
     match disk.rename(&name, &followed) {
         Ok(()) => followed,
-        // The log is whole without that.
+        // The log is complete even without the rename.
         Err(_) => name,
     }
 }

@@ -1,12 +1,12 @@
-//! Held: the log and vote of a Raft group in memory.
+//! Held: the in-memory copy of a Raft group's log and vote.
 //!
 //! Only [`Change`]s modify it, and the disk contains these same changes. So
 //! reading the log at start repeats the steps that wrote it.
 //!
-//! A file is removed when all of its entries are purged. So reading may begin with a later
-//! file. This file has the id of the last entry before it ([`Change::Begin`]). All entries
-//! up to this one count as purged. A later file can have replacements for some of them.
-//! The replacements have the same indices, so they are purged as well, and are ignored.
+//! A file is removed when all of its entries are purged. So reading may begin with a later file.
+//! Such a file starts with the id of the last entry in the earlier files ([`Change::Begin`]). All
+//! entries up to this id count as purged. A later file can have replacements for some of these
+//! entries. The replacements have the same indices, so they count as purged too, and are ignored.
 //!
 //! ```text
 //!   frame body   change · change · …
@@ -37,7 +37,7 @@ pub(super) enum Change {
     /// Removes the entries up to this one, because a snapshot has them.
     Purge(LogId),
     Committed(Option<LogId>),
-    /// Begins a file. This is the last entry in the files before it.
+    /// Begins a file. The id belongs to the last entry in the earlier files.
     Begin(LogId),
 }
 
@@ -54,7 +54,7 @@ impl Change {
             Self::Committed(Some(id)) => (5, log_id_out(id).encode_to_vec()),
             Self::Begin(id) => (6, log_id_out(id).encode_to_vec()),
         };
-        // Such a large change is never queued: see `shared`.
+        // A change that is too large for a `u32` is never queued: see `shared`.
         let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         out.push(kind);
         out.extend_from_slice(&length.to_le_bytes());
@@ -151,7 +151,7 @@ impl Held {
         self.last_entry().or(self.purged)
     }
 
-    /// The entries with these indices, as far as they exist.
+    /// The existing entries whose indices are in `range`.
     pub(super) fn entries(&self, range: impl RangeBounds<u64>) -> Vec<Arc<Entry>> {
         let entries = self.range(range);
         entries.map(|kept| Arc::clone(&kept.entry)).collect()
@@ -183,7 +183,7 @@ impl Held {
         self.appended_bytes
     }
 
-    /// How many of the last entries before the index `end` have at most `bytes` together.
+    /// Counts the entries that fit into `bytes`, going backwards from the index `end` (exclusive).
     pub(super) fn count_within(&self, end: u64, bytes: u64) -> u64 {
         let before = self.range(..end);
         if self.entry_bytes <= bytes {
@@ -198,8 +198,8 @@ impl Held {
         fits.count() as u64
     }
 
-    /// The first of these entries: at least one, and as many as have at most `bytes`
-    /// together.
+    /// Returns as many entries from the start of `range` as fit into `bytes`. The
+    /// first entry is returned even if it is larger.
     pub(super) fn first_entries(&self, range: Range<u64>, bytes: usize) -> Vec<Arc<Entry>> {
         let mut left = bytes;
         let mut entries = Vec::new();
@@ -275,7 +275,8 @@ impl Held {
         self.purged.is_some_and(|purged| index <= purged.index)
     }
 
-    /// Notes that all entries up to this one are purged. An earlier entry changes nothing.
+    /// Records that all entries up to `id` are purged. Does nothing if a later
+    /// entry is already purged.
     fn note_purged(&mut self, id: LogId) {
         if self.purged.is_none_or(|purged| purged.index <= id.index) {
             self.purged = Some(id);

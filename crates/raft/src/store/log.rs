@@ -29,15 +29,15 @@ const RECORDS_BYTES: usize = REQUEST_BYTES - 1024;
 #[derive(Clone, Debug)]
 pub struct LogStore(Arc<Owner>);
 
-/// Ends the writer when the last handle is dropped.
+/// Stops the writer when the last handle is dropped.
 #[derive(Debug)]
 struct Owner {
     shared: Arc<Shared>,
-    /// `None` in memory, and after the thread has ended.
+    /// `None` for an in-memory store, and after the thread has exited.
     thread: Mutex<Option<JoinHandle<()>>>,
-    /// `None` in memory.
+    /// `None` for an in-memory store.
     disk: Option<Arc<dyn Disk>>,
-    /// In simulations, it has no thread.
+    /// In simulations, the writer has no thread and is stored here.
     #[cfg(feature = "simulation")]
     writer: Mutex<Option<Writer>>,
 }
@@ -81,7 +81,7 @@ impl LogStore {
         self.0.shared.look(Held::purged)
     }
 
-    /// The records from this index on, as far as they are known to be agreed on.
+    /// The records from this index on that are known to be committed.
     pub(crate) fn committed_from(&self, index: u64) -> Vec<Arc<Entry>> {
         let committed = |held: &Held| {
             let last = held.committed()?.index;
@@ -95,7 +95,7 @@ impl LogStore {
         self.0.shared.look(Held::appended_bytes)
     }
 
-    /// How many of the last records before the index `end` have at most `bytes` together.
+    /// Counts the records that fit into `bytes`, going backwards from the index `end` (exclusive).
     pub(crate) fn count_within(&self, end: u64, bytes: u64) -> u64 {
         let shared = &self.0.shared;
         shared.look(|held| held.count_within(end, bytes))
@@ -131,7 +131,7 @@ impl LogStore {
     }
 }
 
-/// In a simulation, virtual time passes before a disk has written.
+/// In a simulation, the caller drives the writer, so that a write can take virtual time.
 #[cfg(feature = "simulation")]
 impl LogStore {
     /// Waits until there are changes to write, or the store is closed.
@@ -139,8 +139,8 @@ impl LogStore {
         self.0.shared.wait_in_simulation().await;
     }
 
-    /// Makes the changes durable. Call it only when there are some. `false`: the store
-    /// is closed or has failed.
+    /// Makes the queued changes durable. Call this only when changes are queued.
+    /// Returns `false` if the store is closed or has failed.
     pub fn write_changes(&self) -> bool {
         let mut writer = lock(&self.0.writer);
         let writer = writer.as_mut();
@@ -167,11 +167,11 @@ impl Owner {
 
     fn close(&self) {
         self.shared.close();
-        // This lock is kept until the thread has ended. So a second caller of `close` also
-        // waits.
+        // This lock is held until the thread has exited. So a second caller of
+        // `close` also waits.
         let mut thread = lock(&self.thread);
         if let Some(thread) = thread.take() {
-            // A panic of the thread was reported where it happened.
+            // If the thread has panicked, the panic was already reported.
             let _ = thread.join();
         }
     }
@@ -242,8 +242,8 @@ impl RaftLogStorage<Types> for LogStore {
         self.0.shared.change(entries.collect(), callback)
     }
 
-    /// Waits for the disk. Before that, a crash could bring the removed entries back, so
-    /// their replacements must not be reported yet.
+    /// Waits until the truncation is durable. Until then, a crash could bring the
+    /// removed entries back, so their replacements must not be acknowledged yet.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let index = last_log_id.map(|id| id.index);
         self.make_durable(Change::TruncateAfter(index)).await

@@ -1,8 +1,8 @@
 //! Store: the durable log and vote of a manager in a Raft group.
 //!
-//! Entries that are not in a snapshot yet are in memory, and all reads use the memory.
-//! The disk has one task: to restore these entries after a crash. So it has the changes
-//! in their order, and no index:
+//! Entries that are not in a snapshot yet are kept in memory, and all reads use the
+//! memory. The disk is only needed to restore these entries after a crash. So the
+//! disk stores the changes in their order, without an index:
 //!
 //! ```text
 //!   log-0000000007.full   changes. The file is removed when all of its entries are purged
@@ -10,20 +10,20 @@
 //!   snapshot              the agreed state, which has at least all purged entries
 //! ```
 //!
-//! One thread writes, and syncs all waiting changes at once. No change is acknowledged
-//! before it is synced. After a failed sync, the contents of the disk are unknown, and
-//! the cache of the system may have data that is not on the disk. So if the disk has
-//! failed, the store stays failed. For the same reason, a start does not append to the
-//! newest file, but writes this file again (Rebello et al., "Can Applications Recover
-//! from fsync Failures?", USENIX ATC 2020). The other files were synced before the
-//! newest one was made.
+//! One thread writes, and syncs all waiting changes at once. No change is
+//! acknowledged before it is synced. After a failed sync, the contents of the disk
+//! are unknown, and the page cache may have data that is not on the disk. So if the
+//! disk has failed, the store stays failed. For the same reason, the store does not
+//! append to the newest file at startup, but rewrites this file (Rebello et al.,
+//! "Can Applications Recover from fsync Failures?", USENIX ATC 2020). The other
+//! files were synced before the newest one was created.
 //!
-//! A sync does not check that a file still has its name. So a frame is acknowledged only
-//! if every file is still in place after the sync. Otherwise, the store has failed as
-//! well. A manager that continued from an empty directory, or from an old copy, could
-//! vote twice. So if files are missing, the same process continues from its memory
-//! ([`open_again`]), and a new process does not continue at all ([`is_in`]). The name of a
-//! file shows whether another file followed. So a start notices a missing newest file, too.
+//! A sync does not check whether the file was deleted or renamed. So a frame is acknowledged only
+//! if every file is still in place after the sync. Otherwise, the store has failed as well. A
+//! manager that continued from an empty directory, or from an old copy, could vote twice. So if
+//! files are missing, the same process continues from its memory ([`open_again`]), and a new
+//! process does not continue at all ([`is_in`]). The name of a file shows whether a newer file
+//! exists. So a missing newest file is detected at startup, too.
 
 mod attempts;
 mod error;
@@ -45,7 +45,7 @@ use std::sync::Arc;
 
 use dui_disk::{Directory, Disk, Missing, is_own_directory, prepare};
 use dui_managers::election_timeout::ElectionTimeout;
-// In simulations, its time is virtual.
+// In simulations, tokio's clock is virtual.
 use tokio::time::Instant;
 
 pub use error::StoreError;
@@ -65,7 +65,7 @@ const FILE_BYTES_MIN: u64 = 1 << 20;
 pub struct Opened {
     /// Its log and vote.
     pub log: LogStore,
-    /// The snapshots of its machine.
+    /// The snapshots of the group's state machine.
     pub snapshots: Snapshots,
 }
 
@@ -92,10 +92,10 @@ pub fn open_written(directory: Directory) -> Result<Opened, StoreError> {
     open(directory)
 }
 
-/// The same as [`open`], for a store of this process that has failed or was closed. It
-/// continues from its files if they are still in place. Otherwise it continues from its
-/// memory and the state machine's `snapshot`. These contain everything that it has ever
-/// acknowledged, and perhaps more.
+/// The same as [`open`], for a store of this process that has failed or was closed. The
+/// store continues from its files if they are still in place. Otherwise it continues from
+/// its memory and from the state machine's `snapshot`. Together, these two contain
+/// everything that the store has ever acknowledged, and perhaps more.
 ///
 /// # Errors
 /// [`StoreError`].
@@ -121,10 +121,10 @@ pub fn open_again<Snapshot: IntoIterator<Item = Vec<u8>>>(
     }
 }
 
-/// Whether a group has a log here, which is the only record of its votes.
+/// Whether this directory contains a Raft log. The log is the only record of the manager's votes.
 ///
 /// # Errors
-/// From the file system: the answer is unknown then.
+/// An error of the file system. Then it is unknown whether the log exists.
 pub fn is_in(dir: &Path) -> io::Result<bool> {
     if !is_own_directory(dir)? {
         return Ok(false);
@@ -135,7 +135,7 @@ pub fn is_in(dir: &Path) -> io::Result<bool> {
 
 fn make(directory: &Directory) -> io::Result<()> {
     directory.make()?;
-    // A vote is not durable in a directory whose own name is not durable.
+    // A vote is durable only if the entry of its directory in the parent directory is durable.
     match directory.path().parent() {
         Some(parent) if parent.as_os_str().is_empty() => Directory::new(".").sync_names(),
         Some(parent) => Directory::new(parent).sync_names(),
@@ -168,8 +168,8 @@ fn write_anew(
     go_on(disk, dir, &names, log, FILE_BYTES_MIN)
 }
 
-/// Removes files that a crash has left unfinished in the store of a group. Returns how many
-/// there were. The caller ensures that the store is not open.
+/// Removes the temporary files that a crash has left in the store of a group.
+/// Returns how many there were. The caller ensures that the store is not open.
 ///
 /// # Errors
 /// An error of the disk.
@@ -178,8 +178,8 @@ pub fn remove_unfinished(disk: &dyn Disk) -> io::Result<usize> {
     dui_disk::remove_unfinished(disk, is_own)
 }
 
-/// A store that ends with the process. Its node never returns under the same
-/// id, so no vote can be forgotten.
+/// Creates a store that is lost when the process exits. Its node never returns with
+/// the same id, so no vote can be forgotten.
 pub fn in_memory() -> Opened {
     Opened {
         log: LogStore::in_memory(),
@@ -187,8 +187,8 @@ pub fn in_memory() -> Opened {
     }
 }
 
-/// The same as [`open`], on the given disk. A file has more than `file_bytes_min` bytes
-/// before the next file begins. Errors name `dir`.
+/// The same as [`open`], on the given disk. A file has more than `file_bytes_min`
+/// bytes before the next file begins. `dir` is the path for error messages.
 ///
 /// # Errors
 /// [`StoreError`].
@@ -210,14 +210,14 @@ pub fn open_on(disk: Arc<dyn Disk>, dir: &Path, file_bytes_min: u64) -> Result<O
     go_on(disk, dir, &names, log, file_bytes_min)
 }
 
-/// The names of the log's files, by number.
+/// The names of the log's files, by sequence number.
 fn files_in(names: &[String]) -> BTreeMap<u64, &str> {
     let files = names.iter().map(String::as_str);
     let files = files.filter_map(|name| Some((file::number_of(name)?, name)));
     files.collect()
 }
 
-/// Continues with this log. `names` are the files in the directory.
+/// Opens the store with this restored log. `names` lists the files in the directory.
 fn go_on(
     disk: Arc<dyn Disk>,
     dir: &Path,
@@ -242,8 +242,8 @@ fn go_on(
         // machine starts.
         sync = sync.min(measure()?);
     }
-    // This also syncs all file names. So the next crash cannot undo a rename that was
-    // interrupted before, or change the files that were just read.
+    // This also syncs the directory. So the next crash cannot undo a rename that
+    // was interrupted before, or change the files that were just read.
     let newest = Prepared::write(&*disk, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
     let newest = (log.number, newest.map_err(&failed)?);

@@ -1,13 +1,13 @@
 //! Purged: frees the entries that are removed from the log, a few at a time.
 //!
-//! There can be a million of them, and it takes tens of milliseconds to free them. No sync
-//! and no request can wait for that.
+//! There can be a million of them, and it takes tens of milliseconds to free them.
+//! Syncs and requests must not wait that long.
 
 use std::collections::VecDeque;
 
 use super::held::Kept;
 
-/// Other tasks run each time after entries with this many bytes are freed.
+/// The task yields each time it has freed this many bytes of entries.
 const SLICE_BYTES: usize = 32 << 10;
 
 /// Frees the entries in a task of their own.

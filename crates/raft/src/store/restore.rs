@@ -27,7 +27,8 @@ pub(super) struct Restored {
 }
 
 impl Restored {
-    /// A log that is only in memory yet. It will be in one new file with this number.
+    /// A log that so far exists only in memory. It will be written to one new file
+    /// with this sequence number.
     pub(super) fn in_one_file(held: Held, number: u64) -> Self {
         Self {
             bodies: bodies_of(&held),
@@ -38,7 +39,7 @@ impl Restored {
         }
     }
 
-    /// Reads the log from the files with these names, by number.
+    /// Reads the log from its files. `names` maps each sequence number to a file name.
     pub(super) fn read(
         disk: &dyn Disk,
         dir: &Path,

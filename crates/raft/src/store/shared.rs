@@ -25,13 +25,13 @@ use crate::types::{LogId, Types};
 /// A frame is closed when it has this many bytes.
 const FRAME_BYTES: usize = 4 << 20;
 
-/// The largest size of a change: it fits into a frame together with the commit
-/// mark.
+/// The maximum size of a change. A change of this size still fits into a frame
+/// together with the commit index.
 const CHANGE_BYTES_MAX: usize = BODY_BYTES_MAX - 1024;
 
-/// How many syncs are remembered with their times.
+/// How many recent sync durations are stored.
 const RECENT_SYNCS: usize = 512;
-/// The slowest of this many syncs predicts the next one.
+/// The next sync is predicted from the slowest of this many recent syncs.
 const LAST_SYNCS: usize = 16;
 
 /// What the handles of a store and its writer share.
@@ -42,7 +42,7 @@ pub(super) struct Shared {
     work: Condvar,
     #[cfg(feature = "simulation")]
     simulated_work: tokio::sync::Notify,
-    /// The location of the store, for people.
+    /// The location of the store, for error messages.
     place: String,
     /// `false` if there is no disk. Then each change is complete at once.
     durable: bool,
@@ -63,7 +63,7 @@ struct State {
 /// Changes that are written and synced together.
 #[derive(Default)]
 pub(super) struct Frame {
-    /// The changes; empty if there are only waiting callers.
+    /// The encoded changes. Empty if the frame only holds callbacks.
     pub(super) body: Vec<u8>,
     /// The number of entries in it.
     pub(super) records: u64,
@@ -99,7 +99,7 @@ struct Counts {
     bytes: u64,
     syncs: Histogram,
     last_sync: Duration,
-    /// The time of the sync at opening.
+    /// The duration of the sync that was made when the store was opened.
     first_sync: Duration,
     recent: VecDeque<Duration>,
 }
@@ -108,12 +108,12 @@ struct Counts {
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) frames: Vec<Frame>,
-    /// The state with which the next file begins. `None` if the present file is not full
-    /// after these frames.
+    /// The state with which the next file begins. `None` if the current file is not
+    /// full after these frames.
     pub(super) next_file: Option<Held>,
     /// The index of the last entry that these or earlier frames purge.
     pub(super) purged: Option<u64>,
-    /// No work follows.
+    /// Whether this is the writer's last task.
     pub(super) last: bool,
 }
 
@@ -243,7 +243,7 @@ impl Shared {
         Ok(state)
     }
 
-    /// Refuses later changes, and lets the writer end.
+    /// Refuses later changes, and lets the writer exit.
     pub(super) fn close(&self) {
         lock(&self.state).closing = true;
         self.wake_writer();
@@ -315,8 +315,8 @@ impl Held {
         self.apply(change, bytes).map_err(refused)
     }
 
-    /// Whether the changes can be applied. Only entries can be invalid, and no other
-    /// changes come with them.
+    /// Checks that the changes can be applied. Only appended entries can be
+    /// invalid, and they never come together with other kinds of changes.
     fn check(&self, changes: &[Change]) -> io::Result<()> {
         let mut before = None;
         for change in changes {
@@ -344,8 +344,8 @@ fn refused(what: &'static str) -> io::Error {
 // --- the writer's side ---
 
 impl Shared {
-    /// Waits for work. `is_full` gets the size of all entries, and returns whether the file
-    /// gets no more frames after these.
+    /// Waits for work. `is_full` gets the total size of all entries. It returns
+    /// whether a new file must begin after the frames of this work.
     pub(super) fn wait(&self, is_full: impl Fn(u64) -> bool) -> Work {
         let state = lock(&self.state);
         let waited = self.work.wait_while(state, |state| state.is_idle());
@@ -370,7 +370,7 @@ impl Shared {
         }
     }
 
-    /// Waits as [`Self::wait`] does, without a thread.
+    /// The same wait as in [`Self::wait`], but without blocking a thread.
     #[cfg(feature = "simulation")]
     pub(super) async fn wait_in_simulation(&self) {
         while lock(&self.state).is_idle() {

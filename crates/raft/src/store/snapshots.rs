@@ -1,13 +1,13 @@
-//! Snapshots: the latest snapshot of a group's state machine, as one checked
-//! file.
+//! Snapshots: stores the latest snapshot of a group's state machine in one file
+//! with checksums.
 //!
 //! The state machine defines the meaning of the bytes. It writes and reads them in
-//! pieces, so they are never in memory as a whole. Each piece is in frames of its own. A
-//! snapshot replaces the previous one only when it is complete and synced, so there is
-//! always a complete one.
+//! pieces, so they are never in memory as a whole. Each piece is stored in its own
+//! frames. A snapshot replaces the previous one only when it is complete and
+//! synced, so there is always a complete snapshot.
 //!
-//! A snapshot of another manager is [prepared](Snapshots::prepare) first. If the disk has
-//! no space for it, nothing has changed, and the group continues.
+//! A snapshot from another manager is [prepared](Snapshots::prepare) first. If the
+//! disk has no space for it, nothing has changed, and the group keeps running.
 //!
 //! Version 1 has one checksum, and is read as a single piece:
 //!
@@ -31,7 +31,7 @@ use super::error::{StoreError, remedy};
 use super::file::salt;
 
 pub(super) const NAME: &str = "snapshot";
-/// A prepared snapshot has the unfinished form of this name.
+/// A prepared snapshot is in a temporary file whose name is derived from this name.
 const RECEIVED: &str = "received";
 const FORMAT: Format = Format {
     magic: *b"duisnap\0",
@@ -40,25 +40,25 @@ const FORMAT: Format = Format {
 };
 /// The beginning of a file of version 1.
 const VERSION_1: &[u8] = b"duisnap\0\x01\0\0\0";
-/// The checksum of such a file.
+/// The position of the checksum in a file of version 1.
 const CHECK: std::ops::Range<usize> = 24..56;
-/// There is one file, without a number in its name.
+/// Header fields. They are constant, because there is only one snapshot file.
 const KIND: u32 = 0;
 const NUMBER: u64 = 0;
 
-/// A larger piece has several frames.
+/// A piece that is larger than this is split into several frames.
 const FRAME_BYTES: usize = 1 << 20;
-/// There is a sync after this many bytes. Syncs of the log have to wait for it, so several
-/// short syncs are better than a long one.
+/// The file is synced each time this many bytes were written. Syncs of the log have
+/// to wait for such a sync, so several short syncs are better than a long one.
 pub(crate) const SYNC_BYTES: u64 = 4 << 20;
-/// A manager refuses a larger snapshot from another manager. A snapshot has all consistent
-/// entries, and no quota for them that fits into memory comes near this limit.
+/// A manager refuses a larger snapshot from another manager. A snapshot contains all consistent
+/// entries. But they must fit into memory, so any realistic quota is far below this limit.
 pub(crate) const SNAPSHOT_BYTES_MAX: u64 = 64 << 30;
 
 /// The pieces of a saved snapshot, from first to last.
 pub(crate) type Pieces = Box<dyn Iterator<Item = Result<Vec<u8>, StoreError>> + Send>;
 
-/// The place of a group's latest snapshot. Clones are the same place.
+/// The storage for a group's latest snapshot. Clones share the same storage.
 #[derive(Clone, Debug)]
 pub struct Snapshots {
     place: Arc<Place>,
@@ -68,7 +68,7 @@ pub struct Snapshots {
     latest: Arc<Mutex<Option<u64>>>,
     /// The prepared snapshot. It is locked while a snapshot is written.
     prepared: Arc<Mutex<Option<Prepared>>>,
-    /// Set before this closes: a save that is under way then fails at once.
+    /// Set when `close` begins. A running save then fails at once.
     is_closing: Arc<AtomicBool>,
     /// The size of the snapshot that was saved or loaded last.
     bytes: Arc<AtomicU64>,
@@ -190,7 +190,7 @@ impl Snapshots {
                 bytes as u64
             }
             Place::Disk { disk, dir } => {
-                // Nobody may prepare another snapshot before this file has its final name.
+                // No other snapshot may be prepared before this file has its final name.
                 let mut prepared = lock(&self.prepared);
                 let (written, name) = match prepared.take_if(|it| it.index == index) {
                     Some(prepared) => (Ok(prepared.bytes), RECEIVED),
@@ -238,13 +238,13 @@ impl Snapshots {
         let mut prepared = lock(&self.prepared);
         let unused = prepared.take_if(|it| it.index == index);
         if let (Some(_), Place::Disk { disk, .. }) = (unused, &*self.place) {
-            // If it cannot be removed now, the next start does it.
+            // If the file cannot be removed now, it is removed at the next start.
             let _ = disk.remove(&unfinished(RECEIVED));
         }
     }
 
-    /// Writes a snapshot under the unfinished form of this name, unless this closes. Returns
-    /// the size of the file.
+    /// Writes a snapshot to a temporary file whose name is derived from `name`.
+    /// Fails if the store is closing. Returns the file size.
     fn write(
         &self,
         disk: &dyn Disk,
@@ -275,8 +275,8 @@ impl Snapshots {
         });
     }
 
-    /// Stops a running save, and refuses later ones. They could replace a newer snapshot
-    /// that the group has saved after its next start.
+    /// Stops a running save, and refuses later saves. Such a save could overwrite a
+    /// newer snapshot that the group has saved after a restart.
     pub(crate) fn close(&self) {
         self.is_closing.store(true, Ordering::Relaxed);
         *lock(&self.latest) = None;
@@ -288,8 +288,8 @@ fn closed() -> io::Error {
     io::Error::other("the managers' log is closed")
 }
 
-/// Adds to the error of a full disk how much space a snapshot needs. It has at least this
-/// many bytes.
+/// Extends a disk-full error with the space that a snapshot needs. `bytes` is a
+/// lower bound for the size of the snapshot.
 fn with_needed_space(error: &io::Error, disk: &dyn Disk, bytes: u64) -> io::Error {
     const MIB: u64 = 1 << 20;
     let spare = if bytes < SYNC_BYTES { 0 } else { SPARE_BYTES };
@@ -319,13 +319,13 @@ pub(super) fn write(disk: &dyn Disk, pieces: impl Iterator<Item = Vec<u8>>) -> i
     publish(disk, NAME)
 }
 
-/// Replaces the snapshot by the complete file with the unfinished form of this name.
+/// Replaces the snapshot with the complete temporary file whose name is derived from `name`.
 fn publish(disk: &dyn Disk, name: &str) -> io::Result<()> {
     disk.rename(&unfinished(name), NAME)?;
     disk.sync_names()
 }
 
-/// Writes a snapshot under the unfinished form of this name. Returns the size of the file.
+/// Writes a snapshot to a temporary file whose name is derived from `name`. Returns the file size.
 fn write_unfinished(
     disk: &dyn Disk,
     name: &str,
@@ -334,7 +334,7 @@ fn write_unfinished(
     let name = unfinished(name);
     let written = write_file(disk, &name, pieces);
     if written.is_err() {
-        // If it cannot be removed now, the next start does it.
+        // If the file cannot be removed now, it is removed at the next start.
         let _ = disk.remove(&name);
     }
     written

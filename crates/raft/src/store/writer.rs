@@ -22,11 +22,12 @@ use super::shared::{Frame, Shared};
 /// If a whole state is written at once, a frame has at most this many bytes, unless a single
 /// change is larger.
 const SEALED_BYTES: usize = 1 << 20;
-/// A file is full only if it is larger than the size of all entries, divided by this number.
-/// So there are few files, and each sync can check that all of them exist. But no file has
-/// most of a large log, so a start can quickly write the newest file again.
+/// A file counts as full only if it is larger than the total size of all entries divided by this
+/// number. So there are few files, and each sync can check that all of them exist. But no single
+/// file holds most of a large log, so the newest file can be rewritten quickly at startup.
 const FILES: u64 = 8;
-/// If files are not in place: the time until the next check, and how often to check again.
+/// If the check of the files fails, it is retried. These are the pause between the
+/// checks and the maximum number of retries.
 const CHECK_AGAIN: Duration = Duration::from_millis(100);
 const CHECKS_MAX: usize = 20;
 
@@ -34,15 +35,15 @@ const CHECKS_MAX: usize = 20;
 #[derive(Debug)]
 pub(super) struct Writer {
     disk: Arc<dyn Disk>,
-    /// The files before the present one, from the oldest on.
+    /// The files before the current one, oldest first.
     older: VecDeque<Older>,
-    /// The number of the present file.
+    /// The sequence number of the current file.
     number: u64,
     file: Appender,
     /// A file has more than this many bytes before the next file begins.
     file_bytes_min: u64,
-    /// If there was no space or no file descriptor for the next file: the size of the
-    /// present file at which the writer tries again. Otherwise 0.
+    /// Normally 0. If there was no space or no file descriptor for the next file,
+    /// the writer tries again when the current file reaches this size.
     next_attempt: u64,
 }
 
@@ -50,12 +51,12 @@ pub(super) struct Writer {
 #[derive(Debug)]
 pub(super) struct Older {
     name: String,
-    /// The index of the last entry in the log when the file ended.
+    /// The index of the last entry in the log at the time when this file was finished.
     last: Option<u64>,
 }
 
 impl Older {
-    /// `held` is the log when the file ended.
+    /// `held` is the state of the log at the time when the file was finished.
     pub(super) fn new(name: String, held: &Held) -> Self {
         let last = held.last().map(|id| id.index);
         Self { name, last }
@@ -152,8 +153,8 @@ impl Writer {
         }
         let before = self.file.end();
         if let Err(error) = self.file.write(&frame.body) {
-            // The frame is not on the disk, so the contents of the file are known. To cut the
-            // file frees space, which the rest of the node needs.
+            // The frame is not on the disk, so the contents of the file are known.
+            // Truncating the file frees space, which the rest of the node needs.
             if is_full(&error) {
                 self.file.cut();
             }
@@ -167,9 +168,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Checks that the synced files are still in place. If this fails, it checks again for
-    /// two seconds. The disk may just have failed to answer. Or other files of the node are
-    /// missing, and the node soon writes them again.
+    /// Checks that the synced files are still in place. If the check fails, it is retried for two
+    /// seconds, because the error may be temporary. The disk may have failed to answer once. Or the
+    /// missing files belong to another part of the node, which soon writes them again.
     fn check(&self) -> Result<(), Failed> {
         let mut tries = CHECKS_MAX;
         loop {
@@ -190,8 +191,8 @@ impl Writer {
         }
     }
 
-    /// Continues in a new file, which begins with `held`. If there is no space or no file
-    /// descriptor for it, the log continues in the present file.
+    /// Continues in a new file, which begins with `held`. If there is no space or
+    /// no file descriptor for the new file, the log continues in the current file.
     fn begin_next(&mut self, held: &Held) -> Result<(), Failed> {
         let what = "the next file of the log cannot be made";
         let (number, bodies) = (self.number + 1, bodies_of(held));
@@ -224,7 +225,7 @@ fn give_up(shared: &Shared, frames: impl IntoIterator<Item = Frame>, failed: &Fa
     false
 }
 
-/// Reports a panic of the writer to all callers, because after it no change can be written.
+/// Reports a panic of the writer to all callers, because no change can be written after a panic.
 struct Guard<'a>(&'a Shared);
 
 impl Drop for Guard<'_> {

@@ -1,4 +1,4 @@
-//! Act: applies a fault to the world.
+//! Act: applies one fault of a chaos plan to the simulated world.
 //!
 //! Some faults are impossible in the current state. Example: a restart when no
 //! node is dead. Such a fault does nothing. So every plan can run in any state
@@ -293,7 +293,8 @@ impl Stage {
             .with(place, |peer, now| peer.tell_leader(now, news));
     }
 
-    /// Injects a packet with a false sender: host `by`. Does nothing if packets are encrypted.
+    /// Injects a forged packet that seems to come from host `by`. Does nothing
+    /// if packets are encrypted.
     fn forge(&mut self, to: Place, by: u64, put: impl FnOnce(&mut Packet, RumorId)) {
         let by = self.any(by);
         let (victim, liar) = (self.world.host(to), self.world.host(by));
@@ -320,7 +321,9 @@ impl Stage {
         (number % self.world.hosts().len() as u64) as Place
     }
 
-    /// A running node, or `None` if fewer than two other nodes would remain.
+    /// Selects a running node to remove. Returns `None` if the selected host
+    /// has no process or belongs to the other cluster, or if fewer than two
+    /// other nodes would remain.
     fn expendable(&self, number: u64) -> Option<Place> {
         let hosts = self.world.hosts().iter();
         let staying = hosts
@@ -342,7 +345,8 @@ impl Stage {
         dead.get(pick).copied()
     }
 
-    /// The hosts that new nodes join: three of the cluster, and one of the other cluster.
+    /// The hosts through which new nodes join: three hosts of the main cluster,
+    /// and one host of the other cluster.
     pub(super) fn first(&self) -> impl Iterator<Item = Place> + use<> {
         let strangers = self.plan.nodes..self.plan.nodes + self.plan.strangers;
         (0..3.min(self.plan.nodes)).chain(strangers.take(1))
@@ -357,7 +361,7 @@ impl Stage {
     }
 }
 
-/// Leader news that no manager has sent. `what` selects the errors in it.
+/// Builds forged leader news. `what` selects the wrong values in it.
 fn lie(what: u64) -> LeaderNews {
     let near = 1 + what / 8 % 100;
     let (cluster_id, revision) = match what % 8 {

@@ -9,17 +9,17 @@ use super::plan::Plan;
 pub struct Case {
     /// The seed of the plan and of all random numbers.
     pub seed: u64,
-    /// Replaces the number of nodes that the seed gives.
+    /// Overrides the number of nodes, which otherwise depends on the seed.
     pub nodes: Option<usize>,
-    /// Plays only the faults with these numbers.
+    /// If set, the run applies only the faults with these ids.
     pub only: Option<Vec<usize>>,
-    /// The deliberate mistake of all nodes.
+    /// A bug that is deliberately enabled in all nodes.
     #[cfg(feature = "bugs")]
     pub bug: Option<dui_core::Bug>,
 }
 
 impl Case {
-    /// The case that has only this seed.
+    /// Creates the case of this seed, without overrides.
     pub fn of(seed: u64) -> Self {
         Self {
             seed,

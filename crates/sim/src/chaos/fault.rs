@@ -1,18 +1,18 @@
 //! Fault: all faults that can happen to a cluster, and some normal events.
 //!
-//! A fault names a host by any number. The host is this number modulo the
-//! number of hosts. So a plan also works with fewer hosts.
+//! A fault selects a host with an arbitrary integer. The index of the host is
+//! this integer modulo the host count. So a plan also works with fewer hosts.
 
 use std::time::Duration;
 
-/// One fault or normal event. Each host is named by a number.
+/// One fault or normal event. Each host is selected by an integer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fault {
     /// SIGKILL.
     Kill(u64),
     /// Power failure: the host's kernel does not answer either.
     Vanish(u64),
-    /// SIGTERM: the node leaves and ends.
+    /// SIGTERM: the node leaves the cluster and exits.
     Leave(u64),
     /// A dead node starts again with the data on its disk.
     Restart(u64),
@@ -25,7 +25,7 @@ pub enum Fault {
     /// Both nodes are killed. The first moves to a new address, and the second
     /// to the old address of the first. Then both start again.
     TakeOver(u64, u64),
-    /// A running node's host gets another address, and the node follows.
+    /// The host of a running node gets another address, and the node switches to it.
     Move(u64),
     /// Two running nodes exchange their addresses at the same time.
     Exchange(u64, u64),
@@ -33,8 +33,8 @@ pub enum Fault {
     Stop(u64, Duration),
     /// The machine sleeps for this duration.
     Sleep(u64, Duration),
-    /// Each input takes more CPU time. The first duration is the CPU time of an
-    /// input. The second duration is that of the fault.
+    /// Each input takes more CPU time. The first duration is the CPU time per
+    /// input. The second duration is how long the fault lasts.
     Slow(u64, Duration, Duration),
     /// No packet and no frame passes from the first host to the second.
     CutOneWay(u64, u64),
@@ -44,7 +44,8 @@ pub enum Fault {
     BlockUdpOut(u64),
     /// No packet reaches this host. Streams still work.
     BlockUdpIn(u64),
-    /// Two bits for each host select its group. Hosts in different groups cannot reach each other.
+    /// The value has two bits per host, which select the group of that host.
+    /// Hosts in different groups cannot reach each other.
     Partition(u128),
     /// All hosts are in one group again. Other faults stay.
     Join,
@@ -54,15 +55,15 @@ pub enum Fault {
     LoseAt(u64, u32, u32),
     /// How many packets arrive twice, per million.
     Duplicate(u32),
-    /// Delays this many of a million packets, so that later packets overtake them.
+    /// Delays this many packets per million, so that later packets overtake them.
     Reorder(u32),
     /// Packets larger than this do not reach the host.
     Narrow(u64, usize),
     /// Each packet to or from this host needs this much more time.
     Delay(u64, Duration),
-    /// Sets a wall clock ahead of the true time, or behind it, by ms.
+    /// Sets a wall clock this many ms ahead of the true time. A negative value sets it behind.
     ClockAhead(u64, i64),
-    /// A clock runs too fast or too slow, by this many millionths.
+    /// A clock runs too fast or too slow, by this many parts per million.
     Drift(u64, i32),
     /// All wall clocks jump ahead by this many hours.
     HoursPass(u64),
@@ -74,13 +75,13 @@ pub enum Fault {
     DiskFree(u64),
     /// A node publishes an event of this many bytes.
     Publish(u64, usize),
-    /// A node gets leader news. 0 means the next revision, and N means N
-    /// revisions before the newest.
+    /// A node gets leader news. The second value selects the revision: 0 means
+    /// the next revision, and N means N revisions before the newest.
     Lead(u64, u64),
-    /// The first node gets false leader news. The second node seems to be the
-    /// sender. The last number selects the errors in the news.
+    /// The first node gets forged leader news. The second node seems to be the
+    /// sender. The third field selects the wrong values in the news.
     Lie(u64, u64, u64),
-    /// The first node gets a packet that says that the first node was
+    /// The first node gets a forged packet, which claims that this node was
     /// forgotten. The second node seems to be the sender.
     LieOfEnd(u64, u64),
     /// The first node forgets the second. The second can be alive.

@@ -1,12 +1,12 @@
-//! Chaos: random faults in random clusters, then a time without faults in which
-//! all nodes must agree.
+//! Chaos: injects random faults into random clusters, and checks that all nodes
+//! agree after the faults have ended.
 //!
-//! A seed makes a [`Plan`]. A [`Stage`] plays the plan and runs every checker.
-//! After the last fault, all nodes must agree within `agreed_within`, and must
-//! still agree 6 s later. Then each new event must reach all of them without
-//! delay. If a plan fails, `shrink` removes nodes and faults that are not
-//! necessary for the failure. The output is one command that repeats the
-//! smaller case.
+//! A seed determines a [`Plan`]: a cluster and a list of faults. A [`Stage`]
+//! executes ("plays") the plan and runs every checker. After the last fault,
+//! all nodes must agree within `agreed_within`, and must still agree 6 s later.
+//! Then each new event must reach all nodes without delay. If a plan fails,
+//! `shrink` removes nodes and faults that are not necessary for the failure.
+//! The output is one command that repeats the smaller case.
 
 mod act;
 mod case;
@@ -36,7 +36,7 @@ pub struct Tally {
     pub virtual_time: Duration,
     /// Inputs that all nodes handled.
     pub inputs: u64,
-    /// The longest time that a run needed after its last fault until all nodes agreed.
+    /// The longest time, over all runs, from the last fault until all nodes agreed.
     pub agreed_after_max: Duration,
     /// The seed of the run with this longest time.
     pub slowest_seed: u64,

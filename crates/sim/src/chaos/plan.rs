@@ -1,4 +1,4 @@
-//! Plan: the cluster, network and faults that a seed gives.
+//! Plan: the cluster, the network and the faults of one run, all derived from a seed.
 
 use std::time::Duration;
 
@@ -25,13 +25,13 @@ pub struct Plan {
     pub durable_percent: u64,
     /// Whether beacons arrive. If they do not, nodes join through fixed addresses.
     pub multicast: bool,
-    /// Whether nodes notice closed ports and the end of a process.
+    /// Whether nodes notice closed ports and the exit of a process.
     pub evidence: bool,
     /// One-way delay.
     pub latency: Latency,
     /// All nodes start within this time.
     pub start_within: Duration,
-    /// Each fault has its number, and the time to wait before it.
+    /// The faults, in order. Each item has an id, the delay before the fault, and the fault.
     pub faults: Vec<(usize, Duration, Fault)>,
 }
 
@@ -39,8 +39,8 @@ impl Plan {
     /// The plan of a seed.
     pub fn of(seed: u64) -> Self {
         let mut dice = Dice::new(seed);
-        // Small clusters find most errors, and large ones need much more time.
-        // So most plans are small.
+        // Most bugs already appear in small clusters, and large clusters take
+        // much longer. So most plans are small.
         let spread = 1 + dice.below(NODES_MAX - NODES_MIN + 1);
         let nodes = (NODES_MIN + dice.below(spread)) as usize;
         let latency = match dice.below(4) {
@@ -90,15 +90,15 @@ impl Plan {
     }
 
     /// Adds leader news to half of the plans, at the times of other faults.
-    /// This uses random numbers of its own, so that it does not change the
-    /// other faults of a seed.
+    /// This function has its own random number generator, so that it does not
+    /// change the other faults of a seed.
     fn draw_leaders(&mut self, seed: u64) {
         let mut dice = Dice::new(seed ^ 0x1ead_0000);
         let first = self.faults.len();
         let count = dice.below(2) * (1 + dice.below(12));
         for number in first..first + count as usize {
-            // Two thirds of the news have the next revision. The others are one
-            // or two revisions old.
+            // Two thirds of these messages have the next revision. The others
+            // are one or two revisions old.
             let before = dice.below(6).saturating_sub(3);
             let fault = Fault::Lead(dice.draw(), before);
             let place = dice.below(self.faults.len() as u64 + 1) as usize;
@@ -106,8 +106,8 @@ impl Plan {
         }
     }
 
-    /// Adds false leader news to a third of the plans. This uses random numbers
-    /// of its own, as `draw_leaders` does.
+    /// Adds forged leader news to a third of the plans. Like `draw_leaders`,
+    /// this function has its own random number generator.
     fn draw_lies(&mut self, seed: u64) {
         let mut dice = Dice::new(seed ^ 0x11e5_0000);
         let first = self.faults.len();

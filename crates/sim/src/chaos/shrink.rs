@@ -1,4 +1,4 @@
-//! Shrink: finds a smaller case that breaks the same rule.
+//! Shrink: reduces a failing chaos case to a smaller case that breaks the same rule.
 //!
 //! It first tries to remove half of the faults at once, then a quarter, and
 //! finally single faults (delta debugging, Zeller and Hildebrandt, 2002). It

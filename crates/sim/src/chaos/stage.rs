@@ -1,4 +1,4 @@
-//! Stage: plays a plan in a world, and checks every rule.
+//! Stage: executes a chaos plan in a simulated world, and checks every rule.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::world::{Habitat, World};
 /// Time between two checks of agreement.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long all nodes must stay in agreement. Nodes drop rumors that are older
-/// than five seconds. This time is longer, so a run also tests that.
+/// than five seconds. `STAYS_AGREED` is longer, so a run also tests that they drop them.
 const STAYS_AGREED: Duration = Duration::from_secs(6);
 
 /// The results of a run.
@@ -56,12 +56,12 @@ pub struct Stage {
     reliefs: BTreeMap<(Mono, u64), Relief>,
     serial: u64,
     look_at: Mono,
-    /// The sum of all jumps by which all wall clocks were set ahead.
+    /// The total number of hours by which `Fault::HoursPass` has advanced all wall clocks.
     pub(super) hours: u64,
     pub(super) published: u64,
-    /// The newest revision of all leader news that a node got.
+    /// The highest revision of leader news that `Fault::Lead` has given to any node.
     pub(super) revision: u64,
-    /// Number of packets with false leader news.
+    /// Number of packets with forged leader news.
     pub(super) lied: u64,
 }
 
@@ -233,7 +233,7 @@ impl Stage {
             self.world.power_on(place);
         }
         if !self.plan.multicast {
-            // New nodes join these hosts, so these hosts must run again.
+            // New nodes join through these hosts, so these hosts must run again.
             let first: Vec<Place> = self.first().collect();
             for place in first {
                 self.start(place);

@@ -1,8 +1,8 @@
 //! Agreement: some time after the last fault, all live members must have the same view.
 //!
-//! All must list the same live members with the right addresses. They must also
-//! store the same events, the same leader news and the same forgotten ids.
-//! [`agreed_within`] is the time that they may need.
+//! All nodes must list the same live members with the right addresses. They
+//! must also store the same events, the same leader news and the same forgotten
+//! ids. [`agreed_within`] returns the time limit.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,14 +13,14 @@ use dui_core::{Incarnation, MemberState, NodeId, Peer, UserEvent};
 use crate::host::Host;
 use crate::world::World;
 
-/// Probe rounds until some node has probed a dead member. If all views are
-/// equal, one round is enough. If they differ, each of N nodes probes a random
-/// member in each round. The chance that nobody has probed the dead member
-/// after r rounds is e^-r: 1 in 160,000 for 12 rounds. If only one node lists
-/// the member, that node probes it within 2N - 1 rounds (SWIM, section 4.3).
+/// The number of probe rounds until at least one node has probed a dead member.
+/// If all views are equal, one round is enough. If they differ, each of N nodes
+/// probes a random member in each round. The chance that nobody has probed the
+/// dead member after r rounds is e^-r: 1 in 160,000 for 12 rounds. If only one
+/// node lists the member, that node probes it within 2N - 1 rounds (SWIM, section 4.3).
 const ROUNDS_MIN: u32 = 12;
 /// The longest time until a probe fails. On a slow network, a probe takes 5
-/// units of 400 ms. An observer with awareness 8 waits nine times as long.
+/// units of 400 ms. A node with an awareness score of 8 waits nine times as long.
 pub const VERDICT: Duration = Duration::from_millis(5 * 400 * 9);
 /// Twice the shortest suspicion, for up to 1,000 members.
 const SUSPICION: Duration = Duration::from_millis(6_400);
@@ -36,8 +36,8 @@ const DETOUR: Duration = Duration::from_secs(30);
 /// The longest time from the last fault until all members agree. In this time,
 /// nodes must detect the dead members, and separated groups must find each
 /// other and reconcile. Each step can delay another one, so the limit is the
-/// sum of their times. `DETOUR` is the longest time until a stream sends the
-/// frames again that a cut has delayed.
+/// sum of their times. `DETOUR` is part of the sum because a cut delays frames
+/// on a stream. The stream retransmits them within this time.
 pub fn agreed_within(members: usize) -> Duration {
     let by_size = Duration::from_secs_f64((members.max(1) as f64).log10());
     let rounds = (2 * members as u32).saturating_sub(1).max(ROUNDS_MIN);

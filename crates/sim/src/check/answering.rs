@@ -1,10 +1,10 @@
-//! Answering: no node declares a member failed if all can reach this member,
-//! and no node supersedes this member at its own address.
+//! Answering: checks that no node declares a reachable member failed. Also
+//! checks that no node replaces ("supersedes") a member that still runs at its listed address.
 //!
 //! The rule applies only after `SETTLED`, when suspicions from an earlier fault
-//! are over. The suspect learns of its suspicion from one or two probes. A node
-//! that is the only accuser may suspect a member for longer, but then probes
-//! this member in every round.
+//! are over. Within one or two probes, a member learns that it is suspected. If
+//! there is only one accuser, the suspicion can last longer. But then the
+//! accuser probes the member in every round.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use dui_core::{Event, ForgetReason, Member};
 use super::rule::{Check, Truth};
 use crate::world::{News, World};
 
-/// The longest suspicion with up to 1,000 members, and the time for three
-/// probes. In this time, the suspect learns of its suspicion and refutes it.
+/// The longest suspicion with up to 1,000 members, plus the time for three
+/// probes. In this time, a member learns that it is suspected, and refutes the suspicion.
 const SETTLED: Duration = Duration::from_millis(6_400 + 3_000);
-/// How long a node keeps a claim on an address. An earlier owner of the address
-/// may answer a claim that was made before a move.
+/// How long a node remembers that a member has claimed an address. If the claim
+/// was made before a move, an earlier owner of the address may answer it.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]

@@ -14,12 +14,13 @@ const WINDOWS_MAX: usize = 16_384;
 const EVENTS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 1_024;
 /// A node opens two streams for the ring and up to 64 short ones. Each peer can
-/// open as many to it. In these tests, no node ever had more streams than this limit.
+/// open the same number of streams to this node. In these tests, no node ever
+/// had more streams than this limit.
 const STREAMS_MAX: usize = 66 * 4;
 
-/// The largest mean number of inputs of a node in one second. Each of 64
+/// The limit for the average number of inputs per node and second. Each of 64
 /// members sends three rumors in a second. Each rumor arrives from six
-/// neighbours, and its id six more times: 64 × 3 × 12 = 2,304.
+/// neighbours, and its id arrives six more times: 64 × 3 × 12 = 2,304.
 const INPUTS_MAX: u64 = 2_304;
 
 #[derive(Debug, Default)]
@@ -52,8 +53,8 @@ impl Check for Bounds {
         Ok(())
     }
 
-    /// Each node has just sent one rumor, after five seconds without any. So a
-    /// node may store only these rumors, and at most one refutation by each node.
+    /// Each node has just sent one rumor, after five seconds without rumors. So
+    /// a node may store only these rumors, and at most one refutation by each node.
     fn end(&mut self, world: &World, _: &Truth) -> Result<(), String> {
         for host in world.hosts() {
             if let Some(peer) = host.peer() {

@@ -1,4 +1,5 @@
-//! Endings: a node ends as forgotten only if a node of its cluster has forgotten it.
+//! Endings: a node may exit with the error `Forgotten` only if a node of its
+//! cluster has really forgotten it.
 
 use dui_core::{Event, Fatal};
 

@@ -1,8 +1,8 @@
 //! Leading: checks the leader news of each node.
 //!
-//! No process returns to older news, or treats false news as confirmed. Each
-//! process reports the news that it stores. At the end, all nodes of a cluster
-//! have the newest news that any of them received.
+//! No process goes back to older news. No process treats forged news as
+//! confirmed. Each process reports the news that it stores. At the end, all
+//! nodes of a cluster have the newest news that any of them received.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use dui_core::{Event, LeaderNews, NodeId};
 use super::rule::{Check, PerLife, Truth, cluster_of};
 use crate::world::{News, World};
 
-/// The id of the leader in all false news.
+/// The id of the leader in all forged news.
 pub const LIAR: NodeId = NodeId(0x11a4_11a4);
 
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 //! A checker gets every event that a node reports. It also inspects the world
 //! once a second and at the end. It knows facts that no node knows: which
 //! processes run, which hosts can be reached, and when the last fault ended.
-//! `tests/bugs.rs` proves that each checker finds a deliberate mistake.
+//! `tests/bugs.rs` proves that each checker finds a deliberately injected bug.
 
 mod agreement;
 mod answering;
@@ -34,7 +34,7 @@ pub use rumors::PROMPT;
 pub struct Violation {
     /// The name of the rule.
     pub rule: &'static str,
-    /// The true time at which the checker found it.
+    /// The true time at which the checker found the violation.
     pub at: Mono,
     /// What happened.
     pub what: String,

@@ -10,7 +10,7 @@ use crate::world::{News, World};
 /// Facts that the state of the world does not show.
 #[derive(Debug, Default)]
 pub struct Truth {
-    /// Since when no fault is active. `None` while a fault is active.
+    /// The time at which the last fault ended. `None` while a fault is active.
     pub calm_since: Option<Mono>,
     /// For each host: when its present process started, and with which incarnation.
     pub started: BTreeMap<Place, (Mono, Incarnation)>,
@@ -20,7 +20,7 @@ pub struct Truth {
     pub woken: BTreeMap<Place, (Mono, Mono)>,
     /// The cluster of every node that ever existed.
     pub clusters: BTreeMap<NodeId, String>,
-    /// The last incarnation of each node that left in order, and while no fault was active.
+    /// The last incarnation of each node that left gracefully while no fault was active.
     pub left_calmly: BTreeMap<NodeId, Incarnation>,
 }
 
@@ -53,7 +53,8 @@ pub(super) trait Check {
     }
 }
 
-/// Describes the cluster of a node. Two nodes are in the same cluster if this text is equal.
+/// Returns a string that identifies the cluster of a node. Two nodes are in the
+/// same cluster if their strings are equal.
 pub fn cluster_of(host: &Host) -> String {
     format!("{}, keys {}", host.cluster, host.keys.describe())
 }

@@ -9,9 +9,9 @@ use super::rule::{Check, PerLife, Truth};
 use crate::world::{News, World};
 
 /// The longest time until an event has reached all nodes without the help of
-/// probes. The last repair of a rumor is sent after 10·(1 + 2 + … + 32) ms.
-/// Then a node pulls the missing rumor. Probes would also repair it, but only
-/// after a second.
+/// probes. Gossip sends the last repair message for a rumor after
+/// 10·(1 + 2 + … + 32) ms. A node that has missed the rumor then pulls it.
+/// Probes would also reveal the loss, but only after a second.
 pub const PROMPT: Duration = Duration::from_millis(900);
 
 #[derive(Debug, Default)]

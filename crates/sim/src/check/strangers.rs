@@ -1,4 +1,4 @@
-//! Strangers: no node ever reports a node of another cluster.
+//! Strangers: no node ever reports a node of another cluster as a member.
 
 use super::rule::{Check, Truth, cluster_of, subject};
 use crate::world::{News, World};

@@ -1,4 +1,5 @@
-//! Waking: in the first second after a stall, a node accuses no member because of its own probes.
+//! Waking: in the first second after a stall, a node must not use its own
+//! failed probes to accuse a member.
 
 use std::time::Duration;
 
@@ -7,8 +8,8 @@ use dui_core::Event;
 use super::rule::{Check, Truth};
 use crate::world::{News, World};
 
-/// Every stall of at least this length counts as sleep. Shorter stalls
-/// sometimes count, too. That depends on when a timer was due.
+/// If a stall lasts at least this long, the node always detects that it was
+/// suspended. Whether it detects a shorter stall depends on when its timer was due.
 const SLEPT: Duration = Duration::from_millis(2_600);
 /// How long the node must not accuse a member.
 const QUIET: Duration = Duration::from_secs(1);

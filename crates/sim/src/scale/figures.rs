@@ -1,10 +1,11 @@
-//! Figures: the measured values.
+//! Figures: the measurements from the simulation of a large cluster.
 
 use std::time::Duration;
 
 use super::Scale;
 
-/// The results of a simulation. All times are virtual. Each list of times is sorted.
+/// The results of a simulation. All durations are in virtual time. Each list of
+/// durations is sorted.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Figures {
     /// Number of nodes that started at the same time.
@@ -15,7 +16,8 @@ pub struct Figures {
     pub virtual_time: Duration,
     /// Time from the start of the cluster until each node saw all others.
     pub join: Vec<Duration>,
-    /// The same for the nodes that joined at the end.
+    /// For each node that joined in the last stage: the time from its start
+    /// until it saw all others.
     pub newcomers: Vec<Duration>,
     /// Time from publishing an event until each other node had it.
     pub spread: Vec<Duration>,
@@ -65,19 +67,19 @@ impl Tally {
     }
 }
 
-/// Three percentiles of many times, in ms.
+/// Three percentiles of a list of durations, in ms.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Times {
-    /// Half of the times are not longer.
+    /// The median.
     pub p50_ms: f64,
-    /// 99 % of the times are not longer.
+    /// The 99th percentile.
     pub p99_ms: f64,
-    /// The longest time.
+    /// The maximum.
     pub last_ms: f64,
 }
 
 impl Times {
-    /// Computes the percentiles of sorted times. Returns `None` if there are no times.
+    /// Computes the percentiles of sorted durations. Returns `None` if the slice is empty.
     pub fn of(sorted: &[Duration]) -> Option<Self> {
         let last = sorted.last()?;
         // The nearest-rank method.

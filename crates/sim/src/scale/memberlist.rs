@@ -1,12 +1,12 @@
 //! Memberlist: a model of HashiCorp's memberlist on the same network, for comparison.
 //!
-//! It has the gossip and the suspicion of memberlist, with the defaults for a
-//! LAN. Every 200 ms, each node sends its messages to three random nodes. It
-//! sends each message at most 4 ⌈log10(N + 1)⌉ times. Each second, it probes
-//! the next member of a shuffled list. If that member does not answer, the node
-//! suspects it at the end of the second. A suspicion lasts for 6 · 4 · max(1,
-//! log10 N) s. Two independent accusers can shorten it to 4 · max(1, log10 N)
-//! s. The model has no sizes, no joins and no false suspicions.
+//! The model implements memberlist's gossip and suspicion protocols, with the
+//! defaults for a LAN. Every 200 ms, each node sends its messages to three
+//! random nodes. The node sends each message at most 4 ⌈log10(N + 1)⌉ times.
+//! Each second, it probes the next member of a shuffled list. If that member
+//! does not answer, the node suspects it at the end of the second. A suspicion
+//! lasts for 6 · 4 · max(1, log10 N) s. Two independent accusers can shorten it
+//! to 4 · max(1, log10 N) s. The model ignores message sizes, joins and false suspicions.
 //!
 //! Source: memberlist's config.go, suspicion.go, util.go (v0.5); SWIM (Das et
 //! al., DSN 2002); Lifeguard (arXiv:1707.00788).
@@ -59,7 +59,7 @@ pub fn memberlist(scale: &Scale) -> Figures {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Message {
     Event,
-    /// The node with this number suspects the dead node.
+    /// The node with this index suspects the dead node.
     Suspect(usize),
     Dead,
 }
@@ -115,7 +115,8 @@ impl Model {
         model
     }
 
-    /// When each other node learned a message, sorted. The dead node is not included.
+    /// Returns the time at which each other node received `wanted`, in
+    /// ascending order. The dead node is not included.
     fn run(&mut self, wanted: Message, dead: Option<usize>) -> Vec<Duration> {
         let others = self.nodes.len() - 1;
         if let Some(dead) = dead {
@@ -190,8 +191,8 @@ impl Model {
         self.nodes[node].queue.insert(message, 0);
     }
 
-    /// When a suspicion ends. More accusers shorten it from the maximum to the
-    /// minimum, logarithmically. The source is suspicion.go.
+    /// When a suspicion ends. With more accusers, its duration falls
+    /// logarithmically from the maximum to the minimum. The source is suspicion.go.
     fn suspicion_ends(&self, node: usize) -> Option<Ns> {
         let state = &self.nodes[node];
         let since = state.suspects_since?;

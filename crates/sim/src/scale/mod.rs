@@ -2,9 +2,10 @@
 //!
 //! The stages run one after another. First all nodes start at the same time,
 //! and join through the first node. Then nodes publish events, one by one.
-//! After an idle time, members are killed, and then other members leave. At
-//! last, new nodes join at the same time. [`Figures`] has the time after which
-//! each node learned of each change. It does not depend on the speed of the machine.
+//! After an idle time, members are killed, and then other members leave.
+//! Finally, new nodes join at the same time. [`Figures`] has the time after
+//! which each node learned of each change. These results do not depend on the
+//! speed of the machine.
 
 mod figures;
 mod memberlist;
@@ -164,8 +165,8 @@ impl<'a> Run<'a> {
         });
     }
 
-    /// Runs until `heard` returns `true`, and passes each event to it. Returns
-    /// `false` if the time is over before.
+    /// Passes each event to `heard`, and runs until `heard` returns `true`.
+    /// Returns `false` if `span` passes first.
     fn until(&mut self, span: Duration, mut heard: impl FnMut(&World, &News) -> bool) -> bool {
         let start = self.world.now();
         let end = start + span;
@@ -193,7 +194,7 @@ impl<'a> Run<'a> {
                 self.look_for_mistakes(&told);
                 complete |= heard(&self.world, &told);
             }
-            // Keep the memory of the list for the next events.
+            // Reuse the allocation of the list for the next events.
             if self.world.news.is_empty() {
                 self.world.news = news;
             }

@@ -1,4 +1,4 @@
-//! Plot: draws the distributions of times as curves, in SVG.
+//! Plot: draws the distributions of the measured durations as curves, in SVG.
 //!
 //! Each curve shows how many of the nodes had learned of a change after a given
 //! time. The time axis is logarithmic, because a packet takes milliseconds and
@@ -17,7 +17,7 @@ const TOP: f64 = 40.0;
 const BOTTOM: f64 = 50.0;
 /// People with colour blindness can also distinguish these colours (Okabe and Ito).
 const COLOURS: [&str; 5] = ["#0072b2", "#56b4e9", "#009e73", "#d55e00", "#cc79a7"];
-/// A curve needs no more points. The difference would not be visible.
+/// The maximum number of points in a curve. More points would make no visible difference.
 const POINTS_MAX: usize = 400;
 
 /// Draws all distributions in these figures.
@@ -116,7 +116,7 @@ fn frame(title: &str, axis: &Axis) -> String {
     svg
 }
 
-/// Draws a curve with a step at each time.
+/// Draws a cumulative distribution, with a step at each measured duration.
 fn curve(svg: &mut String, sorted: &[Duration], axis: &Axis, colour: &str) {
     let mut path = format!("M{:.1} {:.1}", axis.x(ms(sorted[0])), y(0.0));
     let stride = sorted.len().div_ceil(POINTS_MAX);

@@ -1,4 +1,4 @@
-//! Stages: what happens to the cluster, one stage after another.
+//! Stages: the steps of a large simulation, such as the start, events, crashes and joins.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use crate::host::Place;
 use crate::world::World;
 
 /// The longest time to wait for a node to learn of a change. If the node has
-/// not learned of it by then, this time counts.
+/// not learned of it by then, this limit is recorded as its result.
 const LIMIT: Duration = Duration::from_secs(60);
 /// A pause after each stage. The next stage needs a quiet cluster.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Time between two events. The last repair of a rumor comes after 630 ms.
+/// Time between two events. Gossip sends the last repair message for a rumor after 630 ms.
 const EVENT_EVERY: Duration = Duration::from_millis(700);
 
 impl Run<'_> {
@@ -148,7 +148,7 @@ impl Run<'_> {
 
     // --- helpers ---
 
-    /// When each of these nodes sees this number of live members.
+    /// Measures, for each node in `who`, the time until it sees `wanted` live members.
     fn see(&mut self, start: Mono, who: &[Place], wanted: usize) -> Vec<Duration> {
         let mut lack: BTreeSet<Place> = who.iter().copied().collect();
         let mut took = Vec::new();
@@ -163,7 +163,7 @@ impl Run<'_> {
         took
     }
 
-    /// When each remaining node learns that a member is in this state.
+    /// Measures, for each remaining node, the time until it learns that `member` is in `state`.
     fn learn(&mut self, start: Mono, member: Place, state: MemberState) -> Vec<Duration> {
         let id = self.world.host(member).id;
         // Skip overloaded nodes. They learn of the change late, and that says

@@ -1,4 +1,4 @@
-//! Stalls: machines that are overloaded, so that their processes stop for a while.
+//! Stalls: simulates overloaded machines, whose processes stop for a while.
 //!
 //! Each machine works normally for some seconds. Then one of two things
 //! happens. Either its process stops for 2 to 10 s, as with a busy hypervisor

@@ -1,4 +1,5 @@
-//! Claims: news of a leader that a manager must confirm to a node.
+//! Claims: simulates how a node asks a manager to confirm leader news.
+//! Unconfirmed news is called a claim.
 //!
 //! A real node calls managers. In the simulator, any reachable node with
 //! confirmed news answers in place of a manager.
@@ -45,7 +46,7 @@ impl World {
         }
     }
 
-    /// Finds a reachable node whose confirmed news are at least as new as the claim.
+    /// Finds a reachable node whose confirmed news is at least as new as the claim.
     fn confirmed(&self, place: Place, claim: &LeaderNews) -> Option<LeaderNews> {
         let asker = &self.hosts[place];
         let mut others = self.hosts.iter().enumerate().filter(|(other, host)| {

@@ -18,8 +18,9 @@ const RECORDS_PER_FRAME: usize = 250;
 impl World {
     // --- processes ---
 
-    /// Starts a process on a host. It is the node that the disk remembers, or a
-    /// new node. Returns `false` if a process already runs here or the disk is full.
+    /// Starts a process on a host. The process continues as the node whose
+    /// state is on the disk, or starts as a new node. Returns `false` if a
+    /// process already runs here or the disk is full.
     pub fn start(&mut self, place: Place) -> bool {
         if self.hosts[place].process.is_some() {
             return false;
@@ -45,8 +46,8 @@ impl World {
         let (known, forgotten) = match record {
             Some(record) => {
                 shared.contacts = record.contacts;
-                // The monotonic clock also runs between two processes. So add
-                // the time that has passed.
+                // The monotonic clock keeps running while the node is down. So
+                // add the time that has passed.
                 shared.reckoned_ms = record.reckoning.map(|(at, ms)| {
                     let elapsed = now.mono.saturating_sub(at);
                     ms.saturating_add(elapsed.as_millis() as u64)
@@ -144,12 +145,14 @@ impl World {
         self.end_process(place, false);
     }
 
-    /// Gives the host power again. No process runs yet, so the host refuses packets.
+    /// Gives the host power again. No process runs yet, so the host answers
+    /// packets with ICMP errors.
     pub fn power_on(&mut self, place: Place) {
         self.hosts[place].on = true;
     }
 
-    /// Sends SIGTERM: the node leaves. Its process ends when enough peers have confirmed that.
+    /// Sends SIGTERM: the node leaves. Its process exits when enough peers have
+    /// acknowledged the leave.
     pub fn leave(&mut self, place: Place) {
         let life = self.hosts[place].life;
         if let Some(process) = &mut self.hosts[place].process
@@ -161,7 +164,7 @@ impl World {
         }
     }
 
-    /// Stops the process, lets it sleep, or continues it.
+    /// Stops the process, puts its machine to sleep, or resumes the process.
     pub fn pause(&mut self, place: Place, how: Pause) {
         let Some(process) = &mut self.hosts[place].process else {
             return;
@@ -172,7 +175,8 @@ impl World {
         }
     }
 
-    /// Gives a host without a process a new data directory, so its next process is another node.
+    /// Replaces the data directory of a host, so that its next process is a new
+    /// node. The host must have no process.
     pub fn renew(&mut self, place: Place) {
         let id = NodeId(self.dice.wide());
         self.hosts[place].disk.wipe();
@@ -184,8 +188,8 @@ impl World {
         self.call(place, act)
     }
 
-    /// Removes a node from the world, and returns it with its present time. For
-    /// the other nodes it looks as if the process had been killed.
+    /// Removes a node from the world, and returns it with the current time of
+    /// its clocks. For the other nodes it looks as if the process had been killed.
     pub fn take_out(&mut self, place: Place) -> Option<(Peer, Now)> {
         let now = self.hosts[place].clock.now(self.now);
         let process = self.end_process(place, false)?;
@@ -206,7 +210,7 @@ impl World {
     // --- clocks and addresses ---
 
     /// Changes the speed of a host's clocks. From now on, they run faster than
-    /// the true time by this many millionths.
+    /// the true time by `ppm` parts per million.
     pub fn set_drift(&mut self, place: Place, ppm: i32) {
         let now = self.now;
         self.hosts[place].clock.set_drift(now, ppm);

@@ -41,7 +41,7 @@ impl Cores {
         self.free_at.iter().copied().min().unwrap_or_default()
     }
 
-    /// Runs a process for this much CPU time, from now on. Returns when the process ends its work.
+    /// Runs a process for this much CPU time, from now on. Returns the time at which it finishes.
     pub(super) fn take(&mut self, now: Ns, cost: Ns) -> Ns {
         let cost = cost + self.switch;
         self.spent += cost;

@@ -1,9 +1,10 @@
-//! Engine: takes one event, and lets a process handle it.
+//! Engine: the event loop of the simulator. It passes each event to the right process.
 //!
-//! A process works in the same order as the node's shell. First the core learns
-//! whether the process slept. Then the core gets the input, and the process
-//! carries out all outputs. A process reads all waiting input before it checks
-//! its timer. After that, it pauses if the core allows it.
+//! A simulated process works in the same order as the shell of a real node.
+//! First the core (the `Peer`) learns whether the process was suspended. Then
+//! the core gets the input, and the process carries out all outputs. A process
+//! reads all waiting input before it checks its timer. After that, it stops
+//! reading for a short time (a pause), if the core allows a pause.
 
 use std::time::Duration;
 
@@ -119,9 +120,9 @@ impl World {
         self.pause_reading(to);
     }
 
-    /// Begins a pause if the process has read all input, and if the core allows one.
-    /// All input waits for its end. That is stricter than the node, which lets only the
-    /// packets of its peer socket wait.
+    /// Begins a pause if the process has read all input, and if the core allows
+    /// one. All input waits until the pause is over. This is stricter than a
+    /// real node, which delays only the packets on its peer socket.
     fn pause_reading(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let mono = host.clock.now(self.now).mono;
@@ -137,7 +138,7 @@ impl World {
         self.plan_going_on(place);
     }
 
-    /// Plans when a process with waiting input or unfinished work continues.
+    /// Schedules the next run of a process that has waiting input or unfinished work.
     pub(super) fn plan_going_on(&mut self, place: Place) {
         let (now, host) = (self.now, &mut self.hosts[place]);
         let life = host.life;
@@ -185,8 +186,8 @@ impl World {
         self.pause_reading(place);
     }
 
-    /// The same for a process that shares CPU cores. It handles one batch of
-    /// input without a pause, and then frees its core.
+    /// Like `go_on`, but for a process that shares CPU cores. The process
+    /// handles one batch of input without interruption, and then frees its CPU core.
     fn run_on_a_core(&mut self, place: Place) {
         let now = self.now;
         let free_at = self.cores.as_ref().map_or(0, Cores::free_at);
@@ -234,7 +235,7 @@ impl World {
         self.do_what_is_due(place);
     }
 
-    /// Calls the core if its timer is due. If it is not due, plans a wake-up.
+    /// Calls the core if its timer is due. Otherwise, schedules a wake-up.
     fn do_what_is_due(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let mono = host.clock.now(self.now).mono;
@@ -255,7 +256,7 @@ impl World {
         }
     }
 
-    /// Plans a wake-up, if no earlier one is planned.
+    /// Schedules a wake-up, unless an earlier one is scheduled.
     fn arm(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let life = host.life;
@@ -346,8 +347,8 @@ impl World {
         self.call(place, |peer, now| peer.handle(now, input));
     }
 
-    /// Calls the core, and carries out the outputs. If the process slept, the
-    /// core learns that first.
+    /// Calls the core, and carries out the outputs. If the process was
+    /// suspended, the core first gets `Input::Thawed`.
     pub(super) fn call<T>(
         &mut self,
         place: Place,
@@ -395,7 +396,7 @@ impl World {
         }
     }
 
-    /// Carries out one output. Returns `true` if the process must end now.
+    /// Carries out one output. Returns `true` if the process must exit now.
     fn carry_out_one(&mut self, place: Place, output: Output) -> bool {
         if self.trace.covers_outputs() {
             self.trace_output(place, &output);

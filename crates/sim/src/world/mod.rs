@@ -1,4 +1,4 @@
-//! World: the hosts, the network between them, and the simulated time.
+//! World: one simulation, with its hosts, the network between them, and the virtual time.
 //!
 //! One queue holds all future events. The world takes the next event, passes it
 //! to its host, and adds the events that result from it. So a world only
@@ -65,7 +65,7 @@ pub struct News {
     pub at: Mono,
     /// The host.
     pub place: Place,
-    /// Number of the process on that host.
+    /// Identifies the process on that host: 1 for the first process, 2 for the second, and so on.
     pub life: u32,
     /// The event.
     pub event: Event,
@@ -76,7 +76,7 @@ pub struct News {
 pub struct Deed {
     /// The host that made the write.
     pub place: Place,
-    /// Number of the process on that host.
+    /// Identifies the process on that host: 1 for the first process, 2 for the second, and so on.
     pub life: u32,
     /// The ticket of the write.
     pub ticket: Ticket,
@@ -107,7 +107,7 @@ pub struct Traffic {
     pub frame_bytes_max: usize,
     /// Inputs passed to nodes.
     pub inputs: u64,
-    /// Pauses in which a node let its packets wait.
+    /// How often a node paused, so that it could read its packets in a batch.
     pub pauses: u64,
 }
 
@@ -145,7 +145,7 @@ enum Happening {
     FirstFrame {
         wire: u64,
     },
-    /// The host itself ends one of its streams.
+    /// The host tells its process that a stream was closed, refused or broken.
     StreamEnd {
         to: Place,
         life: u32,
@@ -192,7 +192,8 @@ pub struct World {
     pub news: Vec<News>,
     /// Results of writes, oldest first. The caller empties this list.
     pub deeds: Vec<Deed>,
-    /// Writes that too few members stored in time, each with the number of members that stored it.
+    /// Writes that did not get enough acks in time. The last field is the
+    /// number of members that stored the write.
     pub overdue: Vec<(Place, Ticket, usize)>,
     /// If `false`, events of nodes are not stored.
     pub keeps_news: bool,
@@ -204,7 +205,7 @@ pub struct World {
     pub probe_interval: Duration,
     /// Protocol constants. They apply to nodes that start later.
     pub tuning: Tuning,
-    /// The deliberate mistake of nodes that start later.
+    /// A bug that is deliberately enabled. It applies to nodes that start later.
     #[cfg(feature = "bugs")]
     pub bug: Option<dui_core::Bug>,
     /// CPU cores that all processes share. `None` means that each host has its own CPU.
@@ -262,7 +263,8 @@ impl World {
         &self.hosts[place]
     }
 
-    /// The same, for changes to the clock, the disk, the CPU cost, or the keys of the next process.
+    /// Mutable access to one host. Use it to change the clock, the disk, the
+    /// CPU cost, or the keys of the next process.
     pub fn host_mut(&mut self, place: Place) -> &mut Host {
         &mut self.hosts[place]
     }
@@ -347,7 +349,7 @@ impl World {
 
     // --- time ---
 
-    /// Runs the next event. Returns `false` if that event is later than `end`.
+    /// Runs the next event. Returns `false`, and runs nothing, if no event is due by `end`.
     pub fn step(&mut self, end: Mono) -> bool {
         let end = end.as_nanos() as Ns;
         if self.queue.next_at().is_none_or(|at| at > end) {
@@ -368,7 +370,7 @@ impl World {
     }
 
     /// Runs until the condition holds. Checks the condition after every event.
-    /// Returns the time until then, or `None` if the limit has passed.
+    /// Returns the elapsed time, or `None` if the limit has passed.
     pub fn until(
         &mut self,
         limit: Duration,
@@ -386,8 +388,9 @@ impl World {
         }
     }
 
-    /// The same as [`World::until`], but checks the condition only in
-    /// intervals. Use it when the check takes longer than an event.
+    /// The same as [`World::until`], but checks the condition only at intervals
+    /// of `every`. Use it if checking the condition costs more CPU time than
+    /// handling an event.
     pub fn until_every(
         &mut self,
         every: Duration,

@@ -1,4 +1,4 @@
-//! Streams: opens, refuses, transports and ends streams, in place of kernels and shells.
+//! Streams: simulates how kernels and shells open, refuse, transport and close TCP streams.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl World {
             process.streams.insert(stream, (wire, OPENER));
         }
         let delay = match self.at(to) {
-            // TCP would repeat the lost SYN after 1 s. By then, the shell has given up.
+            // TCP would retransmit the lost SYN after 1 s. By then, the shell has given up.
             Some(target) => match self.network.both_ways(from, target, &mut self.dice) {
                 true => self.network.latency(from, target, &mut self.dice),
                 false => CONNECT_TIMEOUT.as_nanos() as Ns,
@@ -59,8 +59,8 @@ impl World {
         }
     }
 
-    /// Ends the streams of a process that is gone. The kernel informs the other
-    /// side, if the host still runs.
+    /// Closes the streams of a process that has exited. The kernel informs the
+    /// other side, if the host still runs.
     pub(super) fn end_streams(&mut self, ends: Vec<(u64, usize)>, told: bool) {
         for (wire, end) in ends {
             if let Some(near) = self.end_mut(wire, end) {
@@ -291,7 +291,7 @@ impl World {
         (both && there(near) && there(far)).then_some((from, to))
     }
 
-    /// Ends a stream for one side, even if the other side considers it open.
+    /// Closes a stream on one side, even if the other side considers it open.
     fn reset(&mut self, wire: u64, end: usize, how: EndOfStream) {
         let Some(near) = self.end_mut(wire, end) else {
             return;
@@ -349,7 +349,8 @@ impl World {
         true
     }
 
-    /// Why two hosts refuse each other: one report for each of them. `None` if they do not refuse.
+    /// If the keys or cluster names of two hosts do not match, returns the
+    /// refusal for each host. Otherwise returns `None`.
     fn strangers(&self, opener: Place, acceptor: Place) -> Option<(Arrival, Arrival)> {
         let (one, other) = (&self.hosts[opener], &self.hosts[acceptor]);
         let (ours, theirs) = (one.keys.fingerprint(), other.keys.fingerprint());

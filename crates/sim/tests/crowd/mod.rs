@@ -1,13 +1,13 @@
-//! Crowd: many nodes on one machine, started one after another.
+//! Crowd: a test helper that starts many nodes on one machine, one after another.
 
 use std::time::Duration;
 
 use dui_sim::{Cores, Habitat, Latency, World, ms, secs};
 
-/// Starts `nodes` on two cores, with a pause of `gap` between two starts. Each
-/// input takes `cost` of CPU time. Returns how many packets each start caused
-/// for each node, on average. A beacon counts once for each receiver. Also
-/// returns the time from the last start until every node saw all others.
+/// Starts this many nodes on two CPU cores, with a pause of `gap` between two
+/// starts. Each input takes `cost` of CPU time. Returns how many packets each
+/// start caused for each node, on average. A beacon counts once for each
+/// receiver. Also returns the time from the last start until every node saw all others.
 pub(crate) fn arrive(
     mut world: World,
     nodes: usize,

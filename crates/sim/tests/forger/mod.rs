@@ -1,4 +1,5 @@
-//! Forger: sends short packets with a false sender, to request large answers.
+//! Forger: a test helper for amplification attacks. It sends short packets with
+//! a forged sender, which request large answers.
 
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
@@ -25,9 +26,9 @@ pub fn fill(town: &mut Town, names: &[&str]) {
     town.run(secs(10));
 }
 
-/// Sends several packets with a false sender to a node, and compares the size
+/// Sends several packets with a forged sender to a node, and compares the size
 /// of each answer with the size of its packet. Returns the largest ratio, and
-/// the name of that packet. `sender` has the false id and the source address.
+/// the name of that packet. `sender` has the forged id and the source address.
 pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64, &'static str) {
     let this = town.peer(from).record().info;
     let told = RumorIds {
@@ -64,8 +65,8 @@ pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64,
     most
 }
 
-/// Requests that a node without any data could send. `told` names rumors that
-/// the receiver may have.
+/// Returns the requests that a node with no data could send. `told` contains
+/// the ids of rumors that the receiver may have.
 fn questions(told: RumorIds) -> Vec<(&'static str, Packet)> {
     let all = |body| {
         vec![Range {

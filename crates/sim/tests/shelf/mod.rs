@@ -46,7 +46,7 @@ pub fn get(town: &mut Town, name: &str, on: &str) -> Option<String> {
     })
 }
 
-/// The same as [`get`], but without an input for the node.
+/// The same as [`get`], but only reads the state of the node. The simulator does not run the node.
 pub fn read(town: &Town, on: &str, name: &str) -> Option<String> {
     let entry = town
         .peer(on)

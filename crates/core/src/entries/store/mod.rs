@@ -1,19 +1,17 @@
 //! Store: the entries that a node holds, and the order of their keys.
 //!
-//! A tree has all entries, sorted by name (a hash of the key, then a hash of
-//! the version), with fingerprints for comparisons. Reads and writes of one key
-//! use this tree, because a search among hashes is much faster than a search
-//! among texts. A second tree has the keys of all values in their own order,
-//! for lists. A write to a key that has a value does not change the second
-//! tree.
+//! One tree contains all entries, sorted by name (a hash of the key, then a hash of the
+//! version). It also stores fingerprints for comparisons. Reads and writes of one key use
+//! this tree, because searching for a hash is much faster than searching for a string. A
+//! second tree contains the keys of all values, sorted by key, and is used for listings.
+//! Overwriting an existing value does not change the second tree.
 //!
-//! A delete leaves a tombstone, and an expiry leaves a stub. Both count in
-//! fingerprints as the value did. They are dropped when no node can bring an
-//! older write back any more, because every node refuses writes of that age.
+//! A delete leaves a tombstone, and an expiry leaves a stub. Tombstones and stubs are
+//! included in fingerprints, like values. They are dropped when they are so old that
+//! every node refuses writes of that age. Then no node can bring an older write back.
 //!
-//! The end of a ttl is not a write. Each node decides by itself when an entry
-//! expires. It uses the hybrid clock, which shows almost the same time on all
-//! nodes.
+//! The expiry of a ttl is not a write. Each node decides by itself when an entry expires.
+//! It uses the hybrid clock, which shows almost the same time on all nodes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -25,7 +23,7 @@ use crate::clock::Timestamp;
 use crate::entry::{Entry, Kind, names_of};
 use crate::reconcile::{HIGHEST, Key, LOWEST, Set, Tree};
 
-/// How much longer some values exist because of a jump of the clock, in ms.
+/// For each affected value: by how many ms a clock jump has postponed its expiry.
 type Spared = BTreeMap<Key, u64>;
 
 /// See the [module](self).
@@ -43,7 +41,8 @@ pub(crate) struct Store {
     /// [`steady`](super::steady).
     spared: Spared,
     life_ms: u64,
-    /// No entry has a later timestamp. The entry with this one may be gone.
+    /// An upper bound for the timestamps of all entries. The entry that had this
+    /// timestamp may have been removed.
     latest: Timestamp,
 }
 
@@ -62,7 +61,7 @@ impl Found {
         self.held.as_ref().map(|(_, entry)| entry)
     }
 
-    /// The name of another entry of the same key.
+    /// Computes the name of `entry`, which must have the key that was searched for.
     pub(crate) fn name_of(&self, entry: &Entry) -> Key {
         entry.name_within(self.lowest)
     }
@@ -71,7 +70,8 @@ impl Found {
 /// The result of merging an entry.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Merged {
-    /// The store has taken the entry as `now`, in place of `before`.
+    /// The store has accepted the entry. `now` is the stored entry, and `before` is the
+    /// entry that it replaced.
     News { now: Entry, before: Option<Entry> },
     /// The store has a newer entry of this key, or the entry is too old.
     Old,
@@ -146,7 +146,7 @@ impl Store {
         self.search(key.as_bytes()).held.map(|(_, entry)| entry)
     }
 
-    /// Searches a key. The result is needed to [`merge`](Self::merge) an entry.
+    /// Looks up a key. The result is needed to [`merge`](Self::merge) an entry.
     pub(crate) fn search(&self, key: &[u8]) -> Found {
         let (lowest, highest) = names_of(key);
         // All names in this range belong to the same key, unless two keys have
@@ -186,15 +186,15 @@ impl Store {
         held.map(|(name, held)| (*name, held.entry(&self.origins)))
     }
 
-    /// Entries with a later timestamp than this. This reads all entries.
+    /// Returns the entries whose timestamp is later than `ms`. This scans all entries.
     pub(crate) fn ahead_of(&self, ms: u64) -> Vec<Entry> {
         let ahead = |(_, entry): &(Key, Entry)| entry.version().timestamp.ms() > ms;
         let ahead = self.span(&LOWEST, &HIGHEST).filter(ahead);
         ahead.map(|(_, entry)| entry).collect()
     }
 
-    /// Entries that are `live`, whose key begins with `prefix` and comes after
-    /// `after`. They are in the order of their keys.
+    /// Lists entries in the order of their keys. An entry is listed if `live` accepts it,
+    /// and its key begins with `prefix` and comes after `after`.
     pub(crate) fn list(
         &self,
         live: impl Fn(&Entry) -> bool,
@@ -286,7 +286,7 @@ impl Store {
         self.place(found, entry);
     }
 
-    /// Handles entries that are due at this time, but at most `most`.
+    /// Processes at most `most` entries that are due at `at_ms`.
     pub(crate) fn tend(&mut self, at_ms: u64, most: usize) -> VecDeque<Due> {
         let mut done = VecDeque::new();
         // An entry that expired long ago becomes a stub and is dropped in the
@@ -307,8 +307,8 @@ impl Store {
             || entry.kind() == Kind::Value && entry.is_live(self.time_of(at_ms, entry))
     }
 
-    /// The time that counts for this entry. It is earlier than `at_ms` if the
-    /// entry exists longer because of a jump.
+    /// The time to compare with the expiry time of this entry. It is earlier than `at_ms`
+    /// if a clock jump has postponed the expiry.
     pub(crate) fn time_of(&self, at_ms: u64, entry: &Entry) -> u64 {
         if self.spared.is_empty() {
             return at_ms;
@@ -320,8 +320,8 @@ impl Store {
         self.spared.get(name).copied().unwrap_or(0)
     }
 
-    /// The clock has jumped. After a jump ahead, older values exist longer by
-    /// the length of the jump. A jump back shortens this extension.
+    /// Handles a clock jump. A forward jump postpones the expiry of existing values by
+    /// the length of the jump. A backward jump reduces such a postponement.
     pub(crate) fn spare(&mut self, jump: Jump) {
         let by_ms = jump.by_ms.unsigned_abs();
         let values = self.by_name.range(&LOWEST, &HIGHEST);

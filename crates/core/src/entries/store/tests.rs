@@ -64,7 +64,7 @@ fn held(entries: &Store) -> Vec<Entry> {
     all
 }
 
-/// Checks that data that is stored twice agrees.
+/// Checks that the redundant data in the store (indexes, sums, due times) is consistent.
 fn judge(entries: &Store) {
     let all = held(entries);
     let names: Vec<Key> = all.iter().map(Entry::name).collect();
@@ -240,9 +240,9 @@ fn own_bytes() -> u64 {
     memory.physical_mem as u64
 }
 
-/// Memory for each entry, measured and counted. Many entries are written, and
-/// then deleted or expired. `kept` holds earlier stores, because a new store
-/// would reuse their freed memory.
+/// Returns the measured and the accounted memory per entry. Many entries are written, and
+/// then deleted or expired. `kept` keeps the stores of earlier calls alive. Otherwise a
+/// new store would reuse their freed memory.
 fn bytes_of_each(kept: &mut Vec<Store>, left: Left, key_bytes: usize) -> (u64, u64) {
     const SOME: u64 = 200_000;
     let mut entries = Store::new(LIFE);

@@ -1,4 +1,4 @@
-//! Act: the tasks that an examination has for the peer.
+//! Act: the actions that an examination asks the peer to carry out.
 
 use std::net::SocketAddr;
 
@@ -9,35 +9,35 @@ use crate::wire::{Examine, Examined, Path};
 /// See the [module](self).
 #[derive(Debug)]
 pub(in crate::peer) enum Act {
-    /// Send a beacon with the numbers of our own examination and of another
-    /// node's.
+    /// Send a beacon. `examination` is the id of our own examination, and
+    /// `examined` is the id of another node's examination.
     Beacon {
         examination: Option<u64>,
         examined: Option<u64>,
     },
-    /// Send this question in a packet that is as long as its way requires.
-    /// `cookie`: the cookie of the receiver, if it is known.
+    /// Send this request in a packet. Pad the packet to the length that `question.way`
+    /// requires. `cookie`: the cookie of the receiver, if it is known.
     Ask {
         to: SocketAddr,
         question: Examine,
         cookie: Option<u64>,
     },
-    /// Send this question on an open stream.
+    /// Send this request on an open stream.
     AskOn {
         stream: StreamId,
         to: SocketAddr,
         question: Examine,
     },
-    /// Open a stream with this question. Report the stream to
+    /// Open a stream, and send this request on it. Report the stream to
     /// [`Examinations::handle_opened`].
     Open { to: SocketAddr, question: Examine },
     /// Close this stream.
     Close(StreamId),
-    /// Answer another node's question.
+    /// Answer another node's request.
     Answer(Answer),
 }
 
-/// An answer to another node's question.
+/// An answer to another node's request.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::peer) struct Answer {
     pub(in crate::peer) by: By,
@@ -48,15 +48,15 @@ pub(in crate::peer) struct Answer {
     pub(in crate::peer) answer: Examined,
 }
 
-/// The way of an answer.
+/// How to send an answer.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::peer) enum By {
     /// In a packet to this address.
     Packet(SocketAddr),
-    /// On the path of the question, which came from this node. The answer also
-    /// names members.
+    /// On the path of the request. The `NodeId` is the sender of the request.
+    /// The answer also lists some members.
     Path(Path, NodeId),
-    /// On a new stream to this address, for the examination with this number.
+    /// On a new stream to this address, for the examination with this id.
     /// Report the stream to [`Examinations::handle_answering`].
     Stream(SocketAddr, u64),
 }

@@ -1,4 +1,4 @@
-//! Answer: answers the questions of nodes that examine this one, and limits the
+//! Answer: answers the requests of nodes that examine this node, and limits the
 //! answers.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -39,14 +39,14 @@ pub(super) struct Other {
     beacons: u32,
 }
 
-/// Adds one to `count`, if it is below `max`. Returns `true` if so.
+/// Adds one to `count` if it is below `max`. Returns `true` if `count` was increased.
 fn once_more(count: &mut u32, max: u32) -> bool {
     let more = *count < max;
     *count += u32::from(more);
     more
 }
 
-/// The examinations of other nodes, by number.
+/// The examinations of other nodes, by examination id.
 #[derive(Debug, Default)]
 pub(super) struct Others {
     by_number: BTreeMap<u64, Other>,
@@ -72,9 +72,9 @@ impl Others {
         }))
     }
 
-    /// Another node examines this one. Notes which message has arrived, answers
-    /// it, and sends what the other node wants. `padding`: number of bytes that
-    /// only make the question longer.
+    /// Another node examines this node. Records which message has arrived,
+    /// answers it, and sends the extra messages that the other node wants.
+    /// `padding`: number of padding bytes in the request.
     pub(super) fn handle_question(
         &mut self,
         own: Asker,
@@ -98,7 +98,7 @@ impl Others {
         other.arrived.insert(way);
         let answer = truthful && once_more(&mut other.answers, ANSWERS_MAX);
         // This node sends packets and streams only to the IP address from which
-        // the question came. So nobody can direct them to another host.
+        // the request came. So nobody can direct them to another host.
         let honest = asked.address.ip() == path.address().ip();
         let packets = !by_packet
             && honest
@@ -151,7 +151,7 @@ impl Others {
         }
     }
 
-    /// The shell has opened the stream for this answer. `None`: it could not.
+    /// The shell has opened the stream for this answer. `stream` is `None` if opening failed.
     pub(super) fn handle_answering(&mut self, now: Mono, number: u64, stream: Option<StreamId>) {
         if let Some(other) = self.other(now, number) {
             other.stream = stream;

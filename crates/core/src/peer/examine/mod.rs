@@ -1,4 +1,5 @@
-//! Examine: tests each way between this node and its peers separately.
+//! Examine: runs an *examination*, which is the connectivity test of `dui doctor`. It tests each
+//! transport between this node and its peers separately.
 //!
 //! ```text
 //! ann                                          bo
@@ -8,14 +9,14 @@
 //!   ◀─ packets of five lengths, a stream of bo's own, a beacon
 //! ```
 //!
-//! The last line tests the way back to ann, even if the way to bo is blocked
-//! for some messages.
+//! The last line tests the direction from bo to ann. This works even if some
+//! messages from ann to bo are blocked.
 //!
-//! Every message contains the random number of the examination. A peer also
-//! answers a node that it does not know, and does not list that node as a
-//! member. An answer by packet is never longer than its question, and it needs
-//! the same proof as any packet. For other nodes' examinations, a node limits
-//! its memory and its messages.
+//! Every message contains the random id of the examination. A peer also answers
+//! a node that it does not know, and does not list that node as a member. An
+//! answer by packet is never longer than its request, and it needs the same
+//! cookie check as any other packet. A node limits the memory and the messages
+//! that it spends on other nodes' examinations.
 
 mod act;
 mod answer;
@@ -40,7 +41,7 @@ use own::{Asker, Own};
 pub use own::{LASTS_MAX, SUBJECTS_MAX};
 pub(super) use subject::Subject;
 
-/// The number in a beacon that only asks for hellos.
+/// The examination id in a beacon that only asks the receivers to send hellos.
 pub(super) const CALL: u64 = 0;
 /// Maximum number of addresses in `overheard`.
 const OVERHEARD_MAX: usize = 64;
@@ -58,7 +59,7 @@ pub struct ExamineAlso {
 #[derive(Debug)]
 pub(super) struct Examinations {
     /// Whether this process is an examiner and not a running node. An examiner
-    /// is no member: it sends no hellos, and ignores rumors.
+    /// is not a member: it sends no hellos, and ignores rumors.
     pub(super) examiner: bool,
     own: Option<Own>,
     others: Others,
@@ -87,7 +88,7 @@ impl Examinations {
         self.own.as_ref()?.deadline()
     }
 
-    /// Whether an examination is running. If so, it needs all refusals.
+    /// Whether an examination is running. If so, all refusals must be passed to it.
     pub(super) fn is_open(&self) -> bool {
         self.own.as_ref().is_some_and(Own::is_open)
     }
@@ -112,7 +113,8 @@ impl Examinations {
 
     // --- inputs ---
 
-    /// Sets the links on which this node listens. Examiners ask for them.
+    /// Sets the links (multicast, broadcast) on which this node listens. The node reports them to
+    /// examiners.
     pub(super) fn set_links(&mut self, links: &[&str]) {
         let links = links.iter();
         self.links = links.filter_map(|link| Way::of_provider(link)).collect();
@@ -123,7 +125,7 @@ impl Examinations {
         self.own = Some(Own::new(now, subjects, rng));
     }
 
-    /// Sends the questions that are due. `address`: this node's own address.
+    /// Sends the requests that are due. `address`: this node's own address.
     pub(super) fn on_time(&mut self, now: Now, address: SocketAddr, streams: &Streams) {
         let asker = self.asker(now, address);
         if let Some(own) = &mut self.own {
@@ -131,7 +133,7 @@ impl Examinations {
         }
     }
 
-    /// A hello or a beacon of this address has arrived.
+    /// A hello or a beacon from this address has arrived.
     pub(super) fn overhear(&mut self, address: SocketAddr) {
         if self.overheard.len() < OVERHEARD_MAX && !self.overheard.contains(&address) {
             self.overheard.push(address);
@@ -159,9 +161,9 @@ impl Examinations {
         let Some(from) = refusal.from() else {
             return;
         };
-        // The refused node sent a beacon, so its port is not the peer port.
-        // Then only the IP address can match. If the subject has answered or is
-        // a member, the refusal must be about another node on the same host.
+        // If the refused message was a beacon, its source port is not the peer port. Then
+        // only the IP address can match. If the examined peer has answered or is a
+        // member, the refusal must be about another node on the same host.
         let fits = |subject: &Subject| {
             let alone = !from.ip().is_loopback() && subject.seen.state != Some(MemberState::Alive);
             subject.id.is_none()
@@ -227,15 +229,15 @@ impl Examinations {
         }
     }
 
-    /// The shell has opened the stream to this subject. `None`: it could not.
+    /// The shell has opened the stream to this examined peer. `stream` is `None` if opening failed.
     pub(super) fn handle_opened(&mut self, address: SocketAddr, stream: Option<StreamId>) {
         if let Some(subject) = self.at(address) {
             subject.stream = stream;
         }
     }
 
-    /// An answer to this examiner names members. `address`: this node's own
-    /// address.
+    /// This examiner has received an answer that lists members. `address`: this
+    /// node's own address.
     pub(super) fn handle_members(&mut self, address: SocketAddr, members: &[MemberRecord]) {
         if let Some(own) = &mut self.own {
             own.handle_members(address, members);
@@ -257,7 +259,7 @@ impl Examinations {
             .handle_question(own, streams, source, padding, asked, acts);
     }
 
-    /// The shell has opened the stream for this answer. `None`: it could not.
+    /// The shell has opened the stream for this answer. `stream` is `None` if opening failed.
     pub(super) fn handle_answering(&mut self, now: Mono, number: u64, stream: Option<StreamId>) {
         self.others.handle_answering(now, number, stream);
     }
@@ -292,7 +294,7 @@ impl Examinations {
         }
     }
 
-    /// Our own system has refused to send a packet.
+    /// The local operating system has refused to send a packet.
     pub(super) fn handle_denial(&mut self, to: SocketAddr) {
         if let Some(subject) = self.at(to) {
             subject.seen.denied = true;

@@ -1,4 +1,4 @@
-//! Own: the examination that this node makes.
+//! Own: the examination that this node has started itself.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -19,21 +19,21 @@ use crate::wire::{Examine, Examined, MemberRecord, Path, Way, Ways, Wishes};
 /// Maximum number of peers in one examination. If there are more, some are
 /// chosen at random.
 pub const SUBJECTS_MAX: usize = 64;
-/// A question without an answer is repeated after this time. Suppose that a way
-/// loses a third of its packets in each direction. Then only one examination in
-/// 40,000 gets no packet through.
+/// A request without an answer is repeated after this time. Suppose that a path
+/// loses a third of its packets in each direction. Then all attempts fail in
+/// only one of 40,000 examinations.
 const TRY_EVERY: Duration = Duration::from_millis(150);
-/// From this try on, every question also asks what has arrived so far.
+/// Starting with this attempt, the node also asks each time which messages have arrived so far.
 const ROLL_CALL: u32 = 6;
 /// The value of `tries` when an examination is over.
 const OVER: u32 = u32::MAX;
 /// An examination ends after this time, even if some peers have not answered.
 const LASTS: Duration = Duration::from_millis(2_800);
-/// The examination may take this long if packets reach a peer and streams do
-/// not yet. If a third of the packets is lost, TCP takes this long to open a
-/// connection.
+/// The examination may take this long if packets reach a peer, but no stream
+/// has reached it yet. If a third of the packets is lost, TCP takes this long
+/// to open a connection.
 pub const LASTS_MAX: Duration = Duration::from_secs(12);
-/// Time between two tries after [`LASTS`] has passed.
+/// Time between two attempts after [`LASTS`] has passed.
 const OVERTIME_EVERY: Duration = Duration::from_millis(400);
 /// A new stream is opened only if at least this much time is left.
 const STREAM_TAKES: Duration = Duration::from_millis(600);
@@ -53,7 +53,7 @@ pub(super) struct Own {
     pub(super) heard: Ways,
 }
 
-/// The facts about this node in each question.
+/// The data about this node that each request needs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asker {
     pub(super) now: Now,
@@ -96,7 +96,7 @@ impl Own {
         self.is_open().then_some(self.began + next)
     }
 
-    /// Whether this examination may still send questions.
+    /// Whether this examination may still send requests.
     pub(super) fn is_open(&self) -> bool {
         self.tries != OVER
     }
@@ -105,8 +105,8 @@ impl Own {
         self.subjects.iter_mut().find(|it| fits(it))
     }
 
-    /// The result, if the examination has ended. `refusals`: the recent ones.
-    /// `state_at`: the state of the live member at an address.
+    /// The result, if the examination has ended. `refusals` returns the recent
+    /// refusals. `state_at` returns the state of the live member at an address.
     pub(super) fn result(
         &self,
         asker: Asker,
@@ -151,7 +151,7 @@ impl Own {
 
     // --- inputs ---
 
-    /// Sends the questions that are due.
+    /// Sends the requests that are due.
     pub(super) fn on_time(&mut self, asker: Asker, streams: &Streams, acts: &mut VecDeque<Act>) {
         let now = asker.now.mono;
         if now >= self.began + self.lasts {
@@ -185,7 +185,7 @@ impl Own {
         }
     }
 
-    /// An answer names members. The next try examines them, too.
+    /// Called when an answer lists members. The next attempt examines these members, too.
     pub(super) fn handle_members(&mut self, own_address: SocketAddr, members: &[MemberRecord]) {
         let alive = members
             .iter()
@@ -292,7 +292,7 @@ impl Own {
         for way in Way::PACKETS {
             let through = there.contains(way) && back.contains(way);
             let due = match way {
-                // The answer to this question also tells what else has arrived.
+                // The answer to this request also reports which other messages have arrived.
                 Way::Packet => !through || turn >= ROLL_CALL,
                 // Long packets are sent only if short ones get through.
                 _ => !through && (there.contains(Way::Packet) || back.contains(Way::Packet)),
@@ -338,7 +338,7 @@ impl Own {
     fn ask_by_packet(&self, asker: Asker, to: SocketAddr, way: Way) -> Option<Act> {
         let mut subjects = self.subjects.iter();
         let subject = subjects.find(|subject| subject.seen.address == to)?;
-        // A question by packet never asks for more packets.
+        // A request in a packet never asks for extra packets.
         let wishes = Wishes {
             stream: way == Way::Packet && !subject.seen.back.contains(Way::StreamBack),
             beacon: way == Way::Packet && !subject.hears(asker.links),
@@ -363,7 +363,7 @@ impl Own {
         }
     }
 
-    /// When the next try is due, counted from the beginning of the examination.
+    /// When the next attempt is due, counted from the beginning of the examination.
     fn next_try(&self) -> Option<Duration> {
         let in_time = TRY_EVERY.checked_mul(self.tries)?;
         let after = if in_time < LASTS {

@@ -14,8 +14,8 @@ pub(in crate::peer) struct Subject {
     /// The peer's cookie, if it has sent one.
     pub(super) cookie: Option<u64>,
     pub(super) stream: Option<StreamId>,
-    /// Round trip of the fastest answer. This answer shows the peer's clock
-    /// best.
+    /// Round-trip time of the fastest answer. This answer gives the best
+    /// estimate of the peer's clock.
     pub(super) rtt_ms: Option<u64>,
 }
 
@@ -59,7 +59,7 @@ impl Subject {
             || self.seen.turned_away.is_some_and(turned_away)
     }
 
-    /// Whether packets get through, and streams still may.
+    /// Whether packets get through, and the stream tests have no final result yet.
     pub(super) fn waits_for_streams(&self) -> bool {
         let packets = self.seen.back.contains(Way::Packet)
             || self

@@ -1,10 +1,10 @@
-//! Due: finds the items that are due, without a second index.
+//! Due: finds the items whose deadline has passed, without a second index.
 //!
-//! Each branch stores a time before which none of its items is due. A new item
-//! lowers this time on its path. If an item is removed or postponed, the time
-//! stays. So it may be too early, but never too late. A search visits only the
-//! branches whose time has come, and corrects their times. A separate ordered
-//! set of times would need another 45 bytes for each item.
+//! Each branch stores a lower bound for the due times of its items. A new item lowers the
+//! bounds on its path from the root. If an item is removed or postponed, the bounds do
+//! not change. So a bound may be too early, but never too late. A search visits only the
+//! branches whose bound has passed, and corrects their bounds. A separate ordered set of
+//! due times would need another 45 bytes for each item.
 
 use super::{Child, Key, NEVER, Node, Tree, child_of};
 

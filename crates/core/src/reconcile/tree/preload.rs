@@ -1,10 +1,10 @@
-//! Preload: fetches the memory for many searches at the same time.
+//! Preload: prefetches the memory for many tree searches at the same time.
 //!
-//! A search in a large tree waits for main memory about five times, one after the other.
-//! But a CPU can wait for many reads at once, if no read needs the result of another. So
-//! this module takes one step for all keys before it takes the next step. After that, the
-//! searches find their data in the cache. The method is group prefetching (Chen et al.,
-//! "Improving Hash Join Performance through Prefetching", ICDE 2004).
+//! A search in a large tree has about five cache misses, one after the other. But a CPU
+//! can wait for many reads at once, if no read needs the result of another. So this
+//! module descends one level for all keys before it descends to the next level. After
+//! that, the searches find their data in the cache. The method is group prefetching (Chen
+//! et al., "Improving Hash Join Performance through Prefetching", ICDE 2004).
 
 use std::hint::black_box;
 
@@ -12,12 +12,13 @@ use super::{Key, Node, Tree, child_of, guess, place_of};
 
 /// A tree with fewer items stays in the cache anyway.
 const ITEMS_MIN: usize = 4_096;
-/// Most searches end at most this many items from the most likely place.
+/// Most searches end at most this many items away from the estimated index.
 const NEAR: usize = 3;
 
 impl<V> Tree<V> {
-    /// Reads the memory that searches from these keys on will read. `read` gets the value
-    /// that each search finds first. It may read the memory to which the value points.
+    /// Prefetches the memory that range searches will read if they start at these keys.
+    /// `read` is called with the first value that each search finds. It can prefetch the
+    /// memory to which the value points.
     pub fn preload<T>(&self, keys: impl ExactSizeIterator<Item = Key>, read: impl Fn(&V) -> T) {
         if keys.len() < 2 || self.len() < ITEMS_MIN {
             return;
@@ -50,8 +51,8 @@ impl<V> Tree<V> {
     }
 }
 
-/// Reads the items around the most likely place of a key. No branch depends on what is
-/// read, so the CPU need not wait for it.
+/// Reads the items around the estimated index of a key. No conditional jump depends on
+/// the data, so the CPU does not have to wait for the reads.
 fn read_near<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) {
     let first = guess(items, &key_of, key).saturating_sub(NEAR);
     let last = items.len().saturating_sub(1);

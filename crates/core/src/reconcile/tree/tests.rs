@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::super::HIGHEST;
 use super::*;
 
-/// Makes keys in an order that differs from their order in the tree.
+/// Makes the key for `n`. The keys do not sort in the order of `n`.
 fn key(n: u64) -> Key {
     let mut key = [0; 24];
     key[..8].copy_from_slice(&n.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
@@ -43,8 +43,8 @@ proptest! {
         for (place, (n, dice)) in steps.iter().enumerate() {
             let grows = if (place < half) == fall { *dice < 2 } else { *dice < 8 };
             if *dice % 3 == 0 && model.contains_key(&key(*n)) {
-                // The new key is close to the old one, as for the next write of
-                // an entry, or far away.
+                // The new key is either close to the old key or far from it. A close key
+                // is typical when an entry is overwritten.
                 let mut to = if *dice < 5 { key(*n) } else { key(n + 1) };
                 to[23] = to[23].wrapping_add(*dice);
                 let old = model.remove(&key(*n));

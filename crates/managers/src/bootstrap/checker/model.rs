@@ -34,13 +34,13 @@ pub(super) enum Without {
 pub(super) struct Bounds {
     /// How many managers bootstrap a cluster.
     n: usize,
-    /// The number of managers at the start, and the highest number of ids.
+    /// The number of managers at the start, and the maximum number of ids.
     alive: usize,
     ids: usize,
-    /// The highest number of proposals.
+    /// The maximum number of proposals.
     proposals: usize,
-    /// The highest numbers of crashes that keep the data directory, and of crashes
-    /// that lose it.
+    /// The maximum number of crashes that keep the data directory, and the maximum
+    /// number of crashes that lose it.
     crashes: usize,
     losses: usize,
 }
@@ -418,7 +418,7 @@ impl State {
     }
 
     /// Whether a manager holds a proposal that can never have a majority again.
-    /// Only an operator can end this.
+    /// Only an operator can resolve this situation.
     pub(super) fn is_beyond_help(&self, bounds: Bounds) -> bool {
         self.alive().any(|(_, manager)| {
             let slot = manager.bootstrap.record.slot.as_ref();

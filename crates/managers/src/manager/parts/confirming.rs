@@ -1,5 +1,5 @@
-//! Confirming: how often a node asks about unconfirmed news of a leader, and how
-//! often it reports such news.
+//! Confirming: limits how often a node asks about unconfirmed leader news, and how
+//! often it logs such news.
 
 use std::time::Duration;
 
@@ -7,9 +7,10 @@ use dui_core::LeaderNews;
 
 use crate::ids::ClusterId;
 
-/// Time until this node asks again about the news that it uses.
+/// A node may already use leader news that is not confirmed. It asks about this
+/// news at most once in this interval.
 const AGAIN: Duration = Duration::from_secs(5);
-/// Time after which unconfirmed news is reported to people again.
+/// The shortest time between two warnings about unconfirmed news.
 const REPORT_AGAIN: Duration = Duration::from_secs(60);
 
 /// What this manager has asked other managers about.

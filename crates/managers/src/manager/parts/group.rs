@@ -12,7 +12,7 @@ use crate::join::Observed;
 use crate::status::RaftStatus;
 
 /// When the leader is dead, the voters campaign one after the other. This is the
-/// time between two of them.
+/// delay from one voter to the next.
 const CAMPAIGN_STEP: Duration = Duration::from_millis(80);
 
 /// What the manager knows about its part in a group.
@@ -25,22 +25,23 @@ pub(crate) struct GroupPart {
     pub(crate) written: Option<ClusterId>,
     /// The voters of a new group, until its first configuration is written.
     pub(crate) voters: Option<Vec<NodeId>>,
-    /// The state of the group that this manager handled last.
+    /// The last Raft status that this manager has handled.
     pub(crate) last_status: Option<RaftStatus>,
-    /// Groups that were only in memory and have stopped. The votes of this id in
-    /// them are lost, so this id never votes there again.
+    /// Groups that were only in memory and have stopped. This node has lost the record of
+    /// its votes in these groups. So it never votes in them again with the same id.
     pub(crate) unusable: BTreeSet<ClusterId>,
     /// No group is started before this time.
     pub(crate) not_before: Duration,
     /// The lower limit of the election timeout. It rises while there is no leader.
     pub(crate) floor: TimeoutFloor,
-    /// The id of the dead leader, and when this manager campaigns if that is known.
+    /// The id of the dead leader, and the time when this manager campaigns. The
+    /// time is `None` until it has been computed.
     pub(crate) lost: Option<(NodeId, Option<Duration>)>,
     /// Whether this manager campaigns when it has no contact with a leader.
     pub(crate) campaigns: Option<bool>,
     /// Whether this manager doubts the news that there is a leader.
     pub(crate) doubts: bool,
-    /// The reported problems of the log.
+    /// The problems of the Raft log that were already reported.
     pub(crate) trouble: Trouble,
 }
 
@@ -84,8 +85,8 @@ impl GroupPart {
         self.unusable.extend(self.runs);
     }
 
-    /// Handles that a member is gone. Returns whether this member led the group and
-    /// `me` votes in the group.
+    /// Called when a member is gone. Returns `true` if this member was the leader
+    /// and `me` is a voter.
     pub(crate) fn lost_leader(&mut self, id: NodeId, me: NodeId) -> bool {
         let led = self
             .last_status

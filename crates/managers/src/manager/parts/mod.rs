@@ -27,10 +27,10 @@ pub(super) struct Leaving {
     /// Whether this manager is leaving. If so, it accepts no vote, proposes nothing
     /// and does not campaign.
     pub(super) departing: bool,
-    /// Whether this manager was reset. If so, it is a new node from its next start
-    /// on.
+    /// Whether this manager was reset. If so, it becomes a new node at its next
+    /// start.
     pub(super) given_up: bool,
-    /// Whether this manager waits until another manager votes in its place.
+    /// Whether this manager is waiting for another manager to replace it as a voter.
     pub(super) prepares: bool,
 }
 

@@ -10,11 +10,11 @@ use crate::join::Observed;
 use crate::manager::{GroupFacts, NotDone};
 use crate::status::RaftStatus;
 
-/// How long a majority without a leader has time to elect one. It also has time for
-/// at least `ELECTION_TIMEOUTS` elections.
+/// The time that a majority without a leader gets to elect one. It is extended to
+/// `ELECTION_TIMEOUTS` election timeouts if these take longer.
 const ELECTION_MAX: Duration = Duration::from_secs(3);
 const ELECTION_TIMEOUTS: u32 = 4;
-/// The first request of an operator counts for this long.
+/// How long the time of an operator's first recovery request is remembered.
 const ASKED_MAX: Duration = Duration::from_secs(600);
 
 /// A majority of the voters that is alive, as far as this manager knows.
@@ -31,8 +31,8 @@ pub(crate) struct Quorum {
 }
 
 impl Quorum {
-    /// Finds a majority of the cluster `own` that is alive. `raft` is the group
-    /// that this manager runs.
+    /// Checks whether a majority of the voters of the cluster `own` is alive, and
+    /// returns this majority. `raft` is the group that this manager runs.
     pub(crate) fn find(
         own: Option<ClusterId>,
         raft: Option<&RaftStatus>,

@@ -15,8 +15,8 @@ pub(crate) struct Recovery {
     /// When an operator first asked for a recovery while a majority might elect a
     /// leader.
     pub(crate) wanted_at: Option<Duration>,
-    /// The last cluster whose earlier clusters this manager has asked for, and
-    /// when.
+    /// The last cluster that this manager has asked for its predecessors, and the
+    /// time of that request.
     pub(crate) origins_asked: Option<(ClusterId, Duration)>,
     /// The step whose result this manager waits for.
     pub(crate) step: Option<Step>,

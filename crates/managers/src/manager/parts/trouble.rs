@@ -1,13 +1,13 @@
-//! Trouble: logs each problem of the managers' log once.
+//! Trouble: reports problems of the managers' Raft log, and reports each problem only once.
 //!
-//! After a failure of the disk, the manager opens the log again every 10 s. If the
-//! disk stays full, the log fails again each time. The failures can differ: the log
-//! cannot be opened, or there is no space for a vote, or for the next record. Each
-//! problem is logged when it is new. The recovery is logged as well. The log has
-//! recovered when it has written something and has worked for 30 s.
+//! After a failure of the disk, the manager opens the Raft log again every 10 s. If the
+//! disk stays full, the Raft log fails again each time. The failures can differ: the log
+//! cannot be opened, or there is no space for a vote, or for the next record. Each problem
+//! is reported when it is new. The recovery is reported as well. The Raft log has recovered
+//! when it has written something and has worked for 30 s.
 //!
-//! A snapshot needs much more space than a record. If it cannot be saved, the group
-//! continues. So this is a separate problem.
+//! A snapshot needs much more space than a record. If a snapshot cannot be saved,
+//! the group keeps running. So this is reported as a separate problem.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,19 +15,19 @@ use std::time::Duration;
 use crate::election_timeout::Elections;
 use crate::status::StoreMetrics;
 
-/// Time until the group is started again after a failure of the disk or of the
+/// Time until the group is started again after a failure of the disk or of the Raft
 /// library.
 pub(crate) const RETRY: Duration = Duration::from_secs(10);
 /// A log counts as healthy after it has worked for this long.
 const WELL_AFTER: Duration = RETRY.saturating_mul(3);
-/// The number of different problems that are remembered. After more, all of them
-/// are logged again.
+/// How many different problems are remembered. If there are more, the list is
+/// cleared, and each problem is reported again.
 const REPORTED_MAX: usize = 16;
 /// A disk is reported as slow if its slowest syncs take longer than this.
 const SLOW_FSYNC: Duration = Duration::from_millis(10);
 const SLOW_AGAIN: Duration = Duration::from_secs(600);
 
-/// The problems that were logged since the log was last healthy.
+/// The problems that were reported since the Raft log was last healthy.
 #[derive(Debug, Default)]
 pub(crate) struct Trouble {
     reported: BTreeSet<String>,
@@ -42,7 +42,7 @@ pub(crate) struct Trouble {
 }
 
 impl Trouble {
-    /// Handles that a group has started.
+    /// Called when a group has started.
     pub(crate) fn begins(&mut self, now: Duration) {
         self.since = now;
     }
@@ -55,8 +55,8 @@ impl Trouble {
         self.reported.insert(what.into())
     }
 
-    /// Whether this reason was already logged during the current problem. Reasons
-    /// may alternate.
+    /// Whether this reason was already logged during the current problem. Several
+    /// reasons may alternate during one problem.
     pub(crate) fn repeats(&mut self, what: &str) -> bool {
         !self.reported.is_empty() && !self.is_new(what)
     }
@@ -68,7 +68,7 @@ impl Trouble {
         well && !std::mem::take(&mut self.reported).is_empty()
     }
 
-    /// Logs that the library has stopped. Most likely the disk has failed.
+    /// Logs that the Raft library has stopped. Most likely the disk has failed.
     pub(crate) fn report_stopped(&mut self, why: &str, store: &StoreMetrics) {
         let failed = store.failed.as_deref();
         // The library's message is different for each record. So compare the
@@ -85,7 +85,7 @@ impl Trouble {
         );
     }
 
-    /// Logs that no snapshot can be saved, or that this works again.
+    /// Logs that snapshots cannot be saved, or that they can be saved again.
     pub(crate) fn report_snapshot(&mut self, store: &StoreMetrics) {
         match &store.snapshot {
             Some(Err(reason)) if !self.unsaved_reported => tracing::warn!(
@@ -197,7 +197,7 @@ mod tests {
         assert!(!is_reported(Some(Ok(()))));
         assert!(is_reported(Some(Err("40 MiB are free".into()))));
         assert!(is_reported(Some(Err("39 MiB are free".into()))));
-        // The group was started again, and has not tried yet.
+        // The group was restarted, and has not tried to save a snapshot yet.
         assert!(is_reported(None));
         assert!(!is_reported(Some(Ok(()))));
     }

@@ -1,11 +1,11 @@
-//! Recover: creates a new cluster that continues one without a majority.
+//! Recover: creates a new cluster that continues an old cluster which has lost its majority.
 //!
 //! Managers cannot decide by themselves that other managers are lost. During a
-//! partition, both sides would do that. So an operator has to decide. There is one
-//! exception: a cluster on loopback that has its data only in memory. No partitions
-//! are possible there, and the data of a manager is lost for certain when its
-//! process ends. A single write to the manager's record moves the manager from the
-//! old cluster to the new one:
+//! partition, each side would decide that the other side is lost. So an operator
+//! has to decide. There is one exception: a cluster on loopback that has its data
+//! only in memory. No partitions are possible there, and the data of a manager is
+//! certainly lost when its process exits. A single write to the manager's record
+//! moves the manager from the old cluster to the new one:
 //!
 //! ```text
 //!   the old group stops        it no longer votes or appends records
@@ -124,9 +124,9 @@ impl Manager {
         Ok(())
     }
 
-    /// Continues this cluster alone. The cluster was only in memory, and most of
-    /// its voters have ended. So there is no newer data, and no leader can ever be
-    /// elected.
+    /// Continues this cluster with this manager alone. The cluster was only in
+    /// memory, and most of its voters have exited. So there is no newer data, and
+    /// no leader can ever be elected.
     pub(super) fn continue_alone(&mut self) {
         if let Some(group) = &self.facts.group
             && group.state.decision() == Some(Decision::Created)
@@ -161,8 +161,8 @@ impl Manager {
     }
 
     /// Creates a new cluster from this data or backup, unless the old cluster still
-    /// works. A leader that members remember may have lost its majority. So this
-    /// manager asks the leaders.
+    /// works. The members may remember a leader that has lost its majority since
+    /// then. So this manager asks the known leaders directly.
     fn ask_for_majority(&mut self, by: By, source: Source) -> Result<(), NotDone> {
         let own = self.bootstrap.record().member;
         let raft = self.facts.group.as_ref().map(|group| &group.raft);
@@ -171,8 +171,8 @@ impl Manager {
             return self.recover_from(by, source);
         };
         if raft.is_none() {
-            // Other managers answer only managers of their own group. So the news
-            // has to be enough.
+            // The leaders answer only managers of their own group, and this manager
+            // runs no group. So it has to rely on the news.
             let led = !quorum.leaders.is_empty();
             return self.judge(by, &quorum, led, source);
         }
@@ -300,8 +300,8 @@ impl Manager {
         }
     }
 
-    /// Reports why the new group cannot start. The old group has already stopped,
-    /// so it is started again, if its data is on disk.
+    /// Reports why the new group cannot start. The old group has already stopped.
+    /// If its data is on disk, the old group is started again.
     fn return_to_old_group(&mut self, by: By, refused: NotDone) {
         self.fail(by, refused);
         let member = self.bootstrap.record().member;
@@ -311,7 +311,7 @@ impl Manager {
         self.resume();
     }
 
-    /// Moves away the data of groups to which this manager no longer belongs. The
+    /// Moves aside the data of groups to which this manager no longer belongs. The
     /// data is kept, but never used again.
     pub(super) fn put_lost_groups_aside(&mut self) {
         let record = self.bootstrap.record();
@@ -395,7 +395,7 @@ impl Manager {
     }
 }
 
-/// The error text for a new cluster that would need too high a revision.
+/// The error message for a new cluster whose first revision would exceed the limit.
 fn no_room(own: u64, known: u64) -> String {
     let (which, remedy) = if known > own {
         (

@@ -1,5 +1,5 @@
-//! Origins: a manager gives up its cluster or its proposal. The reason is a command
-//! of an operator, or another cluster that continues the manager's own.
+//! Origins: a manager gives up its cluster or its proposal. This happens at an operator's
+//! command, or when the manager's cluster is the origin (predecessor) of a newer cluster.
 
 use crate::bootstrap::Proposal;
 use crate::ids::ClusterId;
@@ -105,7 +105,7 @@ impl Manager {
     // --- another cluster ---
 
     /// Asks whether the other cluster continues this manager's cluster. This
-    /// manager may have missed that.
+    /// manager may have missed the recovery.
     pub(in crate::manager) fn ask_origins(&mut self, other: ClusterId) {
         let now = self.now.mono;
         let asked = self.recovery.origins_asked;

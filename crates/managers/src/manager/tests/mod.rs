@@ -7,15 +7,15 @@ mod town;
 use crate::bugs::Bug;
 use town::{End, Mistake, Town};
 
-/// The seeds of the simulated clusters: 150 for each test, which takes seconds. The
-/// environment variable DUI_TOWN_LIVES sets another number.
+/// The seeds of the simulated clusters. Each test uses 150 seeds, which takes
+/// seconds. The environment variable DUI_TOWN_LIVES sets a different count.
 fn seeds() -> std::ops::Range<u64> {
     let lives = std::env::var("DUI_TOWN_LIVES");
     0..lives.map_or(150, |lives| lives.parse().unwrap())
 }
 
 /// Runs a simulated cluster from each seed, and checks how it ends. Some clusters
-/// may need an operator in the end, but none on loopback.
+/// may need an operator in the end. This never happens on loopback.
 fn live(town: fn(u64, Option<Mistake>) -> Town) {
     let ends: Vec<End> = seeds()
         .map(|seed| town(seed, None).live().unwrap())
@@ -65,7 +65,7 @@ fn the_town_finds_each_rule_that_is_taken_out() {
         (unlike, Mistake::HidesItsKind, "have bootstrapped together"),
         (unlike, Mistake::NeverWaitsLonger, "does not come to rest"),
     ] {
-        // The rarest mistake has an effect in only one of some hundred runs.
+        // The rarest mistake has an effect only once in several hundred runs.
         let lives = (0..2_000).map(|seed| town(seed, Some(mistake)).live());
         let mut wrongs = lives.filter_map(Result::err);
         let found = wrongs.any(|wrong| wrong.contains(what));

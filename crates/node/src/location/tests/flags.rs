@@ -1,4 +1,4 @@
-//! Flags: tests of which addresses `--bind` and `--advertise` mean.
+//! Flags: tests how the values of `--bind` and `--advertise` resolve to addresses.
 
 use super::*;
 
@@ -65,8 +65,8 @@ fn a_name_to_advertise_is_ours_or_the_one_that_is_translated_to_ours() {
     let named = |to: &[&str]| auto().resolves("db-1.example", to);
     named(&["192.168.1.2", "10.9.9.9"]).settles("192.168.1.2", "192.168.1.2", "--advertise");
     named(&["203.0.113.9"]).settles("10.0.0.7", "203.0.113.9", "--advertise");
-    // On Debian, `/etc/hosts` has both kinds of addresses for the machine's own
-    // name.
+    // On Debian, `/etc/hosts` has both a loopback address and a network address for the
+    // machine's own name.
     named(&["127.0.1.1", "192.168.1.2"]).settles("192.168.1.2", "192.168.1.2", "--advertise");
 }
 

@@ -39,8 +39,8 @@ impl Runner {
             None => Group::start(cluster, me, self.place(cluster), past, wire, floor).await,
         };
         let group = group.map_err(|error| error.to_string())?;
-        // This group may vote from now on. Until here another start may need the old state:
-        // perhaps there is no data directory yet.
+        // This group may vote from now on. The old state was kept until here, because
+        // another start attempt might need it: the data directory might not exist yet.
         self.groups.stopped = None;
         self.run_group(group).await
     }
@@ -62,8 +62,8 @@ impl Runner {
         Some(Done::Started(cluster, started))
     }
 
-    /// Runs the group when it has read its state. Other managers can reach the group at once,
-    /// because they may need its vote before that.
+    /// Waits until the group has loaded its state, and then runs the group. Other managers
+    /// can reach the group at once, because they may need its vote while it loads.
     async fn run_group(&mut self, group: Group) -> Result<(), String> {
         *lock(&self.managers.group) = Some(group.clone());
         let following = follow_news(&self.managers.replica, &self.core, &self.history);

@@ -34,9 +34,8 @@ impl Runner {
         });
     }
 
-    /// Whether one of these leaders still has a majority. If a leader does not
-    /// answer, it may have one, so this returns `true`. Then an operator can use
-    /// `--force`.
+    /// Whether one of these leaders still has a majority. A leader that does not answer may
+    /// still have a majority, so this returns `true`. Then an operator can use `--force`.
     pub(super) async fn has_majority(&self, leaders: Vec<NodeId>) -> bool {
         let Some(group) = self.groups.group() else {
             return true;
@@ -110,10 +109,10 @@ async fn call(calls: &RpcClient, to: NodeId, call: &Request) -> Option<Response>
     bytes.ok().and_then(|bytes| Response::decode(&bytes).ok())
 }
 
-/// Asks these managers, and returns the first answer that confirms the claim. A
-/// manager of an older version refuses the question. If the claim names it as the
-/// leader, it is asked for a backup instead. It sends a backup only after a
-/// majority has confirmed that it leads.
+/// Asks these managers, and returns the first answer that confirms the claim. A manager of
+/// an older version refuses the request. If that manager is the leader according to the
+/// claim, it is asked for a backup instead. A manager sends a backup only after a majority
+/// has confirmed its leadership.
 async fn confirm(
     calls: &RpcClient,
     asked: &[NodeId],

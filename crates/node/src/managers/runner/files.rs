@@ -111,7 +111,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Marks the data directory, so that this is a new node after its next start.
+    /// Marks the data directory, so that the node gets a new id at its next start.
     pub(super) async fn mark_reset(&self) -> Result<(), String> {
         let Some(store) = self.store.clone() else {
             return Ok(());

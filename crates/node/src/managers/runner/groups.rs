@@ -1,5 +1,4 @@
-//! Groups: the Raft group that this manager runs, and the data of the group before
-//! it.
+//! Groups: the Raft group that this manager runs, and the data of the previous group.
 
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::GroupFacts;
@@ -11,7 +10,7 @@ use dui_raft::state_machine::Agreed;
 use dui_raft::store::Opened;
 use tokio::sync::{oneshot, watch};
 
-/// The Raft group that this manager runs, and the data of the group before it.
+/// The Raft group that this manager runs, and the data of the previous group.
 #[derive(Default)]
 pub(super) struct Groups {
     pub(super) running: Option<Running>,
@@ -22,8 +21,9 @@ pub(super) struct Groups {
     pub(super) stopped: Option<(ClusterId, StoppedGroup)>,
     /// A group without a data directory. It was created, but has not started yet.
     pub(super) created: Option<(ClusterId, Opened)>,
-    /// The state in a backup, until its new group is created or the manager refuses it.
-    /// If this is the last copy, it takes time to free the entries.
+    /// The state from a backup. It is kept until the new group is created, or until the
+    /// manager refuses the backup. If this is the last copy, freeing its entries takes
+    /// time.
     pub(super) restoring: Option<State>,
     /// Tells the task of a leaving leader that another manager votes in its place.
     pub(super) prepared: Option<oneshot::Sender<()>>,
@@ -34,7 +34,7 @@ pub(super) struct Running {
     pub(super) group: Group,
     watch: StatusWatch,
     agreed: watch::Receiver<Agreed>,
-    /// Whether the library has stopped, and so reports no more changes.
+    /// Whether the Raft library has stopped, and so reports no more changes.
     ended: bool,
 }
 
@@ -80,8 +80,8 @@ impl Groups {
         })
     }
 
-    /// Waits for the next change. Returns `true` if the group has agreed on
-    /// something, and `false` if its state has changed.
+    /// Waits for the next change. Returns `true` if the group has agreed on something, and
+    /// `false` if its Raft status has changed.
     pub(super) async fn changed(&mut self) -> bool {
         let running = self.running.as_mut();
         let Some(running) = running.filter(|running| !running.ended) else {

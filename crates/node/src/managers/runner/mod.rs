@@ -55,7 +55,7 @@ pub(crate) struct Runner {
     open: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: Ticket,
     began: Instant,
-    /// When to check the next time that the files of the group exist.
+    /// The time of the next check that the files of the group exist.
     files_at: Instant,
 }
 
@@ -79,8 +79,8 @@ impl Runner {
         (managers, messages): (Arc<ManagersState>, mpsc::Receiver<Message>),
         history: Arc<History>,
     ) -> Self {
-        // Show other processes of this host that this manager belongs to a cluster,
-        // even if the cluster was created in another way.
+        // Show other processes of this host that this manager belongs to a cluster, even if
+        // the cluster was created without the loopback lock.
         let is_member = setup.manager && setup.loopback;
         let manager = Manager::new(setup.clone(), written);
         let wanted: fn(&NodeEvent) -> bool = if setup.manager {
@@ -109,7 +109,8 @@ impl Runner {
         }
     }
 
-    /// Starts the runner's task. As with the driver, this crate compiles it.
+    /// Starts the runner's task. This function is not async, so that this crate compiles
+    /// the task. See `Driver::spawn`.
     #[inline(never)]
     pub(crate) fn spawn(self: Box<Self>) -> JoinHandle<()> {
         tokio::spawn(self.run())
@@ -367,7 +368,7 @@ impl Runner {
 
     fn reply(&mut self, ticket: Ticket, reply: Reply) {
         if let Some(refused) = self.groups.restoring.take() {
-            // Other tasks need not wait until the entries are free.
+            // Free the entries on another thread, so that other tasks need not wait.
             spawn_blocking(move || drop(refused));
         }
         if let Some(open) = self.open.remove(&ticket) {

@@ -1,4 +1,4 @@
-//! Snapshots that are sent in parts, over a transport that loses some.
+//! Tests that send snapshots in parts, over a transport that loses some parts.
 
 #![allow(clippy::unwrap_used)]
 
@@ -41,15 +41,15 @@ fn whole(parts: [&[u8]; 2]) -> Result<Option<Vec<Vec<u8>>>, &'static str> {
     Ok(Some(parts.map(<[u8]>::to_vec).into()))
 }
 
-/// A manager that takes snapshots.
+/// A manager that receives snapshots.
 #[derive(Default)]
 struct Follower {
     parts: Parts,
-    /// Whether it behaves as the previous version, which knows no parts.
+    /// Whether it behaves like the previous version, which does not support parts.
     old: bool,
     /// Whether its disk has no space.
     full: bool,
-    /// The number of the call that is lost, from 1.
+    /// Which call is lost. The first call is number 1.
     lost: usize,
     calls: AtomicUsize,
     /// How long each call may take.
@@ -133,7 +133,8 @@ async fn a_large_snapshot_arrives_in_small_requests() {
     assert!(bo.parts.arriving().is_empty());
 }
 
-/// If the leader gave up before that, it would send a newer state, again and again.
+/// If the leader gave up before the snapshot is saved, it would send a newer state,
+/// again and again.
 #[tokio::test]
 async fn a_leader_waits_longer_until_a_large_snapshot_is_saved() {
     let bo = Arc::new(Follower::default());
@@ -145,8 +146,8 @@ async fn a_leader_waits_longer_until_a_large_snapshot_is_saved() {
     assert_eq!(*last, PART_MAX + four_syncs);
 }
 
-/// Otherwise, the library would send it again after half a second, as long as the disk is
-/// full.
+/// Without the pause, the library would send the snapshot every half second while
+/// the disk is full.
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_that_could_not_be_saved_is_sent_again_after_a_pause() {
     let bo = Arc::new(Follower {
@@ -158,7 +159,7 @@ async fn a_snapshot_that_could_not_be_saved_is_sent_again_after_a_pause() {
     assert!(began.elapsed() >= Duration::from_secs(5));
 }
 
-/// A manager of the version before knows nothing else.
+/// A manager of the previous version understands only this kind of request.
 #[tokio::test]
 async fn a_snapshot_that_fits_into_one_request_is_sent_as_ever() {
     let bo = Arc::new(Follower::default());

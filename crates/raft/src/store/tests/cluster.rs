@@ -27,9 +27,9 @@ pub(super) const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 pub(super) struct Cluster {
     groups: Arc<Mutex<BTreeMap<NodeId, Group>>>,
     disks: Arc<Mutex<BTreeMap<NodeId, Memory>>>,
-    /// These managers and the others cannot reach each other.
+    /// These managers are cut off from all other managers.
     cut: Arc<Mutex<BTreeSet<NodeId>>>,
-    /// This manager is cut off once others know that the voters change.
+    /// This manager cannot reach another manager once that manager knows of a change of the voters.
     cut_once_changing: Arc<Mutex<Option<NodeId>>>,
     /// How long a request takes, unless it is a heartbeat or a vote.
     log_call_takes: Arc<Mutex<Duration>>,
@@ -61,8 +61,8 @@ impl Transport for TestTransport {
             };
             Some(group?.answer(from, call).await.encode())
         };
-        // As with a real connection, a request is carried out even if its
-        // caller has gone.
+        // As with a real connection, a request is carried out even if its caller no
+        // longer waits.
         let answering = tokio::spawn(answering);
         Box::pin(async move {
             let answered = tokio::time::timeout(limit, answering).await;
@@ -81,7 +81,7 @@ impl Cluster {
         }
     }
 
-    /// Starts managers with a leader and a created cluster.
+    /// Starts the managers, waits for a leader, and creates the cluster.
     pub(super) async fn led() -> (Self, NodeId) {
         let cluster = Self::new();
         for id in ALL {

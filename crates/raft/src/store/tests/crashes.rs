@@ -1,5 +1,5 @@
-//! A disk that crashes, or whose syncs fail: every acknowledged change
-//! survives.
+//! Tests that every acknowledged change survives if the disk crashes or its syncs
+//! fail.
 
 use dui_disk::HEADER_BYTES;
 use dui_disk::memory::{Memory, dice};
@@ -49,8 +49,8 @@ fn what_was_acknowledged_survives_a_crash_at_every_call_to_the_disk() {
                 let first = contents(&mut log).await;
                 assert!(possible.contains(&first), "{reported}: {first:?}");
 
-                // Data that was read once stays, though nothing was written
-                // since.
+                // Data that was read once survives another crash, even if nothing
+                // was written in between.
                 let disk = disk.after_crash(&mut dice);
                 let mut log = open(&disk)
                     .unwrap_or_else(|e| panic!("{reported}: {e}"))
@@ -121,8 +121,8 @@ fn data_that_only_the_cache_has_after_a_failed_sync_is_written_anew_before_it_is
         log.save_committed(None).await.unwrap_err();
         assert_eq!(log.metrics().failed.as_deref(), Some(reported));
 
-        // The cache shows the second vote, and a caller that reads it relies on
-        // it.
+        // The page cache has the second vote, and a caller that reads this vote
+        // relies on it.
         let mut log = open(&disk).unwrap().log;
         assert_eq!(log.read_vote().await.unwrap(), Some(vote(2)));
         let disk = disk.after_crash(|_| 0);
@@ -177,8 +177,8 @@ fn a_snapshot_is_the_one_before_or_the_new_one_whenever_the_disk_crashes() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// In memory and after each restart a store holds the same as a naive
-    /// model, whatever the steps.
+    /// For any sequence of steps, a store has the same contents as a naive model.
+    /// This holds while the store runs, and after each restart.
     #[test]
     fn a_store_holds_the_same_as_a_naive_model(seasons in prop::collection::vec((prop::collection::vec(steps(), 0..12), any::<bool>()), 1..6)) {
         let mut disk = Memory::default();
@@ -193,8 +193,8 @@ proptest! {
                     model = model.after(&step);
                     prop_assert_eq!(&contents(&mut log).await, &model);
                 }
-                // A purge does not wait for the disk; this call does, for all
-                // earlier changes.
+                // A purge does not wait for the disk. This call waits until all
+                // earlier changes are durable.
                 append(&mut log, vec![]).await.unwrap().await.unwrap().unwrap();
                 if close {
                     log.close();

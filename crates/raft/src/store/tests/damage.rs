@@ -1,4 +1,4 @@
-//! A disk that rots: damage is reported, and damaged data is never served.
+//! Tests that corrupted files are reported, and that damaged data is never served.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use super::{
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// A flipped bit is reported at any place, with one exception. In the last frame, it
-    /// can look like a crash. After a clean close, that frame has nothing that could be
-    /// lost.
+    /// A flipped bit is reported at any position, with one exception: in the last
+    /// frame, it can look like a crash. After a clean close, the last frame has no
+    /// data that could be lost.
     #[test]
     fn a_flipped_bit_is_reported_and_never_served(at in any::<prop::sample::Index>(), bit in 0..8_u8) {
         let (disk, history) = closed();
@@ -38,8 +38,8 @@ proptest! {
         }
     }
 
-    /// The same after a crash. Then the last frame can have changes. Here it has one
-    /// step, which can be lost.
+    /// The same test after a crash. Then the last frame can contain changes. Here
+    /// it contains one step, which can be lost.
     #[test]
     fn a_bit_that_flips_behind_a_crash_costs_the_last_frame_at_most(at in any::<prop::sample::Index>(), bit in 0..8_u8) {
         let disk = Memory::default();

@@ -1,5 +1,5 @@
-//! The files of a log and its snapshot: when they are made and removed, and how those of
-//! version 1 are read.
+//! Tests for the files of a log and its snapshot: when they are created and
+//! removed, and how files of version 1 are read.
 
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -124,7 +124,7 @@ fn a_log_without_one_of_its_files_is_not_taken_for_a_whole_one() {
     let disk = in_several_files();
     let files = disk.names();
     disk.remove(&files[1]).unwrap();
-    // It begins behind the gap, and there is no snapshot that has the rest.
+    // The log now begins after the gap, and no snapshot has the earlier entries.
     let opened = open(&disk).unwrap();
     let started = StateMachine::open(&opened.log, opened.snapshots);
     let refused = started.map(drop).unwrap_err().to_string();
@@ -226,7 +226,7 @@ fn a_snapshot_in_pieces_of_any_size_is_read_as_it_was_saved() {
     }
 }
 
-/// A disk may need longer for a large one than a supervisor waits.
+/// Saving a large snapshot may take longer than a process supervisor waits for a shutdown.
 #[test]
 fn a_store_that_closes_does_not_wait_until_a_snapshot_is_saved() {
     let disk = Memory::default();
@@ -234,7 +234,7 @@ fn a_store_that_closes_does_not_wait_until_a_snapshot_is_saved() {
     let (sender, begun) = mpsc::channel();
     let saving = thread::spawn({
         let snapshots = snapshots.clone();
-        // It would take ten seconds.
+        // Saving all these pieces would take ten seconds.
         let pieces = (0..10_000).map(move |_| {
             sender.send(()).unwrap();
             thread::sleep(Duration::from_millis(1));

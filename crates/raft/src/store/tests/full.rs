@@ -1,5 +1,5 @@
-//! A disk that is full, and a process that can open no more files: the store
-//! keeps everything that it acknowledged.
+//! Tests that the store keeps everything that it has acknowledged if the disk is
+//! full, or if the process runs out of file descriptors.
 
 use std::time::Duration;
 use std::{io, thread};
@@ -27,7 +27,7 @@ fn a_store_on_a_full_disk_keeps_acknowledged_changes_and_no_refused_ones() {
         assert!(error.to_string().ends_with("free some space"), "{error}");
         assert!(model.entries.len() > 10, "{}", model.entries.len());
         assert!(disk.used() < 20_000, "what was refused was cut off");
-        // More room does not revive the store: the group has to start again.
+        // The store stays failed even when there is space again. The group has to restart.
         disk.room(None);
         let error = log.save_vote(&vote(1)).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
@@ -45,7 +45,7 @@ fn if_the_disk_has_no_room_for_a_new_file_the_old_one_grows() {
     block_on(async {
         let mut log = open_with(&disk, 2_000).unwrap().log;
         log.save_vote(&vote(1)).await.unwrap();
-        // There is room ahead of the data, but none for another file.
+        // The current file has preallocated space, but there is no space for another file.
         disk.room(Some(disk.used()));
         let mut model = Model::default().after(&Step::Vote(1));
         for _ in 0..20 {
@@ -85,7 +85,7 @@ fn a_log_that_cannot_be_opened_on_a_full_disk_stays_as_it_is() {
 
 #[test]
 fn a_process_that_can_open_no_more_files_goes_on_with_the_log_that_it_has_open() {
-    // The second file is needed to make the new name durable.
+    // A second file descriptor is needed to make the new file name durable.
     for left in 0..2 {
         let disk = Memory::default();
         block_on(async {

@@ -1,5 +1,5 @@
-//! Half changed: the leader is lost between the two records of a change of the voters. The
-//! next leader finishes the change.
+//! Half changed: tests a change of the voters whose leader is lost between the two
+//! records of the change. The next leader finishes the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Many records, and large ones: each request stays small, and the log as well.
+//! Tests that the requests and the log stay small if there are many records or large records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -62,8 +62,8 @@ async fn a_log_of_many_bytes_is_replaced_by_a_snapshot_which_a_new_manager_gets_
     write(&leader, 20, 1_000_000).await;
     let has_snapshot = || disk.names().contains(&"snapshot".into()).then_some(());
     until("a snapshot after few records", has_snapshot).await;
-    // Until the log no longer begins with the first record, the new manager
-    // would get records.
+    // As long as the log still has its first record, the new manager would get
+    // records instead of a snapshot.
     write(&leader, 20, 1_000_000).await;
 
     cluster.add(NEW).await;

@@ -1,8 +1,8 @@
 //! Tests of a group's store, compared with a naive model.
 //!
-//! This file has the steps of these tests, the library's own tests for any
-//! store, and the tests of writing. Each kind of disk failure has a file of its
-//! own.
+//! This file has the steps that the tests use, the Raft library's own test suite
+//! for stores, and the tests of writing. Each kind of disk failure has its own
+//! file.
 
 #![allow(clippy::unwrap_used)]
 
@@ -48,11 +48,11 @@ const FILE_BYTES_MIN: u64 = 6_000;
 #[derive(Clone, Debug)]
 enum Step {
     Vote(u64),
-    /// This many entries of about this many bytes.
+    /// Appends this many entries, each of about this many bytes.
     Append(usize, usize),
-    /// This many entries from the end.
+    /// Removes this many entries from the end.
     Truncate(u64),
-    /// This many entries from the beginning.
+    /// Removes this many entries from the beginning.
     Purge(u64),
 }
 
@@ -207,7 +207,7 @@ async fn append(
     Ok(is_done)
 }
 
-/// Takes the step. `true` if it is acknowledged as durable.
+/// Runs the step. Returns `true` if the store has acknowledged the step as durable.
 async fn take(log: &mut LogStore, model: &Model, step: &Step) -> io::Result<bool> {
     match *step {
         Step::Vote(term) => log.save_vote(&vote(term)).await?,
@@ -329,7 +329,7 @@ fn a_directory_is_created_for_its_owner_alone_and_opened_again() {
         let mut opened = super::open(Directory::new(&dir)).unwrap();
         let history = live(&mut opened.log, &story()).await;
         opened.snapshots.save(1, [b"state".to_vec()]).unwrap();
-        // Dropped, not closed.
+        // Drop the store without calling `close`.
         drop(opened);
         let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
         assert_eq!(mode(&dir), 0o700);
@@ -355,7 +355,7 @@ fn changes_that_arrive_during_a_sync_are_synced_together() {
         for index in 1..100 {
             waiting.push(append(&mut log, vec![entry(1, index, 9)]).await.unwrap());
         }
-        // Visible at once, acknowledged when synced.
+        // The entries are visible at once, but are acknowledged only after the sync.
         assert_eq!(log.try_get_log_entries(40..).await.unwrap().len(), 60);
         assert_eq!(log.metrics().records_appended, 0);
         disk.release_syncs();

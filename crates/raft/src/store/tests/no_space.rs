@@ -1,5 +1,5 @@
-//! A disk without space for a snapshot: the manager continues with its log, and saves the
-//! snapshot later.
+//! Tests with a disk that has no space for a snapshot. The manager continues with
+//! its log, and saves the snapshot later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -80,7 +80,7 @@ async fn a_manager_without_space_for_a_received_snapshot_goes_on_and_gets_it_lat
         write(&leader, 1, 1_000_000).await;
     }
     // The new manager gets a snapshot only if the leader no longer has the first records.
-    // Their file got a longer name when the next file began.
+    // The file with these records got a suffix when the next file began.
     let purged = || {
         let names = ALL.map(|id| cluster.disk(id).names()).concat();
         let is_first = |name: &String| name.starts_with("log-0000000001");
@@ -150,7 +150,8 @@ fn a_large_snapshot_leaves_the_last_space_to_the_log() {
     snapshots.save(1, [vec![7; MIB]]).unwrap();
 }
 
-/// A crash has left this file. The next start removes it before it needs any space.
+/// A crash has left the temporary file of a snapshot. At the next start, the store
+/// removes this file before it needs any space.
 #[test]
 fn a_large_unfinished_snapshot_on_a_full_disk_does_not_prevent_a_start() {
     let (disk, history) = closed();

@@ -1,4 +1,4 @@
-//! Removed: a leader has removed itself, and has not stopped leading yet.
+//! Removed: tests a leader that has removed itself from the voters, but still leads.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
-//! Managers are killed or cut off between a record and its acknowledgement. No
-//! read is old, no acknowledged record is dropped, and an unknown outcome is
-//! reported as unknown.
+//! Tests in which managers are killed or cut off before a record is acknowledged.
+//! No read may be stale, no acknowledged record may be lost, and an unknown outcome
+//! must be reported as unknown.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ async fn a_leader_that_restarts_before_an_election_confirms_no_old_read() {
     for group in cluster.groups() {
         group.set_campaigning(false);
     }
-    // Heartbeats confirm a read, and they wait for no record.
+    // Heartbeats confirm a read, and they do not wait for records.
     cluster.slow_log_calls(Duration::from_millis(20));
     for number in 0..3 {
         let group = cluster.group(leader).unwrap();
@@ -58,7 +58,7 @@ async fn a_record_whose_leader_is_cut_off_has_an_outcome_that_is_unknown() {
         let group = group.clone();
         async move { group.write(record(1)).await }
     });
-    // The record is in its log, and in no other.
+    // The record is only in the log of the old leader.
     let last = || group.watch_status().status();
     until("the record", || {
         (last().last > last().committed).then_some(())
@@ -85,7 +85,7 @@ async fn a_record_whose_leader_is_cut_off_has_an_outcome_that_is_unknown() {
         matches!(written, Err(GroupError::Unknown(_))),
         "{written:?}"
     );
-    // If certainly nothing was written, the error says so.
+    // If it is certain that nothing was written, the error says so.
     let refused = group.write(record(2)).await;
     assert!(
         matches!(refused, Err(GroupError::NotLeader(_))),

@@ -1,4 +1,4 @@
-//! Disks that are slow: the voters wait for them, and a leader is elected.
+//! Tests with slow disks. The voters wait for the disks, and a leader is elected.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use dui_managers::status::RaftStatus;
 use super::cluster::{ALL, Cluster, each, until};
 use crate::group::{Group, Lane, ResponseFuture, Transport, Unreached};
 
-/// Longer than an election waits for a vote on fast disks.
+/// This is longer than the election timeout for fast disks.
 const SLOW: Duration = Duration::from_millis(700);
 
 fn is_outpaced(group: &Group) -> bool {
@@ -41,7 +41,7 @@ async fn a_dead_leader_is_replaced_although_a_vote_takes_longer_than_the_shortes
     let outpaced = || cluster.groups().iter().all(is_outpaced).then_some(());
     until("a sync that was measured", outpaced).await;
 
-    // As the managers do: the groups are restarted, and wait for the disk.
+    // Restart the groups, as real managers do. The new timeouts then allow for the slow disks.
     each(&rest, |id| {
         let cluster = cluster.clone();
         async move {
@@ -67,14 +67,14 @@ async fn a_dead_leader_is_replaced_although_a_vote_takes_longer_than_the_shortes
     }
 }
 
-/// As the managers do while a majority is alive without a leader: each restarts
-/// its group when its floor has risen.
+/// Does what a real manager does while a majority is alive but has no leader:
+/// restarts the group whenever the timeout floor has risen.
 async fn elect(cluster: Cluster, id: NodeId) {
     let (mut floor, began) = (TimeoutFloor::default(), Instant::now());
     loop {
         let group = cluster.group(id).unwrap();
         let leader = group.watch_status().status().leader;
-        // The dead leader still shows until a manager campaigns.
+        // The status still shows the dead leader until a manager campaigns.
         if leader.is_some_and(|leader| cluster.group(leader).is_some()) {
             return;
         }

@@ -8,9 +8,9 @@ use openraft::storage::RaftLogStorage;
 use super::super::{StoreError, is_in, open, open_again, open_written};
 use super::{block_on, contents, live, load, story, vote};
 
-/// A write that cannot be found again is not acknowledged. The store continues
-/// from memory with all acknowledged changes: a manager with an empty log would
-/// vote twice.
+/// A write to a file that is no longer in place is not acknowledged. The store
+/// continues from memory with all acknowledged changes, because a manager with an
+/// empty log could vote twice.
 #[test]
 fn a_store_whose_files_are_removed_acknowledges_nothing_and_forgets_nothing() {
     type Take = fn(&Path);
@@ -42,15 +42,16 @@ fn a_store_whose_files_are_removed_acknowledges_nothing_and_forgets_nothing() {
                 refused.to_string().contains("found again"),
                 "{how}: {refused}"
             );
-            // The store does not create the data directory: it may be an
-            // unmounted disk.
+            // The store does not create the data directory, because the directory
+            // may be on an unmounted disk.
             let elsewhere = Directory::new(parent.path().join("none/of/it"));
             open_again(elsewhere, &opened.log, || [b"state".to_vec()]).unwrap_err();
 
             let place = Directory::new(&dir);
             let mut again = open_again(place, &opened.log, || [b"state".to_vec()]).unwrap();
             let mut expected = history.now().clone();
-            // The manager was asked to vote, and has answered no other manager.
+            // The store keeps the failed vote, although the manager never reported
+            // it to another manager.
             expected.vote = Some(vote(99));
             assert_eq!(contents(&mut again.log).await, expected, "{how}");
             again.log.save_vote(&vote(100)).await.unwrap();
@@ -76,7 +77,7 @@ fn a_log_that_must_exist_is_never_created_again() {
     }
     drop(open(Directory::new(&dir)).unwrap());
     assert!(is_in(&dir).unwrap());
-    // A disk that does not answer has not lost the log.
+    // An I/O error does not mean that the log is lost.
     let round = parent.path().join("round");
     std::os::unix::fs::symlink(&round, &round).unwrap();
     is_in(&round).unwrap_err();

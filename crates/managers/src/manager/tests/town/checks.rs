@@ -12,8 +12,8 @@ use crate::bootstrap::Decision;
 use crate::ids::ClusterId;
 
 impl Town {
-    /// Checks that no manager votes in two clusters. The second cluster may
-    /// continue the first one: then the first one can decide nothing any more.
+    /// Checks that there are not two clusters with running voters. A cluster does not count
+    /// if another cluster continues it and it can no longer decide anything.
     pub(super) fn check_that_there_is_one(&mut self) {
         let over = |cluster: &ClusterId| {
             let voters = &self.groups[cluster].voters;
@@ -49,8 +49,8 @@ impl Town {
         let group = &self.groups[&cluster];
         let alive = group.voters.iter().filter(|id| self.nodes.contains_key(id));
         let lost = alive.count() <= group.voters.len() / 2;
-        // A manager may believe that it still votes. The nodes that knew better may
-        // be lost.
+        // A manager may believe that it is still a voter. All nodes that knew of
+        // its removal may be lost.
         let votes = |(id, node): (&NodeId, &Node)| {
             let news = node.manager.join.own_news();
             let news = news.filter(|news| news.cluster_id == cluster.0);

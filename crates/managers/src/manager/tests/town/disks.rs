@@ -1,5 +1,5 @@
-//! Disks: the disks of the simulated managers. Some have no disk, and some have a
-//! slow one.
+//! Disks: the disks of the simulated managers. Some managers have no disk, and some
+//! have a slow disk.
 //!
 //! The id of a manager decides which disk it has. So a manager that comes back has
 //! the same disk.
@@ -48,8 +48,8 @@ impl Town {
         voters.iter().filter(follows).count() > voters.len() / 2
     }
 
-    /// An operator reads that managers with a disk and managers without one do not
-    /// bootstrap together. The operator then gives each of them a disk.
+    /// Simulates an operator who reads the message that managers with a disk and managers
+    /// without one do not bootstrap together. The operator then gives each manager a disk.
     pub(super) fn heed(&mut self) {
         let fresh = |id: &NodeId| self.nodes[id].manager.bootstrap.is_fresh();
         let refused =

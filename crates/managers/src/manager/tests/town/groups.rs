@@ -1,5 +1,5 @@
-//! Groups: the simulated Raft groups. Each group is one object, which changes if a
-//! majority runs.
+//! Groups: the simulated Raft groups. Each group is a single object. It can change
+//! only while a majority of its voters is running.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,8 +69,8 @@ impl Town {
     // --- what a manager sees ---
 
     pub(super) fn group_facts(&mut self, id: NodeId) -> Option<GroupFacts> {
-        // Logs can grow while this manager asks the others about their logs. Nobody
-        // has agreed on these new records.
+        // Logs can grow while this manager asks the others about their logs. These
+        // new records are not committed.
         let grown = self.chance(3) as u64;
         let copy = self.nodes[&id].group.clone()?;
         let group = self.groups.get(&copy.cluster);
@@ -275,8 +275,8 @@ impl Town {
 
     // --- what a leader does ---
 
-    /// Whether a round of this leader succeeds, and whether the leader learns that.
-    /// The leader may be replaced during the round.
+    /// Decides whether a round of this leader takes effect, and whether the leader
+    /// learns of the success. The leader may be replaced during the round.
     fn round(&mut self, id: NodeId, term: u64) -> Option<(ClusterId, bool, bool)> {
         let cluster = self.runs_what(id)?;
         let group = self.groups.get(&cluster)?;

@@ -1,4 +1,4 @@
-//! Town: simulates managers that start, crash, leave and are cut off, in any order.
+//! Town: a simulated cluster, in which managers start, crash, leave and are cut off in any order.
 //!
 //! There are three kinds of towns:
 //!
@@ -8,9 +8,9 @@
 //!   and delays messages, and has partitions.
 //! - Some managers have no disk, and some have a slow one.
 //!
-//! Each node runs the real [`Manager`]. A Raft group is simulated by one object,
-//! which changes if a majority runs. Each manager has a copy of the group's state,
-//! which may be old.
+//! Each node runs the real [`Manager`]. A Raft group is simulated by a single
+//! object, which can change only while a majority is running. Each manager has a
+//! copy of the group's state, and this copy may be stale.
 //!
 //! Two formed clusters must never have voters at the same time. No fencing token
 //! may be lower than an earlier one. Managers with a disk and managers without one
@@ -44,7 +44,7 @@ const TICK: Duration = Duration::from_millis(20);
 /// within `CALM` steps.
 const WILD: usize = 1_500;
 const CALM: usize = 5_000;
-/// The highest number of nodes that run at the same time.
+/// The maximum number of nodes that run at the same time.
 const ALIVE_MAX: usize = 5;
 const WALL_MS: u64 = 1_797_000_000_000;
 
@@ -100,13 +100,13 @@ pub(super) struct Town {
     tickets: Ticket,
     /// The node that has the kernel's lock for the bootstrap.
     lock_holder: Option<NodeId>,
-    /// The clusters that a node may continue because the kernel allows it. The lock
-    /// ends with the node.
+    /// For each cluster, the node that holds the kernel lock to continue this
+    /// cluster. The lock is released when the node exits.
     successors: BTreeMap<ClusterId, NodeId>,
     /// The newest fencing token.
     token: u64,
     story: Vec<String>,
-    /// The first mistake that a check has found.
+    /// The first violation that a check has found.
     wrong: Option<String>,
 }
 
@@ -121,7 +121,7 @@ struct Node {
     /// The group that this manager runs.
     group: Option<Copy>,
     disk: Disk,
-    /// How long its elections wait.
+    /// The election timeout of this node.
     election_timeout: ElectionTimeout,
     campaigns: bool,
     shows_membership: bool,
@@ -136,7 +136,7 @@ impl Node {
     }
 }
 
-/// What remains when a process ends.
+/// The data that remains after a process has exited.
 #[derive(Clone, Default)]
 struct Disk {
     written: Written,
@@ -296,7 +296,7 @@ impl Town {
         }
     }
 
-    /// Ends a process at any moment, also between two outputs.
+    /// Crashes a process. This can happen at any moment, even between two outputs.
     fn crash(&mut self, id: NodeId) {
         if self.unlike && is_ephemeral(id) {
             // This manager has no disk, so its promises would be lost. Then an
@@ -308,8 +308,8 @@ impl Town {
         self.end(id, MemberState::Failed, !self.loopback && !lost);
     }
 
-    /// A manager gives up its vote, if possible, and leaves. The only voter first
-    /// makes another manager a voter.
+    /// A manager gives up its vote, if possible, and leaves. If it is the only
+    /// voter, it first makes another manager a voter.
     fn leave(&mut self) {
         let Some(id) = self.somebody() else {
             return;
@@ -496,7 +496,7 @@ impl Town {
                     },
                 );
             }
-            // The manager that asked stops waiting at some time.
+            // The request was lost, so it times out at the sender.
             Mail::Request(Request::Status) => self.give(from, Input::Status(to, None)),
             Mail::Request(_) => {}
         }
@@ -532,7 +532,7 @@ impl Town {
         }
     }
 
-    // --- the protocol of the simulation ---
+    // --- the trace of the simulation ---
 
     fn complain(&mut self, what: &str) {
         let place = match (self.loopback, self.unlike) {
@@ -545,7 +545,7 @@ impl Town {
         self.wrong.get_or_insert(wrong);
     }
 
-    /// Adds the state of each node and group to the protocol.
+    /// Adds the state of each node and group to the trace.
     fn describe(&mut self) {
         for id in self.ids() {
             let node = &self.nodes[&id];

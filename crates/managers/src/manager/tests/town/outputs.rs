@@ -13,7 +13,7 @@ use crate::status::FullCopy;
 
 impl Town {
     /// Passes an input to a manager, and carries out its outputs. The process may
-    /// end between two outputs.
+    /// crash between two outputs.
     pub(super) fn give(&mut self, id: NodeId, input: Input) {
         let mut next = Some(input);
         while let Some(input) = next.take() {
@@ -132,7 +132,7 @@ impl Town {
                     self.later(asker, Input::Status(id, status));
                 }
             }
-            // Only an operator or a false message causes these outputs.
+            // Only an operator or a forged message causes these outputs.
             Output::AskWitnesses(..)
             | Output::AskLeaders(_)
             | Output::AskForLead
