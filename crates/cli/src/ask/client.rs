@@ -200,19 +200,11 @@ fn pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
         let why = unreadable(path, &error);
         Failure::usage(format!("cannot read {}: {why}", path.display()))
     })?;
-    read(file, BYTES_MAX, &path.display().to_string()).map(Zeroizing::new)
+    read_whole(file, BYTES_MAX, &path.display().to_string()).map(Zeroizing::new)
 }
 
 fn bad_file(path: &Path, error: Error) -> Failure {
     Failure::usage(format!("{}: {error}", path.display()))
-}
-
-/// Reads at most this many bytes from a file, or from stdin if the path is "-".
-pub(super) fn read_input(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
-    match path.as_os_str() == "-" {
-        true => read(io::stdin(), bytes_max, "stdin"),
-        false => read_file(path, bytes_max),
-    }
 }
 
 /// Opens a file, or stdin if the path is "-".
@@ -236,6 +228,19 @@ pub(super) fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure>
     let file = File::open(path);
     let file = file.map_err(|error| Failure::failed(format!("cannot open {name}: {error}")))?;
     read(file, bytes_max, &name)
+}
+
+/// Reads all bytes. Fails if there are more than `bytes_max`, because a part of the input
+/// can be valid and have another meaning.
+pub(super) fn read_whole(from: impl Read, bytes_max: u64, what: &str) -> Result<Vec<u8>, Failure> {
+    let bytes = read(from, bytes_max + 1, what)?;
+    if bytes.len() as u64 > bytes_max {
+        let mib = bytes_max >> 20;
+        return Err(Failure::usage(format!(
+            "{what} has more than {mib} MiB: make it smaller"
+        )));
+    }
+    Ok(bytes)
 }
 
 /// Reads at most this many bytes.

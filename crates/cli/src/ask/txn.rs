@@ -2,7 +2,7 @@
 
 use dui_client::{Txn, TxnResult};
 
-use super::client::{client, read_input};
+use super::client::{client, open_input, read_whole};
 use super::txn_text;
 use super::value::shown;
 use crate::args::TxnArgs;
@@ -15,7 +15,7 @@ const BYTES_MAX: u64 = 8 << 20;
 
 /// Carries out a transaction. The exit code is 1 if a condition is false.
 pub(crate) async fn txn(args: TxnArgs) -> Result<u8, Failure> {
-    let bytes = read_input(&args.file, BYTES_MAX)?;
+    let bytes = read_whole(open_input(&args.file)?, BYTES_MAX, "the transaction")?;
     let txn = parse(&bytes).map_err(|why| {
         Failure::usage(format!(
             "this is no transaction: {why}; \"dui txn --help\" describes the format"

@@ -80,6 +80,17 @@ fn one_of_two_takes_a_job_and_the_other_learns_of_it() {
 }
 
 #[test]
+fn no_part_of_a_transaction_is_done_if_its_text_is_too_long() {
+    let cluster = Cluster::new("long-txn");
+    let ann = start(&cluster, "ann");
+    let text = format!("\nput a 1{}\nput b 2\n", " ".repeat(8 << 20));
+    let refused = txn(&ann, &text);
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(stderr(&refused).contains("8 MiB"), "{}", stderr(&refused));
+    assert!(!ann.ask(&["get", "a", "--consistent"]).status.success());
+}
+
+#[test]
 fn a_file_for_etcdctl_is_a_transaction() {
     let cluster = Cluster::new("txn");
     let ann = start(&cluster, "ann");
