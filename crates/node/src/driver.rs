@@ -295,33 +295,36 @@ async fn take_refusals(shell: &mut Shell, udp: &PeerSocket) -> bool {
 
 /// Handles the beacons and addresses that have arrived, up to the limit of a batch.
 async fn take_finds(shell: &mut Shell, first: Find, buffer: &mut [u8]) {
-    let mut find = first;
-    for _ in 0..BATCH_MAX {
-        let input = match find {
-            Find::Beacon {
-                provider,
-                from,
-                length,
-            } => Input::Beacon {
-                from,
-                bytes: &buffer[..length],
-                provider,
-            },
-            Find::Candidates {
-                provider,
-                addresses,
-            } => Input::Candidates {
-                provider,
-                addresses,
-            },
+    take_find(shell, first, buffer).await;
+    for _ in 1..BATCH_MAX {
+        let Some(next) = shell.discovery.try_next(buffer) else {
+            return;
         };
-        shell.tell(input).await;
-        match shell.discovery.try_next(buffer) {
-            Some(next) => find = next,
-            None => return,
-        }
+        take_find(shell, next, buffer).await;
     }
     yield_now().await;
+}
+
+async fn take_find(shell: &mut Shell, find: Find, buffer: &[u8]) {
+    let input = match find {
+        Find::Beacon {
+            provider,
+            from,
+            length,
+        } => Input::Beacon {
+            from,
+            bytes: &buffer[..length],
+            provider,
+        },
+        Find::Candidates {
+            provider,
+            addresses,
+        } => Input::Candidates {
+            provider,
+            addresses,
+        },
+    };
+    shell.tell(input).await;
 }
 
 async fn take_stream_event(shell: &mut Shell, event: StreamEvent) {
