@@ -4,8 +4,8 @@
 //! a record is written five seconds after the one before it. An urgent record is
 //! written at once, and the driver waits for it: it must be durable before other
 //! nodes see later outputs of the core. If a write fails, the error is logged once,
-//! and the write is repeated every ten seconds. The node continues. Every second,
-//! the task checks that the files still exist, and writes missing ones again.
+//! and the node continues. Every second, the task repeats a failed write, checks that the
+//! files still exist, and writes missing ones again.
 
 use std::io;
 use std::sync::Arc;
@@ -19,7 +19,6 @@ use tokio::time::{Instant, sleep_until};
 use super::{GONE_REMEDY, Reckoning, State, Store};
 
 const LAZY_INTERVAL: Duration = Duration::from_secs(5);
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Time between two checks that the files exist. Each check takes five calls of
 /// `stat`.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -125,12 +124,7 @@ async fn write_jobs(mut disk: Disk, mut jobs: watch::Receiver<Job>, tried: watch
             let written = failure.is_none();
             let number = *number;
             tried.send_replace(Tried { number, failure });
-            let wait = if written {
-                LAZY_INTERVAL
-            } else {
-                RETRY_INTERVAL
-            };
-            not_before = Instant::now() + wait;
+            not_before = Instant::now() + LAZY_INTERVAL;
             if written {
                 pending = None;
             }
@@ -198,7 +192,7 @@ impl Disk {
         match &result {
             Err(error) if !self.failing && !self.ailing => tracing::warn!(
                 target: "dui", event = "storage_failed", dir = %self.store.dir().display(), %error,
-                remedy = format!("{}: retried every 10 s", super::remedy(error)),
+                remedy = format!("{}: retried every second", super::remedy(error)),
             ),
             Ok(()) if self.failing && !self.ailing => self.tell_recovery(),
             _ => {}
