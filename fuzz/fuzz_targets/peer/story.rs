@@ -205,7 +205,7 @@ impl Stage {
                 });
             }
             Step::Beacon { from, body } => {
-                let bytes = self.make(Some(Channel::Packet), body);
+                let bytes = self.make(Some(Channel::Beacon), body);
                 self.hear_beacon(from, &bytes);
             }
             Step::LiarsBeacon { from, info, view } => {
