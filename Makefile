@@ -14,7 +14,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test install fuzz shows fmt clippy deny unit binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages
+.PHONY: run check test install fuzz shows fmt clippy deny unit binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
+	mistakes loopback beside-unit beside-stories
 
 FUZZ_SECONDS ?= 60
 # This machine has the processor x86_64 or aarch64. The binary is built for it.
@@ -53,9 +54,27 @@ install:
 check: fmt deny clippy
 	@cargo nextest run --workspace --profile check
 
-# In the order in which a mistake is cheapest to hear of. The steps use --workspace even
-# for one crate. With -p, dependencies get other features, and cargo builds them again.
-test: tools manifests fmt deny clippy unit network go python pages docker docs
+# The steps use --workspace even for one crate. With -p, dependencies get other features,
+# and cargo builds them again. Tests with real nodes mostly wait. So they run at the same
+# time as the other builds, which get only the processor time that the tests do not use.
+test: tools manifests fmt binary
+	@$(AT_ONCE) unit beside-unit
+	@$(AT_ONCE) network docker loopback beside-stories
+
+# These steps must not wait for the lock of cargo to learn that their binaries are built.
+SUBMAKE = $(MAKE) --no-print-directory --old-file=binary
+AT_ONCE = $(SUBMAKE) --old-file=stripped --jobs --output-sync=target
+IN_TURN = $(SUBMAKE) --jobs=1
+
+beside-unit:
+	@nice -n 19 $(IN_TURN) deny clippy stripped
+
+beside-stories:
+	@nice -n 19 $(IN_TURN) mistakes docs
+
+# These steps use ports of the host.
+loopback:
+	@$(IN_TURN) go python pages
 
 # The files in deploy, without Docker and without a cluster: two seconds.
 manifests:
@@ -74,32 +93,32 @@ clippy:
 deny:
 	@xtask/deny
 
-# Includes `tidy`, the rules that no compiler checks (see xtask). Then nodes
-# make mistakes on purpose, which the simulator has to find. Groups of managers in
-# virtual time need a build of their own.
+# Includes `tidy`, the rules that no compiler checks (see xtask).
 unit:
 	@cargo nextest run --workspace
+
+# Nodes make mistakes on purpose, which the simulator has to find. Groups of managers in
+# virtual time need a build of their own.
+mistakes:
 	@cargo nextest run --workspace --features dui-sim/bugs --test bugs
 	@cargo nextest run --workspace --features dui-groups/simulation --bin dui-groups
 
-# Builds the binary for the tests below. After `unit`, there is nothing left to build.
+# Builds the programs of `unit`, and the binary for the tests below.
 binary:
 	@cargo test --quiet --workspace --no-run
 
-# Hosts in namespaces, with the binary that `unit` has built.
+# Hosts in namespaces.
 network: binary
 	@python3 tests/network/stories.py
 	@python3 tests/network/doctor.py
 
-# The Go client against real nodes, with the binary that `unit` has built. It
-# has no dependencies, so nothing is fetched.
+# The Go client against real nodes. It has no dependencies, so nothing is fetched.
 go: binary
 	@cd clients/go; export GOPROXY=off GOFLAGS=-mod=mod; \
 	unformatted="$$(gofmt -l .)"; test -z "$$unformatted" || { echo "gofmt: $$unformatted"; exit 1; }; \
 	go vet ./...; go test -race -count=1 ./...
 
-# The Python client: its packages, then their types and their tests against real nodes,
-# with the binary that `unit` has built.
+# The Python client: its packages, then their types and their tests against real nodes.
 python: binary
 	@export CARGO_TARGET_DIR="$$(realpath "$${CARGO_TARGET_DIR:-target}")" PYTHONDONTWRITEBYTECODE=1; \
 	env="$$CARGO_TARGET_DIR/python"; bin="$$env/bin"; cd clients/python; \
@@ -108,7 +127,7 @@ python: binary
 	"$$bin/pip" install --quiet --disable-pip-version-check --no-deps --force-reinstall "$$env"/dist/*.whl; \
 	"$$bin/mypy" --cache-dir "$$env/mypy" src examples; "$$bin/pytest" --quiet
 
-# Every command of the README and the pages in docs, with the binary that `unit` has built.
+# Every command of the README and the pages in docs.
 pages: binary
 	@python3 tests/docs/commands.py
 
