@@ -239,6 +239,28 @@ def binary():
     return str(path)
 
 
+def old_binary(show, before):
+    """The build before: `DUI_OLD`, or this commit, built once below the target directory."""
+    named = os.environ.get("DUI_OLD")
+    if named:
+        if not os.access(named, os.X_OK):
+            raise CannotRun(f"DUI_OLD={named} is no executable")
+        return named
+    tree = target().resolve() / f"before-{before}"
+    binary = tree / "target" / "debug" / "dui"
+    if not binary.exists():
+        need("git", "apt-get install git")
+        need("cargo", "install Rust from https://rustup.rs")
+        show.say(f"     building {before} in {tree}")
+        if not tree.exists():
+            # Forced: git still knows a tree that was removed with the target directory.
+            subprocess.run(["git", "worktree", "add", "--force", "--quiet", "--detach", tree, before],
+                           cwd=REPO, check=True)
+        subprocess.run(["cargo", "build", "--quiet", "--locked", "-p", "dui-cli"], cwd=tree, check=True,
+                       env=os.environ | {"CARGO_TARGET_DIR": str(tree / "target")})
+    return str(binary)
+
+
 def test_build():
     """Builds the programs and examples as `make test` does. Returns their directory.
 
