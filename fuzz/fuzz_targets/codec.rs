@@ -1,8 +1,9 @@
 //! Codec: fuzzes the packet decoder. No packet may cause a panic.
 //!
-//! The input is one packet. Without a key, the packet is opened and decoded. If
-//! that succeeds, the decoded packet must survive another round of encoding and
-//! decoding. With a key, no input can be valid, so every packet must be refused.
+//! The input is one packet, which is tested without and with a cluster key. Without a key,
+//! the packet is opened and decoded. If that succeeds, the decoded packet must stay the
+//! same when it is encoded and decoded again. With a key, no input can be valid, so every
+//! packet must be refused.
 
 #![no_main]
 
@@ -24,7 +25,8 @@ fn seal(keys: Vec<Key>) -> Seal {
 }
 
 fuzz_target!(|bytes: &[u8]| {
-    // The packets in the seed corpus use a different key, the key of the golden test vectors.
+    // This key must not open any input. The packets in the seed corpus are encrypted with a
+    // different key, which comes from the golden test vectors.
     let key = Key::from_slice(&[0x11; 32]).expect("32 bytes");
     let mut keyed = seal(vec![key]);
     for channel in [Channel::Packet, Channel::Beacon] {
@@ -34,8 +36,8 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(opened) = seal(vec![]).open(Channel::Packet, bytes) {
         decode(&opened.plain);
     }
-    // Append the input to a valid packet prefix, and decode it again. So the input gets
-    // past the first checks.
+    // Also decode the input with a valid packet prefix in front of it. The prefix lets the
+    // input pass the decoder's first checks.
     let mut begun = Packet::new(NodeId(7)).encode(&CLUSTER);
     begun.extend(bytes);
     decode(&begun);

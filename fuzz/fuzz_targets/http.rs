@@ -1,15 +1,16 @@
 //! HTTP: a client without a token must only get errors.
 //!
 //! The input is everything that a client sends on one connection to the client port of a
-//! real node. This node requires a token, and no client has it. So the node reads the
+//! real node. This node requires a token that no input contains. So the node reads the
 //! headers of each request, and refuses the request. The exceptions are the few paths that
 //! need no token. If the node answers the last request with 401, the fuzz target sends the
 //! input many times on a second connection. So each request is also tested after an earlier
 //! request on the same connection.
 //!
-//! Two things make this fast. The node runs on the thread of the fuzzer, so the system does
-//! not have to switch threads for each input. And the node leads a cluster of its own:
-//! without a leader, each request for `/health` takes a second.
+//! Two things make this fuzz target fast. First, the node runs on the fuzzer's thread, so
+//! the system does not have to switch threads for each input. Second, the node is the
+//! leader of its own cluster. Without a leader, each request for `/health` would take a
+//! second.
 
 #![no_main]
 
@@ -29,20 +30,20 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::yield_now;
 
-/// Parts of the paths that need no token.
+/// Substrings that identify the paths that need no token.
 const OPEN: [&str; 3] = ["/version", "/health", "/auth/"];
 
 /// The node must become the leader within this time.
 const START_MAX: Duration = Duration::from_secs(9);
 
-/// How often the input is sent on the second connection.
+/// How many times the input is repeated on the second connection.
 const AGAIN: usize = 16;
 
-/// The fuzz target logs the total count of responses each time it grows by this amount.
+/// The fuzz target logs the total number of responses after every `COUNTED` responses.
 const COUNTED: usize = 10_000;
 
-/// The node. It exists until the process exits, but runs only while the fuzz target blocks
-/// on its runtime.
+/// The node under test. It exists until the process exits, but it runs only while the fuzz
+/// target is inside `runtime.block_on`.
 struct Server {
     runtime: Runtime,
     address: SocketAddr,
@@ -59,8 +60,9 @@ async fn start() -> SocketAddr {
     // Rust programs normally ignore SIGPIPE, but the fuzzer has its own `main`. Without a
     // handler, a write to a connection that the client has closed would kill the process.
     drop(signal(SignalKind::pipe()).expect("a handler for SIGPIPE"));
-    // Each process needs its own cluster. On one host, only the first manager of a cluster
-    // creates it, and other managers do not lead.
+    // Put the process id into the cluster name, so that each fuzzer process has its own
+    // cluster. On one host, only the first manager of a cluster creates the cluster. The
+    // nodes of the other processes would not become leaders.
     let cluster = format!("fuzz-{}", process::id());
     let options = Options {
         cluster: cluster.parse().expect("letters, digits and a dash"),
@@ -125,27 +127,29 @@ async fn exchange(sent: &[u8]) -> Vec<u8> {
     let mut client = client.expect("the node accepts connections");
     let (mut reader, mut writer) = client.split();
     let sending = async {
-        // The node can close the connection before it has read everything.
+        // Ignore write errors, because the node can close the connection before it has read
+        // everything.
         let _ = writer.write_all(sent).await;
         let _ = writer.shutdown().await;
     };
     let mut answers = Vec::new();
     let (_, _) = tokio::join!(sending, reader.read_to_end(&mut answers));
-    // This lets the node free the memory of the connection. Otherwise the fuzzer would
-    // suspect a leak, and search for it.
+    // Yield, so that the node can free the memory of the connection. Otherwise the fuzzer
+    // would suspect a memory leak, and would search for the leak.
     yield_now().await;
     answers
 }
 
-/// The status of each response. The text of an error can also contain `HTTP/1.`, but no
-/// status follows it there.
+/// Returns the status code of each HTTP response in `answers`. An error message can also
+/// contain `HTTP/1.`. Such a match is skipped, because no status code follows it.
 fn statuses(answers: &str) -> impl Iterator<Item = &str> {
     let versions = answers.split("HTTP/1.").skip(1);
     let behind = versions.filter_map(|rest| rest.get(2..5));
     behind.filter(|status| status.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Counts the answers of the node, and logs the number for `bench/shows/fuzz`.
+/// Adds `requests` to the count of answered requests. Logs the count periodically for the
+/// script `bench/shows/fuzz`.
 fn count(requests: usize) {
     static ANSWERED: AtomicUsize = AtomicUsize::new(0);
     let before = ANSWERED.fetch_add(requests, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! Absence: code must not treat a disk error as a missing file.
 //!
-//! `path.is_dir()` returns false if a directory does not exist. It also returns false if
-//! the disk does not answer. If a node confuses the two, it can break a promise that it has
+//! `path.is_dir()` returns false if a directory does not exist. It also returns false after
+//! a disk error. If a node confuses these two cases, it can break a promise that it has
 //! persisted on disk. The crate `dui-disk` has functions that return the error: `is_there`,
 //! `is_directory` and `read_whole`. `metadata.file_type().is_dir()` is allowed, too,
 //! because `metadata` was already read without an error.
@@ -29,7 +29,7 @@ const BANNED: &[&str] = &[
     "Path::is_symlink",
     "Path::exists",
 ];
-/// Calls that return the error. The code must not drop it.
+/// Calls that return I/O errors to the caller. The caller must not discard these errors.
 const LOOKS: &[&str] = &["try_exists(", "metadata("];
 /// Code that drops an error.
 const DROPS: &[&str] = &[
@@ -44,7 +44,7 @@ const DROPS: &[&str] = &[
 /// A call in [`BANNED`] is allowed if it directly follows this call.
 const OF_KIND: &str = ".file_type()";
 
-/// Checks one source of a crate with durable state. Ignores its tests.
+/// Checks one source file of a crate that has durable state. The tests in the file are ignored.
 pub fn check(path: &str, source: &str) -> Vec<Complaint> {
     let code = split(source).code;
     let code = code.split("#[cfg(test)]\nmod tests {").next().unwrap_or("");

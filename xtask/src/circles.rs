@@ -1,10 +1,11 @@
 //! Circles: checks that there is no import cycle (*circle*) between the files of a crate.
 //!
-//! A file in a circle can only be read, tested or moved together with all the others. If a
-//! file only re-exports a name with `pub use`, an import of this name counts as an import
-//! from the file that defines it. So a parent module can re-export names from its child
-//! files, and these files can import one another. But if a child imports a name that its
-//! parent defines, and the parent imports the child, that is a circle.
+//! A file in a cycle can only be read, tested or moved together with all other files in
+//! that cycle. If a file only re-exports a name with `pub use`, an import of this name
+//! counts as an import from the file that defines the name. So a parent module can
+//! re-export names from its child files, and a child can import these names through the
+//! parent. But if a child imports a name that its parent defines, and the parent imports
+//! the child, that is a cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,8 +14,9 @@ use crate::modules::{Crate, Imports};
 use crate::rust::Tests;
 use crate::tree::File;
 
-/// An import that is allowed to be part of a cycle: the file that imports, the file that it
-/// imports from, and the reason. A name that ends in `/` means every file in that folder.
+/// An import that is allowed to be part of a cycle. The three strings are the importing
+/// file, the imported file, and the reason for the exception. A path that ends in `/` means
+/// every file in that folder.
 pub type Exception = (&'static str, &'static str, &'static str);
 
 /// Checks all crates of the repository.
@@ -67,8 +69,9 @@ fn covers((a, b, _): &Exception, from: &str, to: &str) -> bool {
     is(a, from) && is(b, to)
 }
 
-/// Finds exceptions that are not needed. An exception is needed if the imports would
-/// contain a cycle through its imports without it, while all other exceptions still apply.
+/// Finds exceptions that are not needed. To test an exception, this function removes the
+/// imports that the other exceptions allow. The exception is needed if one of its own
+/// imports is then still part of a cycle.
 fn unneeded(imports: &Imports, exceptions: &[Exception]) -> Vec<Complaint> {
     let is_needed = |exception: &Exception| {
         let others = exceptions.iter().filter(|other| *other != exception);
@@ -92,7 +95,7 @@ fn unneeded(imports: &Imports, exceptions: &[Exception]) -> Vec<Complaint> {
         .collect()
 }
 
-/// Returns one complaint for each circle. It lists every import in the circle.
+/// Returns one complaint for each import cycle. The complaint lists every import in the cycle.
 fn circles(imports: &Imports) -> Vec<Complaint> {
     let graph = graph(
         imports
@@ -137,8 +140,8 @@ fn graph<'a>(imports: impl Iterator<Item = (&'a str, &'a str)>) -> Graph<'a> {
     graph
 }
 
-/// All files that a file imports, directly or through other files. The file
-/// itself is only in the result if it is in a circle.
+/// Returns all files that the file `start` imports, directly or through other files. The
+/// result contains `start` itself only if `start` is in a cycle.
 fn reach<'a>(graph: &Graph<'a>, start: &str) -> BTreeSet<&'a str> {
     let mut reached = BTreeSet::new();
     let mut next = vec![start];

@@ -1,19 +1,20 @@
 //! Fields: limits the number of fields in a struct.
 //!
-//! Nobody can understand the rules of thirty fields at the same time. Such a
-//! struct should become several structs.
+//! Nobody can keep the invariants of thirty fields in mind at the same time. A struct with
+//! that many fields should be split into several structs.
 
 use crate::Complaint;
 use crate::rust::{shipped, tokens};
 
-/// The crates with this limit.
+/// The crates to which the limit applies.
 pub const CRATES: &[&str] = &[
     "crates/core/src/",
     "crates/kv/src/",
     "crates/managers/src/",
     "crates/raft/src/",
 ];
-/// The structs in this file are messages. They need a field for each part of the format.
+/// The file that is exempt from the limit. Its structs are messages, which need a field for
+/// each part of the wire format.
 pub const FORMAT: &str = "wire/proto.rs";
 
 const FIELDS_MAX: usize = 15;
@@ -76,8 +77,9 @@ fn structs(code: &str) -> Vec<(usize, String, usize)> {
     found
 }
 
-/// Counts the fields. Each colon directly inside the braces belongs to one
-/// field, because the colons of types are inside brackets.
+/// Counts the fields of a struct by counting the `:` tokens directly inside its braces.
+/// Each field has exactly one such token. Other colons are inside nested brackets, or are
+/// part of the token `::`.
 fn count(body: &[(usize, &str)]) -> usize {
     let (mut depth, mut fields) = (0, 0);
     for (_, token) in body {

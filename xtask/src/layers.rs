@@ -1,15 +1,16 @@
 //! Layers: a crate or module may only import from lower layers.
 //!
-//! Core must stay free of sockets and clocks, so it must not import the shell.
-//! Membership, gossip and discovery must not import one another, so that each
-//! can be read alone.
+//! The crate `dui-core` must stay free of sockets and clocks, so it must not import the
+//! crates that do I/O. Its modules `membership`, `gossip` and `discovery` must not import
+//! one another, so that each module can be read alone.
 
 use std::collections::BTreeMap;
 
 use crate::Complaint;
 use crate::lexer::{lines_with, split};
 
-/// For each crate: our other crates that it may depend on. This includes its tests.
+/// For each crate, the crates of this workspace that it may depend on. The rule also
+/// applies to the dependencies of its tests.
 const CRATES: &[(&str, &[&str])] = &[
     ("dui-core", &[]),
     ("dui-client", &[]),
@@ -65,7 +66,7 @@ const FOUNDATION: &[&str] = &[
     "entry",
     "diagnosis",
 ];
-/// Modules that use the foundation, but not one another.
+/// Modules of core that may use the modules in `FOUNDATION`, but must not use one another.
 const MIDDLE: &[&str] = &["membership", "gossip", "discovery", "entries"];
 /// The module that uses all others.
 const TOP: &str = "peer";
@@ -142,8 +143,8 @@ pub fn check_core_source(path: &str, source: &str) -> Vec<Complaint> {
     complaints
 }
 
-/// The modules in a path. `membership/probe.rs` becomes `["membership",
-/// "probe"]`, and `lib.rs` becomes `[]`.
+/// Converts a file path to a module path. `membership/probe.rs` becomes
+/// `["membership", "probe"]`, and `lib.rs` becomes `[]`.
 fn module_path(path: &str) -> Vec<&str> {
     path.trim_end_matches(".rs")
         .split('/')
@@ -159,9 +160,9 @@ fn may_import(own: &str, target: &str) -> bool {
     FOUNDATION.contains(&target)
 }
 
-/// The top-level modules that the code imports, with their lines. The code may
-/// write `crate::`, or enough `super::` to reach the root. `depth` is the depth
-/// of the module.
+/// Returns the top-level modules that `code` imports, each with its line number. An import
+/// starts with `crate::`, or with enough `super::` to reach the crate root. `depth` is the
+/// nesting depth of the module that contains `code`.
 fn imports(code: &str, depth: usize) -> Vec<(usize, String)> {
     let up = "super::".repeat(depth);
     let mut found = Vec::new();

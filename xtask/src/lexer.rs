@@ -1,7 +1,8 @@
 //! Lexer: separates the code of a Rust source from its comments and strings.
 //!
-//! A comment or a string may quote a forbidden word. That is not a violation. Both results
-//! have the same lines as the source, so that a complaint can report the line number.
+//! The checks need this separation, because a forbidden word is allowed inside a comment or
+//! a string. The code part and the comment part both keep the line breaks of the source, so
+//! that a complaint can report the line number.
 
 /// A source text in two parts.
 #[derive(Debug, PartialEq, Eq)]
@@ -98,7 +99,8 @@ fn raw_start(chars: &[char], at: usize) -> (usize, Place) {
     }
 }
 
-/// The length of a character literal. 1 if the quote begins a lifetime instead.
+/// Returns the length of the character literal that begins at `at`. Returns 1 if the quote
+/// at `at` begins a lifetime instead.
 fn quote_length(chars: &[char], at: usize) -> usize {
     if chars.get(at + 1) == Some(&'\\') {
         let end = chars[at + 3..].iter().position(|&c| c == '\'');

@@ -1,7 +1,8 @@
 //! Tidy: checks the rules of this repository that no compiler checks.
 //!
-//! Each check gets a text and returns complaints. So a test can prove with a
-//! bad text that the check works. `tests/tidy.rs` runs all checks on the whole repository.
+//! Each check takes a text and returns complaints. So a test can pass a faulty text to a
+//! check, to prove that the check works. `tests/tidy.rs` runs all checks on the whole
+//! repository.
 //!
 //! - [`absence`]: code must not treat a disk error as a missing file.
 //! - [`layers`]: crates and modules of core may only import from lower layers.
@@ -31,5 +32,5 @@ pub mod rust;
 pub mod sources;
 pub mod tree;
 
-/// A problem and its place: `path:line: the problem, and what to do`.
+/// A violation of a rule, in the format `path:line: the problem, and what to do`.
 pub type Complaint = String;

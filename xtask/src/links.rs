@@ -4,8 +4,8 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::Complaint;
 
-/// Checks the links of one document. `read` returns the text of a file in the
-/// repository. For a directory it returns an empty text, and for a missing path `None`.
+/// Checks the links of one document. `read` returns the text of a file in the repository.
+/// `read` must return an empty string for a directory, and `None` for a missing path.
 pub fn check(path: &str, text: &str, read: impl Fn(&str) -> Option<String>) -> Vec<Complaint> {
     let mut complaints = Vec::new();
     for (line, target) in links(text) {

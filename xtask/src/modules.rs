@@ -10,8 +10,8 @@ use crate::rust::{shipped, tokens};
 /// For each pair of files: the names that the first file imports from the second.
 pub type Imports = BTreeMap<(String, String), BTreeSet<String>>;
 
-/// The largest number of steps to resolve a name. Without a limit, a search
-/// could go on for ever, because two files can re-export names of each other.
+/// The largest number of steps to resolve a name. Without a limit, a search could go on for
+/// ever, because two files can re-export each other's names.
 const STEPS_MAX: usize = 16;
 /// The keywords that come before the name of an item.
 const ITEMS: &[&str] = &[
@@ -45,7 +45,7 @@ struct Use {
 #[derive(Clone, Copy)]
 enum Target {
     Module(usize),
-    /// An item of this module.
+    /// An item. The number is the index of the module that defines the item.
     Item(usize),
     /// Another crate, or a name that is built into Rust.
     Outside,
@@ -85,8 +85,8 @@ impl Crate {
                 }
             };
             for path in &module.paths {
-                // Use the name of the item itself, without a variant or an
-                // associated item after it.
+                // Find the path segment that is the name of the item. A variant or an associated
+                // item can follow this segment, but the import is recorded under the item's name.
                 let whole = self.resolve(at, path, 0);
                 let item = (1..=path.len()).find(|&end| {
                     matches!(self.resolve(at, &path[..end], 0), Some(Target::Item(_)))
@@ -171,10 +171,11 @@ impl Crate {
                         module.paths.push(path);
                     }
                 }
-                // `..` in a range, a struct pattern or a struct update. A path can follow.
+                // Skip `..` in a range, a struct pattern or a struct update. A path can follow it,
+                // and the next arm would mistake that path for a field.
                 [".", ".", ..] => at += 2,
-                // The name of a field or method, or the end of `<T as
-                // Trait>::name`. It is not the name of a module.
+                // Skip a name after `.` or `::`. It is a field, a method, or the end of
+                // `<T as Trait>::name`. So it is not the name of a module.
                 ["." | "::", name, ..] if is_word(name) => at += 2,
                 _ => at += 1,
             }
@@ -203,8 +204,9 @@ impl Crate {
         Some(here)
     }
 
-    /// Finds a name in a module. A module and an item can have the same name.
-    /// If the name is the last one of its path (`last`), this returns the item.
+    /// Finds a name in a module. A child module and an item can have the same name. In that
+    /// case, this returns the item if the name is the last segment of its path (`last`),
+    /// and the child module otherwise.
     fn find(&self, module: usize, name: &str, last: bool, steps: usize) -> Option<Target> {
         if steps > STEPS_MAX {
             return None;
@@ -219,7 +221,8 @@ impl Crate {
         }
         let mut through = None;
         for used in here.uses.iter().filter(|used| used.name == name) {
-            // Count a step here. Otherwise `use self::name::name` would search for itself for ever.
+            // Increment `steps` here. Otherwise `use self::name::name` would cause endless
+            // recursion.
             let target = self.resolve(module, &used.path, steps + 1);
             if matches!(target, Some(Target::Item(_))) == last || through.is_none() {
                 through = target.or(through);
@@ -273,7 +276,7 @@ fn read_use(tokens: &[&str], before: &[String], passes_on: bool, found: &mut Vec
     }
 }
 
-/// The parts of a group in braces. `tokens` begins after the first brace.
+/// Splits a `use` group in braces at its top-level commas. `tokens` begins after the opening brace.
 fn group<'a, 'b>(tokens: &'a [&'b str]) -> Vec<&'a [&'b str]> {
     let (mut depth, mut start, mut parts) = (0, 0, Vec::new());
     for (at, token) in tokens.iter().enumerate() {

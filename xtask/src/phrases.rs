@@ -1,8 +1,8 @@
 //! Phrases: finds phrases in comments and documents that are hard to understand.
 //!
-//! When a phrase was removed everywhere, it is added to this list, so that nobody uses it
-//! again. If a folder still has a listed phrase, its count in that folder must only
-//! decrease.
+//! After a phrase has been removed from the repository, it is added to the list in this
+//! file, so that nobody uses it again. If a folder still contains a listed phrase, the
+//! count of that phrase in the folder must only decrease.
 
 use std::collections::BTreeMap;
 

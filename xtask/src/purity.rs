@@ -1,8 +1,8 @@
 //! Purity: checks that pure crates use no clocks, I/O, system randomness or hash maps.
 //!
 //! Pure crates get the time, random numbers and packets as arguments. So a run can be
-//! repeated from its seed. A clock or a hash map would make that impossible. The order of a
-//! hash map differs from run to run.
+//! repeated from its seed. A clock would make that impossible. A hash map would also make
+//! it impossible, because its iteration order differs from run to run.
 
 use crate::Complaint;
 use crate::lexer::{lines_with, split};

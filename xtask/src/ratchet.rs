@@ -1,4 +1,4 @@
-//! Ratchet: lists of violations that are older than the rule.
+//! Ratchet: lists of known violations that existed before their rule was added.
 //!
 //! A list must only get shorter, and a number must only decrease. The checks report when an
 //! entry can be removed or lowered. There is one exception: you can add an import that

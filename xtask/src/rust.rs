@@ -6,11 +6,12 @@ use std::ops::Range;
 use crate::lexer::split;
 use crate::tree::File;
 
-/// The attribute of items that only tests compile.
+/// The tokens of the attribute `#[cfg(test)]`.
 const TEST: &[&str] = &["#", "[", "cfg", "(", "test", ")", "]"];
 
-/// The tokens of code without comments and strings, each with its byte offset. `::` is one
-/// token. Every other punctuation character is a token of its own.
+/// Splits `code` into tokens, each with its byte offset. `code` must contain no comments
+/// and no strings. `::` is one token. Every other punctuation character is a token of its
+/// own.
 pub fn tokens(code: &str) -> Vec<(usize, &str)> {
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
     let mut found = Vec::new();
@@ -63,7 +64,7 @@ pub fn lines_of_code(source: &str) -> usize {
         .count()
 }
 
-/// The files that only tests compile.
+/// The source files that are compiled only for tests.
 pub struct Tests(Vec<String>);
 
 impl Tests {
@@ -83,15 +84,16 @@ impl Tests {
         Self(modules)
     }
 
-    /// Whether this file contains only tests. This is true if its path shows that, or if
-    /// its module or an ancestor module is declared with `#[cfg(test)]`.
+    /// Whether this file contains only tests. This is true if the file is called `tests.rs`
+    /// or is in a `tests` folder. It is also true if the file's module or an ancestor
+    /// module is declared with `#[cfg(test)]`.
     pub fn contain(&self, path: &str) -> bool {
         let by_name = path.ends_with("/tests.rs") || path.contains("/tests/");
         by_name || self.0.iter().any(|module| is_or_below(path, module))
     }
 }
 
-/// The folder for the modules that a file declares.
+/// Returns the folder that contains the child modules of the file at `path`.
 fn module_folder(path: &str) -> &str {
     let path = path.trim_end_matches(".rs");
     ["/mod", "/lib", "/main"]
@@ -123,7 +125,8 @@ fn tests(code: &str) -> Vec<Range<usize>> {
     found
 }
 
-/// The end of an item: its `;`, or the brace that closes its body.
+/// Returns the byte offset directly after the end of an item. An item ends with `;`, or
+/// with the brace that closes its body.
 fn end_of_item(tokens: &[(usize, &str)], end_of_code: usize) -> usize {
     let mut depth = 0;
     for (at, token) in tokens {

@@ -27,7 +27,8 @@ pub struct File {
 
 /// The folder of the repository that contains this crate.
 pub fn root() -> PathBuf {
-    // Read this at run time. Several checkouts can share one build.
+    // Read the variable at run time, not at compile time, because several checkouts can
+    // share one build.
     let crate_dir = std::env::var_os("CARGO_MANIFEST_DIR");
     crate_dir.map_or_else(|| PathBuf::from("."), |dir| Path::new(&dir).join(".."))
 }

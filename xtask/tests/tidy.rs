@@ -9,9 +9,10 @@ use xtask::{
 };
 
 const CORE: &str = "crates/core/src/";
-/// Crates that must be pure, together with their tests.
+/// Crates that must be pure. Their tests must be pure, too.
 const PURE: &[&str] = &[CORE, "crates/kv/src/", "crates/sim/src/"];
-/// Crates that must be pure, except for their tests. One of these tests prints how long it took.
+/// Crates that must be pure, but whose tests are exempt. One of these tests reads a clock
+/// to print its own duration.
 const PURE_BUT_TESTS: &[&str] = &["crates/managers/src/"];
 /// This program of `dui-sim` may read a clock, because it prints how long a run took.
 const SIM_PROGRAM: &str = "crates/sim/src/main.rs";
@@ -118,7 +119,7 @@ fn comments_and_documents_can_be_read_once() {
     let files = files();
     let prose = files.iter().filter_map(|file| {
         let text = match Path::new(&file.path).extension()?.to_str()? {
-            // This file contains the forbidden phrases themselves.
+            // Skip this file, because it defines the list of forbidden phrases.
             _ if file.path == "xtask/src/phrases.rs" => return None,
             "rs" => lexer::split(&file.text).comments,
             "md" => file.text.clone(),
@@ -157,7 +158,8 @@ fn files() -> Vec<File> {
     files
 }
 
-/// The fuzz targets have a workspace of their own. They may import core directly.
+/// Whether the file belongs to the fuzz targets. They are exempt from the layer check: they
+/// have their own workspace, and may import core directly.
 fn is_fuzz(file: &File) -> bool {
     file.path.starts_with("fuzz/")
 }

@@ -30,7 +30,8 @@ async fn main() -> Result<()> {
     let brief = WriteOptions::default().ttl(Duration::from_secs(60));
     client.put("lease/worker-1", "busy", &brief).await?;
 
-    // A batch has many operations. The writes are done first, and then the reads.
+    // A batch sends many operations in one request. The node runs the writes first, and
+    // then the reads.
     let operations = vec![
         Operation::put("config/colour", "green"),
         Operation::put("config/blob", vec![0xff, 0x00]),
@@ -67,7 +68,7 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-/// Starts a node, and returns it with the address of its API.
+/// Starts a node. Returns the node and the address of its API.
 async fn start(name: &str, join: &[dui_node::PeerPlace]) -> Result<(Node, String)> {
     let any = Port {
         number: 0,
@@ -89,7 +90,7 @@ async fn start(name: &str, join: &[dui_node::PeerPlace]) -> Result<(Node, String
         requests_per_second: None,
         max_concurrent_streams: None,
         client_address,
-        // This example has no health port, so any address will do.
+        // This example has no health port, so the value of this address does not matter.
         health_address: client_address,
         drain: Duration::ZERO,
     };

@@ -24,7 +24,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
                 let json = HeaderValue::from_static("application/json");
                 ([(CONTENT_TYPE, json)], body).into_response()
             }
-            // This cannot fail, because JSON can express all of our types.
+            // This arm is never reached, because all of our types can be serialized to JSON.
             Err(error) => Refusal::new(Code::Internal, error.to_string()).into_response(),
         }
     }

@@ -37,23 +37,26 @@ pub struct Settings {
     pub metrics_token: bool,
     /// Whether the node was started with `--insecure`. It is shown in `/v1/self`.
     pub insecure: bool,
-    /// How many requests one client can send in a second. `None`: there is no
-    /// limit. Clients on this host that need no token never have a limit.
+    /// How many requests one client can send in a second, or `None` for no limit. The
+    /// limit never applies to a client that is on this host and needs no token.
     pub requests_per_second: Option<NonZeroU32>,
-    /// How many requests can be open at the same time on an HTTP/2 connection.
-    /// `None`: only the memory for requests limits them. As in etcd, this is also
-    /// the limit for all users of etcd's JSON gateway together.
+    /// How many requests can be open at the same time on an HTTP/2 connection. As in
+    /// etcd, this number also limits the open requests of all clients of etcd's JSON
+    /// gateway together. If this is `None`, only the memory budget limits open
+    /// requests.
     pub max_concurrent_streams: Option<NonZeroU32>,
     /// The address of the client port. It is shown in `/v1/self`.
     pub client_address: SocketAddr,
     /// The address of the health port. It is shown in `/v1/self`.
     pub health_address: SocketAddr,
-    /// How long the node still serves requests before it leaves. In this time the
-    /// node is not ready, so that load balancers can switch to other nodes.
+    /// How long the node still serves requests before it leaves the cluster. During
+    /// this time, the node reports that it is not ready, so that load balancers can
+    /// switch to other nodes.
     pub drain: Duration,
 }
 
-/// The state that both routers share. Clones are cheap, and share the limits.
+/// The state that the client router and the health router share. Clones are cheap, and
+/// all clones share the same limits.
 #[derive(Clone, Debug)]
 pub struct App(Arc<Shared>);
 
@@ -74,7 +77,8 @@ struct Shared {
     watchers_max: usize,
     /// Lets only one restore run at a time.
     restoring: Semaphore,
-    /// When the drain time ends. The first request to leave the cluster sets it.
+    /// The time at which the drain period ends. The first request to leave the cluster
+    /// sets this time.
     drained_at: OnceLock<Instant>,
     build: OnceLock<&'static str>,
     taken: Arc<Taken>,
@@ -120,7 +124,7 @@ impl App {
         }))
     }
 
-    /// Sets new addresses of the ports. They are shown in `/v1/self`.
+    /// Updates the addresses of the client port and the health port that `/v1/self` shows.
     pub fn moved(&self, client_address: SocketAddr, health_address: SocketAddr) {
         let mut settings = self.locked();
         settings.client_address = client_address;
@@ -143,7 +147,8 @@ impl App {
     /// The API of etcd on this node.
     pub(crate) fn etcd(&self) -> &Etcd {
         self.0.etcd.get_or_init(|| {
-            // The app owns the `Etcd` value, so that value must hold only weak pointers to the app.
+            // The app owns the `Etcd` value. To avoid a reference cycle, the callbacks
+            // in `Etcd` hold only weak pointers to the app.
             let [port, logins] = [(); 2].map(|()| Arc::downgrade(&self.0));
             let settings = dui_etcd::Settings {
                 client_port: Box::new(move || {
@@ -171,8 +176,9 @@ impl App {
         match client {
             Ok(Principal::Anyone) => Login::NotNeeded,
             Ok(Principal::Token(token)) if token.name() == name => Login::Accepted,
-            // An empty name and token are not counted as a failure. Such a client only checks
-            // whether a login is required.
+            // A login with an empty name and an empty token is not counted as a
+            // failure. A client sends such a login only to check whether the node
+            // requires one.
             _ if name.is_empty() && token.is_empty() => Login::Refused,
             _ => {
                 self.failures().note_login(address);
@@ -181,13 +187,13 @@ impl App {
         }
     }
 
-    /// Limits the open requests at etcd's JSON gateway. `None` if there is no
-    /// limit.
+    /// Returns the semaphore that limits the open requests at etcd's JSON gateway, or
+    /// `None` if there is no limit.
     pub(crate) fn gateway(&self) -> Option<&Arc<Semaphore>> {
         self.0.gateway.as_ref()
     }
 
-    /// The queries that programs have taken and will answer.
+    /// The queries that programs have fetched over HTTP and will answer.
     pub(crate) fn taken(&self) -> &Arc<Taken> {
         &self.0.taken
     }
@@ -197,10 +203,10 @@ impl App {
         build.unwrap_or(env!("CARGO_PKG_VERSION"))
     }
 
-    /// From now on, every request at the client port needs one of these tokens, and
-    /// requests from every host are accepted. With `None`, no token is valid yet, so all
-    /// requests are refused. If a client's token is not among the new tokens, its event
-    /// streams are closed.
+    /// Requires one of these tokens for every later request at the client port. Clients
+    /// on any host can then use the port. If `tokens` is `None`, no token is valid yet,
+    /// so all requests are refused. If a client's token is not among the new tokens,
+    /// the node closes the event streams of that client.
     pub fn require_tokens(&self, tokens: Option<Tokens>) {
         let policy = tokens.map_or(Policy::Nobody, |tokens| Policy::Tokens(Arc::new(tokens)));
         self.0.policy.send_replace(policy);
@@ -217,23 +223,23 @@ impl App {
         self.0.tls.borrow().clone()
     }
 
-    /// Notifies after each change of [`Self::tls`].
+    /// Returns a receiver that is notified after each change of [`Self::tls`].
     pub(crate) fn tls_changes(&self) -> watch::Receiver<Option<Tls>> {
         self.0.tls.subscribe()
     }
 
-    /// Which clients are served now. The policy cannot change until the result is
-    /// dropped.
+    /// Returns the current policy, which decides which clients are served. The policy
+    /// cannot change until the returned guard is dropped.
     pub(crate) fn policy(&self) -> watch::Ref<'_, Policy> {
         self.0.policy.borrow()
     }
 
-    /// Notifies after each change of [`Self::policy`].
+    /// Returns a receiver that is notified after each change of [`Self::policy`].
     pub(crate) fn policies(&self) -> watch::Receiver<Policy> {
         self.0.policy.subscribe()
     }
 
-    /// Counts the requests that were refused because of their token.
+    /// The counters of requests that were refused because of their token.
     pub(crate) fn failures(&self) -> &Failures {
         &self.0.failures
     }
@@ -242,8 +248,8 @@ impl App {
         &self.0.handle
     }
 
-    /// The memory budget for unauthenticated requests. They cannot use the node's own
-    /// budget, so they take no memory away from clients with a token.
+    /// The memory budget for unauthenticated requests. These requests cannot use the
+    /// node's main budget, so they take no memory away from clients with a token.
     pub(crate) fn tokenless(&self) -> &Budget {
         &self.0.tokenless
     }
@@ -253,13 +259,13 @@ impl App {
         self.0.rates.as_ref()
     }
 
-    /// Counts the answered requests.
+    /// The counters of answered requests.
     pub(crate) fn requests(&self) -> &Requests {
         &self.0.requests
     }
 
-    /// Counts one more open stream, until the result is dropped. A single client
-    /// cannot use all streams: see [`Shares`].
+    /// Reserves a slot for one more open stream. Dropping the returned value frees the
+    /// slot. A single client cannot take all slots: see [`Shares`].
     pub(crate) fn open_stream(&self, client: Option<Consumer>) -> Result<StreamSlot, Full> {
         let watchers_max = self.0.watchers_max;
         self.watchers().take(client.as_ref(), 1, watchers_max)?;
@@ -306,15 +312,16 @@ impl App {
         self.0.drained_at.get().is_some()
     }
 
-    /// Waits for the drain time, and then leaves the cluster. This continues even
-    /// if the caller stops waiting.
+    /// Waits for the drain time, and then leaves the cluster. The work runs in its own
+    /// task, so it continues even if the caller drops this future.
     pub(crate) async fn leave(&self) -> Result<LeaveOutcome, HandleError> {
         let app = self.clone();
         let leaving = tokio::spawn(async move {
             app.drain().await;
             app.handle().leave().await
         });
-        // The task is only cancelled if the runtime shuts down. Then the node stops too.
+        // The task is cancelled only if the runtime shuts down. In that case the node
+        // stops too, so the right error is `Stopped`.
         leaving.await.unwrap_or(Err(HandleError::Stopped))
     }
 }

@@ -11,14 +11,15 @@ use crate::refusal::Refusal;
 /// microseconds.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Waits for the answer of the node.
+/// Waits for the node to answer `question`, with the default timeout.
 pub(crate) async fn ask<T>(
     question: impl Future<Output = Result<T, HandleError>>,
 ) -> Result<T, Refusal> {
     ask_within(TIMEOUT, question).await
 }
 
-/// Waits for the answer of the node. After `timeout`, returns the refusal `stalled`.
+/// Waits for the node to answer `question`. Returns the error `stalled` if the node
+/// does not answer within `timeout`.
 pub(crate) async fn ask_within<T>(
     timeout: Duration,
     question: impl Future<Output = Result<T, HandleError>>,

@@ -24,8 +24,9 @@ pub(crate) struct Command {
     address: Option<IpAddr>,
     /// The method, the path and the query of the request.
     request: String,
-    /// `done`, or the code of the refusal. `unanswered` if the client has disconnected. For
-    /// etcd's API, it can also be `grpc_` or `http_`, followed by a status code.
+    /// The result of the command: `done`, the error code of the refusal, or
+    /// `unanswered` if the client has disconnected. For etcd's API, the result can also
+    /// be `grpc_` or `http_`, followed by a status code.
     result: String,
 }
 
@@ -42,13 +43,13 @@ impl Command {
         }
     }
 
-    /// Takes the result from the answer to the command.
+    /// Sets the result of the command from its HTTP response, and writes the log line.
     pub(crate) fn answered(self, response: &Response) {
         let refused = response.extensions().get::<Refusal>();
         self.ended(refused.map_or("done", |refused| refused.problem().code.as_str()));
     }
 
-    /// Sets the result of the command.
+    /// Sets the result of the command, and writes the log line.
     pub(crate) fn ended(mut self, result: impl Into<String>) {
         self.result = result.into();
     }

@@ -1,7 +1,7 @@
 //! Body: receives the body of a request in parts.
 //!
-//! Each part counts in the node's memory budget when it arrives. A body must arrive
-//! at a minimum [pace](Pace), and each route has a limit for its size.
+//! Each part is charged to the node's memory budget when it arrives. A body must arrive
+//! at a minimum [speed](Pace), and each route limits the size of the body.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use tokio::time::timeout_at;
 use crate::in_flight::{BODY_BYTES_MAX, InFlight};
 use crate::refusal::Refusal;
 
-/// Each mebibyte of a body must arrive within this time. The same limit applies to a
-/// last part that is smaller.
+/// Each mebibyte of a body must arrive within this time. If less than a mebibyte is
+/// left, the rest must also arrive within this time.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The raw bytes of the body. The route limits their size.
@@ -57,9 +57,10 @@ impl Parts {
         }
     }
 
-    /// Waits for the next part. `None` after the last one.
+    /// Waits for the next part of the body. Returns `None` when the body is complete.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Refusal> {
-        // The last part usually completes the body. Then there is nothing to wait for.
+        // Usually the last part already marks the end of the body. In that case, skip
+        // the loop and do not wait for another frame.
         while !self.body.is_end_stream() {
             let next = timeout_at(self.pace.deadline(), self.body.frame()).await;
             let Ok(next) = next else {

@@ -1,4 +1,4 @@
-//! Cluster: collects the status of all nodes, as each of them reports it.
+//! Cluster: asks every node for its own status, and collects the answers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,8 +17,8 @@ use crate::status;
 /// The name of the query with which a node requests the status of other nodes. Programs
 /// cannot use this name.
 const QUERY: &str = "dui/status";
-/// How long to wait for the nodes. A node that takes longer is overloaded or cut
-/// off.
+/// How long to wait for the answers of the nodes. A node that takes longer is
+/// overloaded or unreachable.
 const TIME: Duration = Duration::from_secs(2);
 
 /// The status of each node that is alive, as that node reports it.
@@ -39,7 +39,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Result<Json<ClusterStatus
         nodes: Vec::new(),
         silent: Vec::new(),
     };
-    // The members are sorted by name.
+    // `members` is sorted by name, so both lists in the result are sorted by name too.
     for member in &members {
         let Some(answer) = told.remove(&member.id) else {
             continue;
@@ -56,14 +56,15 @@ pub(crate) async fn cluster(State(app): State<App>) -> Result<Json<ClusterStatus
     Ok(Json(cluster))
 }
 
-/// Sends the status of this node to nodes that ask for it, until this node has
-/// stopped. `GET /v1/cluster` relies on this. So start this task for each node.
+/// Answers status queries with the status of this node, until this node stops.
+/// `GET /v1/cluster` sends these queries, so you must run this task on each node.
 pub async fn tell_status(app: App) {
     let mut queries = app.handle().answer_queries(Some(QUERY.into()));
     while let Some(query) = queries.next().await {
         if let Ok(status) = status::of(&app).await {
             let status = NodeStatus {
-                // An answer can have only 8 KiB, so leave out the providers.
+                // An answer to a query is limited to 8 KiB, so omit the list of discovery
+                // providers.
                 providers: Vec::new(),
                 ..status
             };

@@ -31,7 +31,7 @@ pub(crate) struct Connection {
 pub(crate) struct Closing(watch::Receiver<bool>);
 
 impl Closing {
-    /// `closing` changes to true when the shutdown begins.
+    /// Wraps a receiver whose value changes to `true` when the shutdown begins.
     pub(crate) fn new(closing: watch::Receiver<bool>) -> Self {
         Self(closing)
     }
@@ -51,8 +51,8 @@ pub(crate) async fn end_of_server(connection: &mut Option<Connection>) {
     }
 }
 
-/// Resolves when the client has closed its side of the connection. The next message
-/// then shows whether the client still reads.
+/// Resolves when the client has closed its side of the connection. The client may still
+/// be reading. The next write shows whether the client has disconnected completely.
 pub(crate) async fn end_of_client(stage: Option<Arc<Stage>>) {
     match stage {
         Some(stage) => stage.client_done().await,

@@ -26,8 +26,8 @@ pub(crate) fn member(member: &core::Member, tags: Tags) -> api::Member {
     }
 }
 
-/// Creates a placeholder for a member that is not in the member list, so only its id is
-/// known. The managers may still use such an id.
+/// Creates a placeholder for a node that is not in the member list. Only the id of such
+/// a node is known. The managers may still refer to this id.
 pub(crate) fn unlisted(id: core::NodeId) -> api::Member {
     api::Member {
         id: id.to_string(),
@@ -193,8 +193,8 @@ pub(crate) fn views(views: &Views, after: Option<u64>) -> api::ViewList {
     }
 }
 
-/// Selects the managers among the members, in the same order. `me` is the id of this
-/// node. The result shows what this node knows.
+/// Builds the list of managers from `members`, in the same order. `me` is the id of
+/// this node. The list contains only what this node knows about each manager.
 pub(crate) fn managers(
     members: &[core::Member],
     leadership: &LeaderStatus,
@@ -202,8 +202,9 @@ pub(crate) fn managers(
     me: core::NodeId,
 ) -> api::ManagerList {
     let news = leadership.news.as_ref();
-    // Ignore the Raft group if its cluster id differs from the one in the leader news. The
-    // group may be new, or this node may have left it.
+    // Ignore the local Raft group if its cluster id differs from the cluster id in the
+    // leader's announcement (`news`). The ids can differ if the group is new, or if
+    // this node has left the group.
     let group = group.filter(|group| news.is_some_and(|news| news.cluster_id == group.cluster.0));
     let status = group.map(|group| &group.status);
     let managers = members.iter().filter(|it| it.role == core::Role::Manager);
@@ -216,8 +217,9 @@ pub(crate) fn managers(
             status.filter(|status| status.voters.contains(&id) || status.learners.contains(&id));
         let kind = kind.map(|status| !status.ephemeral.contains(&id));
         let leading = status.filter(|status| status.leads);
-        // Report this node's own log position even if it does not lead. After a loss of the
-        // quorum, operators compare the logs of the managers.
+        // Report this node's own log position even if this node is not the leader.
+        // Operators need the positions to compare the managers' logs after the quorum
+        // is lost.
         let own = status.filter(|_| id == me).map(|status| status.last);
         api::Manager {
             id: id.to_string(),
@@ -230,7 +232,8 @@ pub(crate) fn managers(
                 (_, _, true) => api::Part::Learner,
                 _ => api::Part::Standby,
             },
-            // The leader news has a flag that is set if no voter has a data directory.
+            // If the Raft group has no information about this manager, use `news`. Its
+            // flag `ephemeral` means that no voter has a data directory.
             durable: kind.or_else(|| news.filter(|it| votes && it.ephemeral).map(|_| false)),
             matched: own.or_else(|| leading.and_then(|status| status.matched.get(&id).copied())),
         }

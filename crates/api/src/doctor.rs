@@ -16,7 +16,8 @@ use crate::extract::Query;
 use crate::openapi::Always;
 use crate::refusal::Refusal;
 
-/// The timeout for a diagnostic run. The run may first have to wait for another run.
+/// The timeout for a diagnostic run. It includes the time that the run may have to wait
+/// for an earlier run to finish.
 const TIMEOUT: Duration = Duration::from_secs(50);
 /// The highest number of addresses in one request.
 const PLACES_MAX: usize = 64;

@@ -6,8 +6,9 @@ use std::fmt::{Display, Write};
 use axum::http::header::IF_NONE_MATCH;
 use axum::http::{HeaderMap, HeaderValue};
 
-/// The length of a shared entry's etag. If a string fills its capacity exactly, it
-/// becomes a header value without another allocation.
+/// The length of a shared entry's etag. `etag` allocates exactly this capacity, because
+/// a string without spare capacity is converted to a header value without another
+/// allocation.
 const SHARED_BYTES: usize = 51;
 
 /// Creates the etag of a version. The version consists of hexadecimal digits,
@@ -20,7 +21,7 @@ pub(crate) fn etag(version: impl Display) -> HeaderValue {
     HeaderValue::try_from(quoted).unwrap_or_else(|_| HeaderValue::from_static("\"\""))
 }
 
-/// Whether the client already has this version of the entry.
+/// Whether `If-None-Match` shows that the client already has this version of the entry.
 pub(crate) fn is_known(headers: &HeaderMap, etag: &HeaderValue) -> bool {
     let known = headers.get(IF_NONE_MATCH);
     known.is_some_and(|known| lists(known, etag))

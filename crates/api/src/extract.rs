@@ -23,8 +23,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
         let parsed = axum::extract::Query::<T>::try_from_uri(&parts.uri);
         let query = parsed.map_err(|why| {
             let text = why.body_text();
-            // The text before the colon is the name of a type in our code, so leave
-            // it out.
+            // The error message begins with the name of one of our Rust types, followed
+            // by a colon. Remove this prefix, because it means nothing to the client.
             let detail = text
                 .split_once(": ")
                 .map_or(text.as_str(), |(_, what)| what);
@@ -34,8 +34,9 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
     }
 }
 
-/// Returns a refusal if a value is not UTF-8. The library would replace such bytes.
-/// Then the handler would search for a name that the client did not send.
+/// Returns a refusal if the value of a query parameter is not UTF-8. axum would replace
+/// the invalid bytes, and the handler would then search for a name that the client did
+/// not send.
 fn check_text(query: &str) -> Result<(), Refusal> {
     for pair in query.split('&') {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -51,8 +52,9 @@ fn check_text(query: &str) -> Result<(), Refusal> {
 }
 
 /// Decodes a percent-encoded string. If `plus` is true, `+` means a space, as in a
-/// query. Returns `None` if a `%` is not followed by two hexadecimal digits. The
-/// library would accept such a `%`.
+/// query. Returns `None` if a `%` is not followed by two hexadecimal digits. This
+/// function checks that itself, because the crate `percent_encoding` accepts such a
+/// `%`.
 pub(crate) fn decode(text: &str, plus: bool) -> Option<Cow<'_, [u8]>> {
     let is_code = |rest: &str| {
         let digits = rest.as_bytes().get(..2);
@@ -81,7 +83,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Segment {
     }
 }
 
-/// The content type of the body. Its bytes are unchanged.
+/// The raw bytes of the `Content-Type` header, if the request has this header.
 pub(crate) struct ContentType(pub(crate) Option<Vec<u8>>);
 
 impl<S: Send + Sync> FromRequestParts<S> for ContentType {
@@ -93,8 +95,8 @@ impl<S: Send + Sync> FromRequestParts<S> for ContentType {
     }
 }
 
-/// Reads a parameter that is on or off. It is on if its value is `true` or if it
-/// has no value. It is off if it is missing or has the value `false`.
+/// Parses a boolean query parameter. Returns `true` if the value is `true` or empty.
+/// Returns `false` if the value is `false`, or if the parameter is missing.
 pub(crate) fn switch(name: &str, value: Option<&str>) -> Result<bool, Refusal> {
     match value {
         None | Some("false") => Ok(false),

@@ -26,7 +26,8 @@ pub(crate) fn flatten(schemas: &mut Schemas) {
             *schema = whole.into();
         }
     }
-    // No schema refers to these any more.
+    // Remove the `oneOf` schemas whose fields were copied, because no schema refers to
+    // them any more.
     schemas.retain(|name, _| !forms.contains(name));
 }
 

@@ -11,9 +11,9 @@
 //!   refused if it addresses the node by a host name, or if it comes from another
 //!   origin (`Origin`).
 //!
-//! With TLS, the browser itself notices that our certificate is not valid for the
-//! domain of that page. Web pages cannot send gRPC, so gRPC requests may use any host
-//! name.
+//! With TLS, DNS rebinding fails, because the browser notices that the node's
+//! certificate is not valid for the domain of the page. Web pages cannot send gRPC, so
+//! gRPC requests may use any host name.
 
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -45,15 +45,15 @@ use crate::refusal::Refusal;
 /// several times for each request.
 #[derive(Clone, Debug)]
 pub(crate) struct Routes {
-    /// The node that the guard protects. `None`: there is no guard.
+    /// The node that the guard protects, or `None` if the port has no guard.
     pub(crate) app: Option<App>,
     pub(crate) router: Router,
-    /// Only a port with a guard uses this.
+    /// Finds frequent handlers without the router. Only a port with a guard uses the shortcut.
     pub(crate) shortcut: Shortcut,
 }
 
-/// Finds the handler of a frequent request faster than the router. `None` for other
-/// requests.
+/// A function that finds the handler of a frequent request faster than the router does.
+/// It returns `None` for all other requests.
 pub(crate) type Shortcut = fn(&Request) -> Option<fn(Request, App) -> Answering>;
 
 /// The future that a handler returns.
@@ -73,12 +73,12 @@ impl Service<Request> for Routes {
     }
 }
 
-/// A request that the guard has checked. It has no answer yet.
+/// A request that the guard has checked, but that has not been answered yet.
 pub(crate) struct Checked {
     router: Router,
     shortcut: Shortcut,
     request: Request,
-    /// `None` if the port has no guard.
+    /// The guard's decision, or `None` if the port has no guard.
     verdict: Option<Verdict>,
 }
 
@@ -89,14 +89,14 @@ struct Verdict {
     admitted: Result<Passed, Refusal>,
 }
 
-/// A request that the guard passes on.
+/// The state of a request that the guard has accepted.
 struct Passed {
     in_flight: InFlight,
     has_principal: bool,
 }
 
 impl Routes {
-    /// Checks a request at once, and returns its answer later.
+    /// Checks a request immediately. Returns a future that produces the response.
     pub(crate) fn answer(
         self,
         request: Request,
@@ -138,8 +138,8 @@ impl Checked {
         Some(admitted.as_ref().is_ok_and(|passed| passed.has_principal))
     }
 
-    /// Passes the request on, or refuses it. Every request to the guard is counted,
-    /// even if it fails.
+    /// Passes the request to its handler, or returns the guard's refusal. If the port
+    /// has a guard, the request is counted in the metrics in both cases.
     pub(crate) async fn answer(self) -> Result<Response, Infallible> {
         let Self {
             mut router,
@@ -177,9 +177,9 @@ impl Checked {
             Some(call) => call.translate(response),
             None => response,
         };
-        // The router removes the body from its own responses to HEAD, but a refusal from the
-        // guard still has a body. With HTTP/2, the server would send that body, which is a
-        // protocol error.
+        // Remove the body from every response to a HEAD request. The router does this
+        // for its own responses, but not for a refusal from the guard. With HTTP/2, the
+        // server would send the body of the refusal, which is a protocol error.
         Ok(match wants_body {
             true => response,
             false => response.map(|_| Body::empty()),
@@ -187,8 +187,8 @@ impl Checked {
     }
 }
 
-/// Finds the client of a request, or refuses the request. This happens before the
-/// body is read. `call` is set if the request is for etcd's API.
+/// Identifies the client of a request, or refuses the request. This function runs
+/// before the body is read. `call` is set if the request is for etcd's API.
 fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed, Refusal> {
     let checked = check(&app.policy(), call, request);
     let client = match checked {
@@ -208,7 +208,8 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
     let has_principal = client.is_some();
     let in_flight = match has_principal {
         true => InFlight::new(app.handle().budget(), consumer, connection)?,
-        // The HTTP/2 connection limits the number of these requests.
+        // Unauthenticated requests have a separate budget. `connection` is not passed,
+        // because the HTTP/2 connection itself limits the number of these requests.
         false => InFlight::new(app.tokenless(), consumer, None)?,
     };
     let extensions = request.extensions_mut();
@@ -222,9 +223,10 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
     })
 }
 
-/// The key under which per-client limits count this request. For an authenticated
-/// client, the key is its name. Otherwise it is the client's IP address. `None` if the
-/// client is on this host and needs no token. Then no per-client limits apply.
+/// Returns the key under which per-client limits count this request. The key is the
+/// name of an authenticated client, and the IP address of any other client. Returns
+/// `None` if the client is on this host and needs no token. No per-client limits apply
+/// to such a client.
 fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
     match client {
         Some(Principal::Token(token)) => Some(Consumer::Named(token.shared_name().clone())),
@@ -275,13 +277,13 @@ impl<S: Send + Sync> FromRequestParts<S> for Principal {
     }
 }
 
-/// Checks a request for the metrics. Web pages on this host must not read them. With
-/// `--metrics-token`, the client also needs a token. Other hosts can always reach the
-/// port, and a monitoring system may use any host name for a node.
+/// Checks a request for `/metrics`. Web pages in a browser on this host must not read
+/// the metrics. Clients on other hosts may use any host name for the node, as
+/// monitoring systems do. With `--metrics-token`, every client also needs a token.
 pub(crate) fn check_metrics(app: &App, request: &Request) -> Result<(), Refusal> {
     check_rebinding(request)?;
     if app.settings().metrics_token {
-        // The health port serves clients on every host.
+        // The health port serves clients on every host, so pass `true` for `is_local`.
         let client = app
             .policy()
             .authenticate(true, None, bearer(request.headers()));
@@ -294,8 +296,8 @@ fn check_rebinding(request: &Request) -> Result<(), Refusal> {
     if !is_local(request) {
         return Ok(());
     }
-    // Browsers send the domain of a web page as the host. If there is no host, or a
-    // name without a dot, the request is from a program.
+    // A browser sends the domain of the web page in the `Host` header. So if this
+    // header is missing, or has a name without a dot, the request comes from a program.
     let host = request.headers().get(HOST).map(|host| host.to_str());
     match host {
         Some(Ok(host)) if is_address(host) || !host.contains('.') => {
@@ -306,8 +308,9 @@ fn check_rebinding(request: &Request) -> Result<(), Refusal> {
     }
 }
 
-/// The address of the client. Our own server provides it in `Connection`, and axum's
-/// server provides it in `ConnectInfo`. `None` if the server has not provided it.
+/// Returns the IP address of the client, or `None` if the server has not provided one.
+/// Our own server provides the address in `Connection`, and axum's server provides it
+/// in `ConnectInfo`.
 pub(crate) fn peer(request: &Request) -> Option<IpAddr> {
     let extensions = request.extensions();
     let peer = match extensions.get::<Connection>() {
@@ -317,7 +320,7 @@ pub(crate) fn peer(request: &Request) -> Option<IpAddr> {
     Some(peer.ip().to_canonical())
 }
 
-/// Whether the client is on this host. Without its address, this is `false`.
+/// Whether the client is on this host. Returns `false` if the client's address is unknown.
 fn is_local(request: &Request) -> bool {
     peer(request).is_some_and(|ip| ip.is_loopback())
 }
@@ -348,8 +351,9 @@ fn check(
     }
     let host = match &client {
         Some(Principal::Anyone) if !encrypted => check_host(request)?,
-        // A foreign web page has neither a token nor a certificate. So a request with one of
-        // them may use any host name, such as the name of a service.
+        // A web page from another origin has neither a token nor a certificate. So a
+        // request with a token or a certificate may use any host name, such as the name
+        // of a service.
         _ => host(request).unwrap_or_default(),
     };
     let scheme = if encrypted { "https://" } else { "http://" };
@@ -450,7 +454,8 @@ mod tests {
 
     const LOCAL: &str = "127.0.0.1:50000";
 
-    /// The code of the refusal, for a node without tokens.
+    /// Checks a request for a node without tokens. Returns the error code if the
+    /// request is refused.
     fn verdict(open: bool, peer: &str, headers: &[(&str, &str)]) -> Option<String> {
         let policy = if open {
             Policy::Everybody

@@ -86,8 +86,8 @@ pub(crate) async fn ready(State(app): State<App>) -> Answer {
     Err(Refusal::new(Code::NotReady, lacking(&leadership, others)))
 }
 
-/// Why a node is not ready, if it is not leaving. `others`: whether it has found a
-/// peer.
+/// Explains why a node that is not leaving is not ready. `others` is true if the node
+/// has found a peer.
 fn lacking(leadership: &LeaderStatus, others: bool) -> String {
     let no_peer = "the node has seen no peer and no whole discovery window yet";
     let why = leadership

@@ -18,17 +18,16 @@ use crate::session::Session;
 use crate::socket::{HEAD_BYTES_MAX, Socket};
 use crate::tls::Stream;
 
-/// A client that uses HTTP/2 sends these bytes first. No request of HTTP/1.1 begins
-/// with them. The library reads at least this many bytes before it notices the
-/// unknown version.
+/// An HTTP/2 client sends these bytes first. No HTTP/1.1 request begins with them.
+/// hyper reads at least this many bytes before it reports an unknown HTTP version.
 const HTTP2: &[u8] = b"PRI * HTTP/2";
 
 /// A connection whose client uses HTTP/2, and the bytes that were already read from
 /// it.
 pub(crate) type Switched = (Stream, Bytes);
 
-/// Serves a connection until it ends. If its client uses HTTP/2, returns the
-/// connection at once.
+/// Serves a connection until it is closed. If the client uses HTTP/2, returns the
+/// connection immediately, so that the caller can serve it with HTTP/2.
 pub(crate) async fn serve(stream: Stream, session: &Session) -> hyper::Result<Option<Switched>> {
     let connection = session.connection.clone();
     let mut closing = connection.closing.clone();

@@ -27,22 +27,23 @@ use crate::socket::Stage;
 
 /// Up to this many connections, the node starts no more threads.
 const OWN_CONNECTIONS_MAX: usize = 8;
-/// While many connections are open, a connection leaves the node's own thread after
-/// this many requests. A quiet connection stays, so that it keeps no additional thread
-/// alive.
+/// While many connections are open, a connection moves from the node's own thread to an
+/// HTTP thread after this many requests. A quiet connection does not move, so it does
+/// not keep an HTTP thread alive.
 const BUSY_REQUESTS: u64 = 32;
-/// How many threads are started in addition. More would not help, because all of
-/// them wait for the node's main loop.
+/// The maximum number of additional threads. More threads would not help, because all
+/// of them wait for the node's main loop.
 const THREADS_MAX: usize = 3;
 /// A thread without connections ends after this time.
 const IDLE_MAX: Duration = Duration::from_secs(5);
-/// The duration of a timer that is always running on each thread. Tokio makes a system
-/// call when a new timer expires before all other timers of the runtime. Request timers
-/// are longer than this timer, so they need no system call.
+/// The duration of a timer that is always running on each thread, to save system calls.
+/// Tokio makes a system call when a new timer is due earlier than all other timers of
+/// the runtime. Request timers are longer than this timer, so they never cause that
+/// call.
 const TIMER: Duration = Duration::from_secs(1);
-/// How many tasks a thread runs before it polls for I/O. The consistent reads and
-/// writes of one such round go to the managers as one batch. Tokio's default of 61
-/// gives small batches.
+/// How many tasks a thread runs before it polls for I/O. All consistent reads and
+/// writes between two polls go to the managers as one batch. With Tokio's default of
+/// 61, the batches would be small.
 const TASKS_PER_ROUND: u32 = 1_024;
 
 /// The threads that serve connections.
@@ -58,21 +59,21 @@ pub(crate) struct HttpThreads {
 /// The future that serves the rest of a connection.
 pub(crate) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Each open connection has a copy of this value. The thread runs as long as there
-/// is a copy.
+/// Each open connection holds a clone of this `Arc`. A thread keeps running as long as
+/// one of its connections holds a clone.
 pub(crate) type InUse = Arc<()>;
 
 #[derive(Debug)]
 struct HttpThread {
     runtime: Handle,
-    /// Copies of this value are in all connections of the thread.
+    /// Each connection on this thread holds a clone of this `Arc`.
     in_use: InUse,
     /// When this value is dropped, the thread ends.
     _stop: oneshot::Sender<()>,
 }
 
 impl HttpThreads {
-    /// Sets the number of open connections.
+    /// Updates `is_crowded` from the number of open connections.
     pub(crate) fn count(&self, open: usize) {
         let is_crowded = open >= OWN_CONNECTIONS_MAX;
         self.is_crowded.store(is_crowded, Ordering::Relaxed);
@@ -101,8 +102,8 @@ impl HttpThreads {
         })
     }
 
-    /// The runtime that serves the next connection. `None` means the node's own
-    /// runtime.
+    /// Chooses the runtime for the next connection. Returns `None` if the node's own
+    /// runtime should serve the connection. `open` is the number of open connections.
     pub(crate) fn next(&mut self, open: usize) -> Option<(&Handle, InUse)> {
         self.count(open);
         if open < OWN_CONNECTIONS_MAX {
@@ -136,8 +137,8 @@ impl HttpThreads {
 }
 
 impl HttpThread {
-    /// Starts a thread. `None` if the system cannot start one. Then the node's own
-    /// thread serves the connection.
+    /// Starts a thread. Returns `None` if the system cannot start one. If no thread
+    /// starts, the node's own thread serves the connections.
     fn start() -> Option<Self> {
         let runtime = Builder::new_current_thread()
             .enable_all()
@@ -148,7 +149,8 @@ impl HttpThread {
         let (stop, mut stopped) = oneshot::channel::<()>();
         let serve = move || {
             let mut wait = || runtime.block_on(async { timeout(TIMER, &mut stopped).await });
-            // Any remaining connections are dropped together with the runtime.
+            // Run until `stop` is dropped. Then the runtime is dropped, together with
+            // any remaining connections.
             while wait().is_err() {}
         };
         let named = thread::Builder::new().name("dui-http".into());

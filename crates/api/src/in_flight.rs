@@ -3,9 +3,10 @@
 //! The request body is counted when it arrives. The response is counted before it is
 //! created. Both stay counted until the client has received the response. Small
 //! requests are not counted, so that a node can still report its state if its budget is
-//! used up. An HTTP/2 connection can have any number of open requests. So each request
-//! after the first one also takes a fixed amount, and has a much smaller free allowance
-//! for its body and its response.
+//! used up. But an HTTP/2 connection can have any number of open requests. So if a
+//! connection already has an open request, each further request is charged a fixed
+//! amount. Such a request also has a much smaller free allowance for its body and its
+//! response.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,11 +29,12 @@ use crate::refusal::Refusal;
 /// response has the same allowance.
 pub(crate) const FREE_BYTES: usize = 16 << 10;
 
-/// What an open request takes from the budget, in addition to its body and its
-/// answer.
+/// The fixed amount that an additional open request on an HTTP/2 connection takes from
+/// the budget. The body and the response are counted separately.
 pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 
-/// Replaces [`FREE_BYTES`] for a request that takes [`REQUEST_BYTES`].
+/// The free allowance of a request that is charged [`REQUEST_BYTES`]. Such a request
+/// gets this allowance instead of [`FREE_BYTES`].
 const INCLUDED_BYTES: usize = 512;
 
 /// The largest body of a request whose route has no limit of its own.
@@ -79,8 +81,8 @@ impl InFlight {
         Ok(in_flight)
     }
 
-    /// Gets the value from the extensions of a request. `None` if its port has no
-    /// budget.
+    /// Gets the `InFlight` from the extensions of a request. Returns `None` if the
+    /// request came through a port without a memory budget.
     pub(crate) fn of(extensions: &Extensions) -> Option<Self> {
         extensions.get().cloned()
     }
@@ -100,12 +102,12 @@ impl InFlight {
         self.0.body_max.load(Ordering::Relaxed)
     }
 
-    /// Takes this many more bytes for the body.
+    /// Reserves this many more bytes in the budget for the request.
     pub(crate) fn take(&self, bytes: usize) -> Result<(), Refusal> {
         self.0.account.take(bytes).map_err(overloaded)
     }
 
-    /// Takes more bytes for a body that has grown from `counted` to `length` bytes.
+    /// Reserves more memory for a request body that has grown from `counted` to `length` bytes.
     pub(crate) fn body(&self, counted: usize, length: usize) -> Result<(), Refusal> {
         let counted = counted.max(self.0.free);
         if length > counted {
@@ -126,13 +128,12 @@ impl InFlight {
         Ok(held(bytes, account))
     }
 
-    /// Takes this many more bytes for the answer.
+    /// Reserves this many more bytes in the budget for the response.
     pub(crate) fn answer_more(&self, bytes: usize) -> Result<(), Refusal> {
         self.answer(self.0.answer.load(Ordering::Relaxed) + bytes)
     }
 
-    /// Makes sure that the request has taken enough for an answer with this many
-    /// bytes.
+    /// Makes sure that enough memory is reserved for a response with this total size.
     fn answer(&self, bytes: usize) -> Result<(), Refusal> {
         let room = self.0.answer.load(Ordering::Relaxed).max(self.0.free);
         if bytes > room {
@@ -142,14 +143,16 @@ impl InFlight {
         Ok(())
     }
 
-    /// Counts the answer to the request. `reads`: whether the request changes
-    /// nothing.
+    /// Charges the response to the budget. `reads` is true if the request changes
+    /// nothing. If the budget is full, the response to such a request is replaced by a
+    /// refusal.
     pub(crate) fn answered(self, response: Response, reads: bool) -> Response {
         // The size of a stream is not known. Its messages are counted one by one.
         if let Some(bytes) = response.body().size_hint().exact() {
             match self.answer(usize::try_from(bytes).unwrap_or(usize::MAX)) {
                 Err(refusal) if reads => return refusal.into_response(),
-                // The request was carried out, so the client must get the answer.
+                // A write has already been executed, so the client must get the response
+                // even if the budget is full.
                 Ok(()) | Err(_) => {}
             }
         }
@@ -168,8 +171,8 @@ fn overloaded(full: BudgetFull) -> Refusal {
     Refusal::new(Code::Overloaded, detail)
 }
 
-/// Handlers with large answers have this as an argument. They count an answer
-/// before they create it.
+/// Lets a handler take `InFlight` as an argument. A handler with a large response uses
+/// it to reserve memory before it builds the response.
 impl<S: Send + Sync> FromRequestParts<S> for InFlight {
     type Rejection = Refusal;
 
@@ -179,13 +182,13 @@ impl<S: Send + Sync> FromRequestParts<S> for InFlight {
     }
 }
 
-/// A body whose bytes count until the client has received all of them.
+/// A response body that keeps its memory reserved until the client has received all bytes.
 struct Counted {
     body: Body,
     account: Account,
 }
 
-/// Data whose bytes count until they are written.
+/// Bytes that keep their memory reserved until they are written to the socket.
 struct Waiting {
     bytes: Bytes,
     _account: Account,

@@ -1,10 +1,10 @@
 //! The HTTP API of a dui node: JSON, Server-Sent Events, OpenAPI, health and
 //! metrics. It also has the API of etcd, by gRPC and JSON.
 //!
-//! There are two routers. [`client_router`] controls the node, and refuses clients
-//! that are not allowed to do that. [`health_router`] answers orchestrators. Its
-//! answers contain no secrets. Both use the node through its
-//! [`Handle`](dui_node::Handle), and store nothing themselves.
+//! There are two routers. [`client_router`] serves the routes that control the node,
+//! and refuses unauthorized clients. [`health_router`] answers the probes of
+//! orchestrators, and its responses contain no secrets. Both routers use the node
+//! through its [`Handle`](dui_node::Handle), and store nothing themselves.
 //!
 //! ```no_run
 //! # async fn example(handle: dui_node::Handle) -> std::io::Result<()> {

@@ -15,7 +15,7 @@ use crate::refusal::Refusal;
 const LIMIT: usize = 100;
 /// The highest number of entries on a page that a client can request.
 const LIMIT_MAX: usize = 1_000;
-/// A page ends earlier if its entries have this many bytes.
+/// A page ends before it reaches its entry limit if its entries add up to this many bytes.
 pub(crate) const PAGE_BYTES: usize = 4 << 20;
 
 /// Reads how many entries a client wants on a page.

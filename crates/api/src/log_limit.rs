@@ -40,14 +40,15 @@ impl<Source> Default for LogLimit<Source> {
 }
 
 impl<Source: Ord> LogLimit<Source> {
-    /// Counts an event. If it is time for a line, returns how many events there
-    /// were since the last one. The caller then logs the line.
+    /// Counts an event. If a log line is due, returns the number of events since the
+    /// previous line, and the caller must log the line. Otherwise returns `None`.
     pub fn note(&self, now: Instant, source: Source) -> Option<u64> {
         let mut sources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Sources { own, others } = &mut *sources;
         if !own.contains_key(&source) && own.len() == SOURCES_MAX {
-            // Remove the sources whose interval is over. Their unlogged events are added to the
-            // shared line.
+            // The table is full, so remove the sources whose last line is at least
+            // `INTERVAL` old. Their unlogged events are added to `others`, the line
+            // that all sources outside the table share.
             let ended = own.extract_if(.., |_, lines| lines.is_due(now));
             others.events += ended.map(|(_, lines)| lines.events).sum::<u64>();
             if own.len() == SOURCES_MAX {

@@ -17,8 +17,8 @@ use crate::openapi::{Always, Operated};
 use crate::refusal::Refusal;
 use crate::resolve::{NAMED, Preference, find};
 
-/// The longest wait for the leader. It needs at most 10 s, and the rest is for the
-/// network.
+/// The longest wait for the leader's answer. The leader needs at most 10 s, and the
+/// extra second allows for network delay.
 const OPERATE_TIMEOUT: Duration = Duration::from_secs(11);
 /// The longest wait until the voters have changed and this node has learned of the
 /// change.
@@ -77,7 +77,8 @@ pub(crate) async fn demote(
 }
 
 /// Sends the operation to the leader, and returns the new state of the manager. The
-/// leader first stores the operator's decision, and changes the voters after that.
+/// leader first stores the operator's decision, and changes the voters later. So this
+/// function polls until `done` returns true, or until `CHANGE_MAX` has passed.
 async fn change(
     app: &App,
     text: &str,
@@ -105,8 +106,9 @@ fn stands_by(_: &[Manager], manager: &Manager) -> bool {
     manager.part == Part::Standby
 }
 
-/// Whether the manager votes, or cannot become a voter yet. The number of voters must
-/// stay odd. So adding a voter may require two more managers.
+/// Whether the manager is a voter, or cannot become one yet because too few managers
+/// are alive. The number of voters must stay odd, so voters may have to be added two at
+/// a time.
 fn votes_or_waits(managers: &[Manager], manager: &Manager) -> bool {
     let votes = |manager: &&Manager| matches!(manager.part, Part::Leader | Part::Voter);
     let alive = |manager: &&Manager| manager.state == MemberState::Alive;

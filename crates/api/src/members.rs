@@ -119,7 +119,8 @@ pub(crate) async fn discovery(State(app): State<App>) -> Answer<Discovery> {
     responses((status = 200, body = LeaveOutcome, description = "This node has left"), Always)
 )]
 pub(crate) async fn leave(State(app): State<App>) -> Answer<LeaveOutcome> {
-    // The node limits this time itself, by its drain time and its leave timeout.
+    // No timeout is needed here, because the drain time and the node's leave timeout
+    // already limit the wait.
     let outcome = app.leave().await.map_err(Refusal::from)?;
     Ok(Json(LeaveOutcome {
         state: MemberState::Left,
@@ -168,7 +169,8 @@ pub(crate) async fn forget(
 ) -> Answer<Member> {
     let force = switch("force", query.force.as_deref())?;
     let id = resolve::find_id(&app, &text, Preference::Gone).await?;
-    // The client relies on the answer. So wait until the decision is on disk.
+    // The client relies on a successful response. So wait until the removal of the
+    // member is stored on disk.
     let forgotten = app.handle().forget(id, force).await?;
     let Some(member) = forgotten else {
         return Ok(Json(convert::unlisted(id)));

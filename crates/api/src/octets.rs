@@ -20,7 +20,8 @@ pub(crate) fn answer(value: Vec<u8>, content_type: Option<&[u8]>) -> Response {
     let mut response = value.into_response();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, content_type);
-    // If a browser displays the value, the value must not run as a web page of this node.
+    // A value may contain HTML. These headers stop a browser from running the value as
+    // a web page with this node's origin.
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
     response

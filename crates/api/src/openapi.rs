@@ -1,7 +1,8 @@
 //! OpenAPI: the parts of the document that several routes share.
 //!
-//! Each handler describes its own parameters and answers. The errors in this module
-//! belong to many routes. The table of the routes completes the document.
+//! Each handler describes its own parameters and responses. This module describes the
+//! errors that many routes have in common. The route table in `routes.rs` combines all
+//! parts into the document.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +76,8 @@ impl PartialSchema for Octets {
 
 impl ToSchema for Octets {}
 
-/// Marks a body of bytes as optional, unless this operation refuses an empty one.
+/// Marks the binary request body of `operation` as optional, unless the operation
+/// refuses an empty body.
 pub(crate) fn allow_empty_body(operation: &mut Operation) {
     const NEED_BYTES: [&str; 3] = ["campaignInElection", "proclaimInElection", "restoreBackup"];
     let id = operation.operation_id.as_deref().unwrap_or_default();
@@ -154,7 +156,7 @@ impl IntoResponses for AgreedReads {
     }
 }
 
-/// Errors that writes can return if the managers have to agree on them.
+/// Errors that writes to the managers' data can return.
 pub(crate) struct AgreedWrites;
 
 impl IntoResponses for AgreedWrites {
@@ -174,7 +176,8 @@ impl IntoResponses for AgreedWrites {
     }
 }
 
-/// Errors of a route for one member, if no member or several members match.
+/// Errors that a route with a member parameter returns if no member matches, or if
+/// several members match.
 pub(crate) struct NotOneMember;
 
 impl IntoResponses for NotOneMember {

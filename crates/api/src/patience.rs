@@ -24,8 +24,9 @@ struct Wait {
 }
 
 impl Patience {
-    /// Each mebibyte must be transferred within `interval`. The same limit applies to a
-    /// last part that is smaller.
+    /// Creates a timeout that requires each mebibyte to be transferred within
+    /// `interval`. If less than a mebibyte is left, the rest must also be transferred
+    /// within `interval`.
     pub(crate) fn new(interval: Duration) -> Self {
         let wait = None;
         Self { interval, wait }
@@ -38,7 +39,7 @@ impl Patience {
         }
     }
 
-    /// Waits for the client. Resolves when the client is too slow.
+    /// Starts the timeout if it is not running. Resolves when the client has been too slow.
     pub(crate) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let interval = self.interval;
         let wait = self.wait.get_or_insert_with(|| {
@@ -61,7 +62,7 @@ impl Patience {
         }
     }
 
-    /// Ends the wait. Returns `false` if there was none.
+    /// Stops the timeout. Returns `false` if the timeout was not running.
     pub(crate) fn end(&mut self) -> bool {
         self.wait.take().is_some()
     }

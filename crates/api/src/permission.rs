@@ -57,8 +57,8 @@ impl Needs {
 
 /// The handler of a route. It serves only clients that have the role.
 ///
-/// It is not a layer around another handler. With a layer, axum would copy the
-/// route several times for each request.
+/// This type is a handler and not a middleware layer, because with a layer axum would
+/// copy the route several times for each request.
 #[derive(Clone, Debug)]
 pub(crate) struct Restricted<H> {
     needs: Needs,

@@ -8,7 +8,8 @@ use crate::app::App;
 use crate::auth::{Policy, Principal};
 use crate::refusal::Refusal;
 
-/// The client of a stream, or of a request that may take minutes.
+/// Tracks whether the client of a stream, or of a request that may take minutes, is
+/// still authorized.
 pub(crate) struct Permit {
     client: Principal,
     policies: watch::Receiver<Policy>,
@@ -31,8 +32,8 @@ impl Permit {
         Refusal::new(Code::WrongToken, detail)
     }
 
-    /// Waits for an answer. Stops if the client is no longer allowed to use the
-    /// node.
+    /// Waits for `waiting` to finish. Returns a refusal instead if the client's access
+    /// is revoked first.
     pub(crate) async fn wait_for<T>(
         mut self,
         waiting: impl Future<Output = T>,
@@ -48,8 +49,8 @@ impl Permit {
     pub(crate) async fn revoked(&mut self) {
         let client = &self.client;
         let revoked = self.policies.wait_for(|policy| !policy.admits(client));
-        // An error means that the node has stopped. Then the stream ends for that
-        // reason.
+        // An error means that the node has stopped, which is not a revocation. So never
+        // resolve. The stream is closed anyway, because the node has stopped.
         if revoked.await.is_err() {
             std::future::pending().await
         }
@@ -64,7 +65,8 @@ mod tests {
     use super::*;
     use crate::auth::Tokens;
 
-    /// A stream may begin seconds after its request has arrived.
+    /// A stream may begin seconds after its request has arrived. The client's access
+    /// can be revoked during this delay.
     #[test]
     fn a_stream_that_begins_after_its_client_was_removed_ends_at_once() {
         let tokens = Tokens::parse("read:ann:cert").unwrap();

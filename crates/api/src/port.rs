@@ -30,7 +30,7 @@ use crate::tls::{Tls, invalid_certificate};
 /// The timeout for the headers of a request, and for an idle connection. After this
 /// time the connection is closed.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// The same limit for a client that only gets a refusal.
+/// The header timeout for a connection that is accepted only to send a refusal.
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many clients can get a refusal at the same time.
 const REFUSED_MAX: usize = 16;
@@ -52,7 +52,7 @@ struct Shared {
     /// a node's startup time, and many nodes never have a client.
     router: LazyLock<Router, Box<dyn FnOnce() -> Router + Send>>,
     kind: Kind,
-    /// How many requests an HTTP/2 connection can have open. `None`: no limit.
+    /// How many requests an HTTP/2 connection can have open, or `None` for no limit.
     streams_max: Option<u32>,
     strangers: Budget,
     served: Admission,
@@ -139,7 +139,8 @@ impl Port {
         }))
     }
 
-    /// Decides whether to accept a connection. `None`: it must be closed.
+    /// Decides whether to accept a connection. Returns `None` if the caller must close
+    /// the connection.
     pub(crate) fn admit(&self, peer: SocketAddr) -> Option<Accepted> {
         let Shared {
             app,
@@ -213,9 +214,10 @@ impl Port {
         &self.0.strangers
     }
 
-    /// Whether this client may use plain HTTP, although the port has TLS. This is
-    /// allowed for 127.0.0.1 if the node is bound to another address. Then only
-    /// commands on the node's host use 127.0.0.1, and they need no certificate.
+    /// Whether this client may use plain HTTP, although the port has TLS. A client on
+    /// loopback may do so if the node's client address is not a loopback address. In
+    /// that case, only commands on the node's own host use 127.0.0.1, and they need no
+    /// certificate.
     pub(crate) fn takes_plain(&self, peer: SocketAddr) -> bool {
         let is_local = peer.ip().to_canonical().is_loopback();
         let is_elsewhere = |app: &App| !app.settings().client_address.ip().is_loopback();
@@ -246,8 +248,9 @@ impl Port {
         );
     }
 
-    /// Resolves when the CA that signed this client certificate chain is removed. If a
-    /// certificate only expires, the connection stays open.
+    /// Resolves when the CA that signed the client certificate chain `shown` is removed
+    /// from the TLS settings. The caller then closes the connection. The future does
+    /// not resolve if a certificate merely expires.
     pub(crate) async fn refuses(self, shown: Vec<CertificateDer<'static>>) {
         let Some(app) = self.app() else {
             return pending().await;
@@ -259,13 +262,14 @@ impl Port {
             if tls.is_some_and(|tls| !tls.accepts(&shown, began)) {
                 return;
             }
-            // This cannot fail, because the app has the sender.
+            // This cannot fail, because `app` keeps the sender of the channel alive.
             let _ = changes.changed().await;
         }
     }
 
-    /// Counts a client whose certificate is not valid. Other errors of a handshake
-    /// are ignored, because a client may close its connection at any time.
+    /// Handles a failed TLS handshake. Counts a failure if the client's certificate is
+    /// not valid. Other errors are not counted, because a client may close its
+    /// connection at any time.
     pub(crate) fn not_begun(&self, peer: SocketAddr, error: &io::Error) {
         match (self.app(), invalid_certificate(error)) {
             (Some(app), Some(why)) => app.failures().note_certificate(peer.ip(), why),
@@ -297,7 +301,7 @@ impl From<Router> for Port {
     }
 }
 
-/// The refusal in the form that the client expects.
+/// Converts a refusal to a response. A request for etcd's API gets etcd's error format.
 fn refusal_of(request: &Request, refusal: Refusal) -> Response {
     let response = refusal.into_response();
     match Call::of(request) {

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use dui_node::Consumer;
 
-/// How many clients are remembered. A client is removed if it has sent nothing for
-/// a second.
+/// The maximum number of clients in the table. When the table is full, clients that
+/// have sent nothing for a second are removed.
 const CLIENTS_MAX: usize = 10_000;
 
 /// Limits the requests of all clients.
@@ -34,7 +34,7 @@ impl Rates {
         }
     }
 
-    /// Whether this client can send another request now.
+    /// Counts a request of this client. Returns `false` if the request exceeds the rate limit.
     pub(crate) fn admit(&self, client: &Consumer, now: Instant) -> bool {
         let paid_until = self.paid_until.lock();
         let mut paid_until = paid_until.unwrap_or_else(PoisonError::into_inner);

@@ -33,17 +33,17 @@ use crate::refusal::Refusal;
 /// The maximum size of a backup. Consistent entries must fit into memory, so any
 /// realistic quota is far below this limit.
 pub(crate) const BACKUP_BYTES_MAX: usize = 64 << 30;
-/// This much of a backup is in memory while the node sends it.
+/// How many bytes of a backup are in memory at a time while the node sends the backup.
 const SENDING_BYTES: usize = 2 << 20;
-/// How many parts of a body can wait until they are decoded.
+/// How many chunks of an uploaded backup can be queued for the decoding thread.
 const PARTS_MAX: usize = 4;
-/// The node needs only this much of a body to see whether it is a backup.
+/// The node needs only this many bytes of a request body to see whether the body is a backup.
 const BEGINNING_BYTES: u64 = 4 << 10;
 
 /// How long a restore waits for another restore to end.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The longest wait for the node. The node itself stops earlier.
+/// The longest wait for the node to finish an operation. The node's own timeout is shorter.
 const TIMEOUT: Duration = Duration::from_secs(18);
 /// The assumed write speed of a slow disk, in bytes per second.
 const STORED_BYTES: u64 = 8 << 20;
@@ -243,13 +243,13 @@ pub(crate) async fn restore(
         // memory for a second state. It still reads the whole body, because many clients do not
         // read a response before they have sent everything.
         if allowed.is_ok() || is_beginning {
-            // This fails only if the runtime is shutting down.
+            // Sending fails only if the runtime is shutting down, so the error is ignored.
             let _ = parts.send(part).await;
         }
     }
     drop(parts);
-    // The body may have taken minutes to arrive. So check again whether the client
-    // is still allowed to do this.
+    // The body may have taken minutes to arrive. So check again whether the client is
+    // still authorized to restore a backup.
     if permit.is_revoked() {
         return Err(Permit::refusal());
     }
@@ -264,8 +264,8 @@ pub(crate) async fn restore(
     Ok(Json(recovered_cluster(&cluster)))
 }
 
-/// Decodes a backup while it arrives. If the client disconnects, the sender of the parts is
-/// dropped, and then this thread also frees what it has decoded.
+/// Decodes a backup while its chunks arrive. If the client disconnects, the sender of
+/// `arriving` is dropped. This function then returns, and the decoded data is freed.
 fn decode(mut arriving: mpsc::Receiver<Bytes>) -> Result<Backup, BadBackup> {
     let mut file = Loading::default();
     while let Some(part) = arriving.blocking_recv() {

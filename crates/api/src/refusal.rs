@@ -22,7 +22,7 @@ impl Refusal {
         Self(Box::new(Problem::new(code, detail)))
     }
 
-    /// Several members match the request. `ids` has their ids.
+    /// Creates the refusal for a request that matches several members. `ids` has their ids.
     pub(crate) fn ambiguous(detail: String, ids: Vec<String>) -> Self {
         let mut refusal = Self::new(Code::AmbiguousName, detail);
         refusal.0.ids = ids;
@@ -33,8 +33,8 @@ impl Refusal {
         *self.0
     }
 
-    /// The refusal as the bytes of a complete HTTP response. The connection is closed
-    /// afterwards. This is for cases in which the HTTP library cannot write a response.
+    /// Encodes the refusal as a complete HTTP response with `connection: close`. Use
+    /// this when hyper cannot write the response.
     pub(crate) fn to_http(&self) -> Vec<u8> {
         let Problem { status, title, .. } = &*self.0;
         let body = self.body();
@@ -81,8 +81,8 @@ impl From<HandleError> for Refusal {
             HandleError::Forget(ForgetError::Full { .. }) => Code::ForgottenFull,
             HandleError::NotKept { .. } => Code::StorageFailed,
             HandleError::NotParted(_) => Code::NotParted,
-            // The error may be from a newer node, and this table does not contain
-            // it.
+            // The error may come from a newer node, with a variant that this `match`
+            // does not know.
             _ => Code::Internal,
         };
         let remedy = match code {
@@ -122,8 +122,8 @@ impl From<WriteFailure> for Refusal {
                 WriteError::ClockAhead { .. } => (Code::ClockAhead, ", or write on another node"),
                 WriteError::Busy { .. } => (Code::TooManyWrites, ""),
                 WriteError::Leaving => (Code::Leaving, ": ask another node"),
-                // The error may be from a newer node, and this table does not
-                // contain it.
+                // The error may come from a newer node, with a variant that this `match`
+                // does not know.
                 _ => (Code::Internal, ""),
             },
         };
@@ -136,8 +136,8 @@ impl From<WriteFailure> for Refusal {
 }
 
 impl From<NotDone> for Refusal {
-    /// Converts an error of the leader. The leader may run another version, so the
-    /// text is not changed.
+    /// Converts an error from the leader. The error message is passed on unchanged,
+    /// because the leader may run another version of dui.
     fn from(NotDone { code, why }: NotDone) -> Self {
         let of_managers = [
             Code::NotAManager,
@@ -240,7 +240,8 @@ mod tests {
             ("not_done", Code::NotDone, 503),
             ("outcome_unknown", Code::OutcomeUnknown, 504),
             ("on_holiday", Code::NotDone, 503),
-            // The managers do not use this code.
+            // `internal` is a valid code, but the managers never send it. So it is
+            // treated like an unknown code.
             ("internal", Code::NotDone, 503),
         ] {
             let refusal = refused(word);
@@ -250,8 +251,8 @@ mod tests {
         }
         let response = refused("no_leader").into_response();
         assert_eq!(response.headers()[RETRY_AFTER], "1");
-        // The change may have been made. So the answer must not advise the client
-        // to try again.
+        // With `outcome_unknown`, the change may already have been applied. So the
+        // response must not advise the client to retry.
         let response = refused("outcome_unknown").into_response();
         assert!(!response.headers().contains_key(RETRY_AFTER));
     }

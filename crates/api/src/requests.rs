@@ -23,7 +23,7 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Counts an answered request. `reads`: whether its method changes nothing.
+    /// Counts an answered request. `reads` is true if the request changes nothing.
     pub(crate) fn note(&self, reads: bool, status: StatusCode, took: Duration) {
         let times = if reads { &self.reads } else { &self.writes };
         times.note(took);

@@ -1,8 +1,8 @@
 //! Resolution: finds the member that a request refers to.
 //!
-//! A request identifies a member by its id, by its name, or by a prefix of its id.
-//! These are tried in this order. So a name cannot hide the id of another member, and
-//! an id prefix cannot hide a name.
+//! A request identifies a member by its id, by its name, or by a prefix of its id. This
+//! module tries the three forms in that order. So a name cannot hide the id of another
+//! member, and an id prefix cannot hide a name.
 //!
 //! Several members may have the same name. For example, suppose that a node without a
 //! data directory is killed and started again. Then it is a new member, and the old
@@ -34,14 +34,14 @@ const SHOWN_DIGITS_MIN: usize = 8;
 /// How many members are listed in a refusal.
 const LISTED_MAX: usize = 8;
 
-/// Which members a request prefers if several have the name.
+/// Which member a request prefers if several members have the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Preference {
     /// Members that are alive or suspected. Most requests prefer these.
     Live,
     /// Members that failed or left. They can be removed without `force`.
     Gone,
-    /// Managers. If possible, one that is alive, because it can lead and vote.
+    /// Managers. A live manager is preferred over other managers, because it can lead and vote.
     Manager,
 }
 
@@ -144,7 +144,8 @@ impl Prefix {
     fn of(text: &str) -> Option<Self> {
         let digits = text.len();
         let fits = (PREFIX_DIGITS_MIN..=ID_DIGITS).contains(&digits);
-        // The library would also accept a sign before the digits.
+        // Check the digits separately, because `from_str_radix` would also accept a
+        // leading `+`.
         let hex = text.bytes().all(|byte| byte.is_ascii_hexdigit());
         let value = u128::from_str_radix(text, 16).ok()?;
         (fits && hex).then_some(Self { value, digits })
@@ -166,8 +167,8 @@ fn short_id(members: &[Member], id: NodeId) -> String {
             !hides && (member.id == id || !begins(member.id))
         })
     };
-    // A whole id always means the member with this id, even if it is also the name
-    // of another member.
+    // If no prefix is unique, use the whole id. A whole id always selects the member
+    // with this id, even if another member has the same string as its name.
     let digits = (SHOWN_DIGITS_MIN..ID_DIGITS).find(alone);
     text.truncate(digits.unwrap_or(ID_DIGITS));
     text
@@ -177,8 +178,8 @@ fn place(member: &Member) -> String {
     format!("{}, {}", member.address, convert::state(member.state))
 }
 
-/// Creates a refusal because several members match. It lists them, and shows how
-/// they differ.
+/// Creates the refusal for a request that matches several members. The message lists
+/// these members, and shows how they differ.
 fn ambiguous(
     members: &[Member],
     fitting: &[&Member],
@@ -317,7 +318,8 @@ mod tests {
             assert_eq!(met(&members, "7f3a0", preference), id("7f3a"));
             assert_eq!(met(&members, &whole, preference), id("7f3a"));
         }
-        // A name counts even if its member is not alive.
+        // A name takes precedence over an id prefix, even if the member with that name
+        // has failed.
         let members = [alive("7f3a", "ann"), failed("01", "7f3a")];
         assert_eq!(met(&members, "7f3a", Preference::Manager), id("01"));
         // Names are case-sensitive, but ids are not.

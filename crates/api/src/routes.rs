@@ -33,7 +33,7 @@ use crate::{
     recover, shared, status, views, watch,
 };
 
-/// The role of one operation, as the document shows it.
+/// One operation of the OpenAPI document, and the role that it requires.
 struct Described {
     path: &'static str,
     operation: fn(&mut PathItem) -> &mut Option<Operation>,
@@ -49,10 +49,10 @@ macro_rules! method {
     (delete) => { Method::DELETE };
 }
 
-/// Makes the routers and the document from the table. A number in brackets is the
-/// largest body of a route, if the usual limit does not apply. A route of the
-/// client port does not compile without a role. A route for admins does not compile
-/// without a name for the log.
+/// Generates the routers and the OpenAPI document from the route table. A value in
+/// brackets is the maximum body size of a route, and replaces the default limit. Every
+/// route of the client port must have a role, and every admin route must have a command
+/// name for the audit log. Otherwise the table does not compile.
 macro_rules! routes {
     (
         client { $($method:ident $path:literal $role:ident $(($command:literal))? $($handler:ident)::+ $([$body_bytes_max:expr])?;)+ }
@@ -103,8 +103,8 @@ macro_rules! routes {
     };
 }
 
-// The handlers also contain the method and the path, for the document. A test
-// compares them with this table.
+// Each handler repeats its method and its path in `#[utoipa::path]`, for the OpenAPI
+// document. A test checks that they match this table.
 routes! {
     client {
         get "/" Read root;
@@ -178,8 +178,8 @@ routes! {
 }
 
 /// Adds a route. `{*key}` matches any string, even one with slashes, but not the empty
-/// string. So the path without a key is added with the same handler, which refuses an
-/// empty key.
+/// string. So this function also adds the path without `{*key}`, with the same handler.
+/// The handler then refuses the empty key.
 fn add(router: Router<App>, path: &str, methods: MethodRouter<App>) -> Router<App> {
     match path.split_once("{*") {
         None => router.route(path, methods),
@@ -206,7 +206,8 @@ pub fn client_router(app: App) -> Router {
 /// itself, because a router around the guard would take time for each request.
 pub(crate) fn unguarded(app: App) -> Router {
     client_routes()
-        // A missing name gets the same refusal as an invalid one.
+        // A request without an event name gets the same refusal as a request with an
+        // invalid name.
         .route("/v1/events/", post(events::unnamed).fallback(unknown_path))
         .fallback(other_path)
         .method_not_allowed_fallback(wrong_method)
@@ -249,8 +250,9 @@ async fn openapi() -> Json<utoipa::openapi::OpenApi> {
     Json(document())
 }
 
-/// The document is made for each request. Requests for it are rare. If it were
-/// stored, each of a hundred nodes on one machine would need memory for it.
+/// Generates the OpenAPI document. The document is not cached, because requests for it
+/// are rare. With a cache, each of a hundred nodes on one machine would keep a copy in
+/// memory.
 fn document() -> utoipa::openapi::OpenApi {
     let mut document = frame().merge_from(Operations::openapi());
     for described in DESCRIBED {
@@ -274,7 +276,8 @@ fn document() -> utoipa::openapi::OpenApi {
     document
 }
 
-/// Handles all other paths. Some belong to etcd's API, which has its own table.
+/// Handles all paths that are not in the route table. Some of these paths belong to
+/// etcd's API, which has its own table.
 async fn other_path(State(app): State<App>, request: Request) -> Result<Response, Refusal> {
     match Call::of(&request) {
         Some(call) => etcd::handle(app, call, request).await,
@@ -313,7 +316,8 @@ mod tests {
     use super::*;
     use crate::refusal::PROBLEM_JSON;
 
-    /// The method, path and role of each route. Programs of users rely on them.
+    /// The method, path and role of each route. They must stay stable, because users'
+    /// programs rely on them.
     const ROUTES: &[(&str, &str, Option<&str>)] = &[
         ("get", "/", Some("read")),
         ("get", "/healthz", None),
@@ -452,8 +456,8 @@ mod tests {
         }
     }
 
-    /// Clients that are generated from the document use these ids as names of
-    /// functions.
+    /// Code generators use the operation ids as function names in the clients that they
+    /// generate.
     #[test]
     fn every_operation_has_an_id_of_its_own_that_begins_with_a_verb() {
         let mut known = std::collections::BTreeSet::new();

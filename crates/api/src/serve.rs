@@ -34,8 +34,8 @@ const UNCONFIRMED_MAX: Duration = Duration::from_secs(120);
 /// returns the unfinished future.
 type Connections = JoinSet<Option<Work>>;
 
-/// Serves `port` at `listener` until `shutdown` resolves. A router can be passed as
-/// well, and gets the limits of a client port.
+/// Serves `port` at `listener` until `shutdown` resolves. `port` can also be a
+/// `Router`, which then gets the limits of a client port.
 ///
 /// After `shutdown`, event streams get a last event `leaving`, and end. Open
 /// requests have 2 s to finish. All other connections are closed. When this
@@ -49,9 +49,9 @@ pub async fn serve(
     serve_moving(listener, moves, port, shutdown).await;
 }
 
-/// The same as [`serve`], but for a node whose address may change. When `moves` has
-/// a new listener, the server switches to it. Connections of earlier listeners
-/// continue.
+/// The same as [`serve`], but for a node whose address may change. When a new listener
+/// arrives on `moves`, the server switches to that listener. Existing connections stay
+/// open.
 pub async fn serve_moving(
     mut listener: TcpListener,
     mut moves: mpsc::Receiver<TcpListener>,
@@ -78,9 +78,9 @@ pub async fn serve_moving(
                     }
                 }
                 Err(error) => {
-                    // The client has already disconnected, or there was no file
-                    // descriptor for its connection. If the server tried again at
-                    // once, it would use the whole CPU.
+                    // Either the client has already disconnected, or there was no file
+                    // descriptor for its connection. Sleep before the next `accept`, because
+                    // immediate retries would use the whole CPU.
                     port.not_accepted(&error);
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
@@ -101,9 +101,9 @@ pub async fn serve_moving(
 
 /// Starts the task of a connection.
 ///
-/// This function is neither generic nor async. So this crate compiles the whole HTTP
-/// server, and optimizes it for speed. Otherwise, the calling crate would compile it
-/// with its own settings, and the binary is optimized for size.
+/// This function is neither generic nor async. So the whole HTTP server is compiled as
+/// part of this crate, which is optimized for speed. Otherwise the server would be
+/// compiled as part of the calling crate, and the dui binary is optimized for size.
 #[inline(never)]
 fn spawn(
     connections: &mut Connections,
@@ -125,8 +125,8 @@ fn spawn(
     };
 }
 
-/// Called when a connection task has finished. If its connection is still open, a new
-/// task continues to serve it.
+/// Handles a finished connection task. If the task has returned an unfinished future,
+/// the connection is still open, and a new task continues to serve it.
 fn resume(
     connections: &mut Connections,
     threads: &mut HttpThreads,
@@ -194,18 +194,18 @@ async fn connection(
     mut closing: Closing,
     stage: Arc<Stage>,
 ) {
-    // The connection also works without these options, but it is slower.
+    // Ignore errors: the connection also works without these socket options, only more slowly.
     let _ = stream.set_nodelay(true);
     let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(UNCONFIRMED_MAX));
     let begun = match accepted.tls {
         None => Some((Begun::plain(stream), accepted)),
-        // This is in a box, so that connections without TLS need no memory for it.
+        // Box the handshake future, so that connections without TLS need no memory for it.
         Some(_) => Box::pin(begin(stream, peer, accepted, &mut closing)).await,
     };
     let Some((begun, accepted)) = begun else {
         return;
     };
-    // This is in a box, because only few clients have a certificate.
+    // The future `refused` is boxed to save memory, because few clients have a certificate.
     let shown = begun.stream.certificates().map(<[_]>::to_vec);
     let refused = shown.map(|shown| Box::pin(accepted.port.clone().refuses(shown)));
     let place = Arc::new(accepted.place);
@@ -225,8 +225,9 @@ async fn connection(
         },
     };
     let ended = tokio::select! {
-        // Check the certificate first. The first request may have arrived together with the
-        // certificate. It must not be served if the CA was removed during the handshake.
+        // `biased` makes the certificate check run first. The first request may have
+        // arrived together with the certificate. That request must not be served if the
+        // CA was removed during the handshake.
         biased;
         Some(()) = OptionFuture::from(refused) => {
             return tracing::trace!(%peer, "certificate no longer accepted");
@@ -248,7 +249,7 @@ async fn talk(stream: Stream, session: Session) -> hyper::Result<()> {
     };
     match switched {
         None => Ok(()),
-        // This is in a box, so that other connections need no memory for it.
+        // Box the HTTP/2 future, so that HTTP/1.1 connections need no memory for it.
         Some((stream, begun)) => Box::pin(http2::serve(stream, begun, session)).await,
     }
 }

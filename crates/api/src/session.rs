@@ -1,4 +1,4 @@
-//! Session: what is needed to serve a connection, in every version of HTTP.
+//! Session: the data that the server needs to serve one connection, with HTTP/1.1 or HTTP/2.
 
 use std::time::Duration;
 

@@ -29,16 +29,17 @@ use crate::tls::{RECORD, Stream};
 /// client counts as gone or unresponsive. Event streams send something every 15 s.
 pub(crate) const UNREAD_INTERVAL: Duration = Duration::from_secs(30);
 
-/// If a client is still sending after the last response, it has this long to read that
-/// response.
+/// How long the node keeps a connection open after the last response if the client is
+/// still sending. The client can read the response during this time.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The largest head of a request. A browser may send kilobytes of cookies that
-/// belong to other programs on this host.
+/// The maximum size of a request head (request line and headers). The limit is
+/// generous, because a browser may send kilobytes of cookies that belong to other
+/// programs on this host.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
 
-/// The head and the body of an answer are joined if they have at most this size. The
-/// system sends one small buffer faster than two.
+/// If the head and the body of a response together have at most this size, they are
+/// copied into one buffer. The kernel sends one small buffer faster than two.
 const JOINED_BYTES_MAX: usize = 1024;
 
 /// What a connection is doing now.
@@ -64,7 +65,7 @@ const ANSWER: u8 = 2;
 const WRITTEN: u8 = 3;
 
 impl Stage {
-    /// Called when the head of a request has been read.
+    /// Records that the head of a request has been read.
     pub(crate) fn request(&self) {
         self.set(WORK);
         self.requests.fetch_add(1, Ordering::Relaxed);
@@ -75,7 +76,7 @@ impl Stage {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// Called when the connection moves to another thread.
+    /// Records that the connection has moved to another thread.
     pub(crate) fn moved(&self) {
         self.has_moved.store(true, Ordering::Relaxed);
     }
@@ -87,20 +88,21 @@ impl Stage {
             return;
         }
         self.has_moved.store(false, Ordering::Relaxed);
-        // After an error, the old thread keeps polling the socket. That works too, but is
-        // slower.
+        // If the registration fails, the old thread keeps polling the socket. The
+        // connection still works, only more slowly, so the error is ignored.
         let _ = stream.register_here();
-        // A write may be waiting for a wake-up from the old thread, which no longer polls the
-        // socket.
+        // Wake the task, because a write may be waiting for a wake-up from the old
+        // thread. That thread no longer polls the socket, so its wake-up would never
+        // come.
         context.waker().wake_by_ref();
     }
 
-    /// Called when the response to the request is ready.
+    /// Records that the response to the request is ready.
     pub(crate) fn answer(&self) {
         self.set(ANSWER);
     }
 
-    /// Called when the response is an endless stream: see [`Self::client_done`].
+    /// Records that the response is an endless stream: see [`Self::client_done`].
     pub(crate) fn endless(&self) {
         self.endless.store(true, Ordering::Relaxed);
     }
@@ -149,7 +151,7 @@ impl Socket {
         }
     }
 
-    /// Whether the client uses TLS on a port without it.
+    /// Whether the client has started a TLS handshake, although this port has no TLS.
     pub(crate) fn is_tls_misplaced(&self) -> bool {
         self.rejected && self.is_tls
     }
@@ -159,8 +161,9 @@ impl Socket {
         self.stream
     }
 
-    /// Closes a connection after the library has finished. If it were closed at
-    /// once, a client that still sends would not receive its answer.
+    /// Closes a connection after hyper has finished with it. First reads and discards
+    /// the remaining input for a short time. If the connection were closed immediately,
+    /// a client that is still sending would not receive the response.
     pub(crate) async fn end(mut self, error: Option<&hyper::Error>) {
         let ending = async {
             if self.rejected {
@@ -176,7 +179,7 @@ impl Socket {
             while self.stream.read(&mut rest).await? > 0 {}
             io::Result::Ok(())
         };
-        // After the timeout, the connection is closed as well.
+        // Ignore the result: the connection is closed in any case, also after a timeout.
         let _ = timeout(LINGER, ending).await;
     }
 
@@ -184,7 +187,8 @@ impl Socket {
     /// unreadable request head.
     fn rejects(&mut self) -> bool {
         self.rejected |= self.stage.is(HEAD);
-        // Only "100 Continue" can come before the answer.
+        // hyper writes nothing before the response, except "100 Continue". So a write
+        // in the stage `ANSWER` belongs to the response.
         if self.stage.is(ANSWER) {
             self.stage.set(WRITTEN);
         }
@@ -223,14 +227,15 @@ impl Socket {
         written
     }
 
-    /// Called when the client does not read. Returns an error if this lasts too long.
+    /// Marks the connection as idle, because the client is not reading. Returns an
+    /// error if the client has not read for too long.
     fn wait_for_reader(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         self.place.waits();
         self.patience.check(context)
     }
 }
 
-/// The reason why the library could not read a request.
+/// Builds the refusal for a request that hyper could not parse.
 fn rejection(error: Option<&hyper::Error>) -> Refusal {
     if error.is_some_and(hyper::Error::is_parse_too_large) {
         let detail = format!(
@@ -258,8 +263,8 @@ impl AsyncRead for Socket {
             self.place.waits();
         } else if let Some(first) = buffer.filled().get(before) {
             if self.stage.is(WORK) {
-                // These bytes belong to a body. The code that reads the body checks
-                // its speed.
+                // These bytes belong to a request body, so mark the connection as busy.
+                // The code that reads the body enforces a minimum speed.
                 self.place.works();
             } else if self.stage.is(WRITTEN) {
                 self.stage.set(HEAD);
@@ -309,8 +314,8 @@ impl AsyncWrite for Socket {
         self.stream.is_write_vectored()
     }
 
-    /// The library calls this when everything is written. With TLS, some data may
-    /// still have to be sent.
+    /// hyper calls this method when it has written all of its buffered data. With TLS,
+    /// some of that data might not have been sent yet.
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.stream).poll_flush(context);
         if flushed.is_pending() {

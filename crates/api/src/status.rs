@@ -32,7 +32,7 @@ pub(crate) async fn of(app: &App) -> Result<NodeStatus, Refusal> {
     let disk = match handle.data_dir() {
         Some(path) => Some(DiskUse {
             path: path.display().to_string(),
-            // If the disk has an error, the node itself logs it.
+            // Ignore a disk error here, because the node itself logs it.
             free_bytes: handle.free_bytes().await.unwrap_or_default(),
         }),
         None => None,

@@ -1,8 +1,8 @@
 //! Target: finds the key of a request, in its path or in its query.
 //!
-//! A key can contain any text, so this module decodes it itself. Other decoders
-//! replace bytes that are not UTF-8. Then two different keys could become the same
-//! one.
+//! A key can contain any text, so this module does the percent-decoding itself. Other
+//! decoders replace bytes that are not UTF-8, so they could decode two different keys
+//! to the same string.
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;

@@ -38,7 +38,7 @@ pub(crate) async fn views(
     State(app): State<App>,
     Query(query): Query<ViewsQuery>,
 ) -> Result<Json<ViewList>, Refusal> {
-    // OpenAPI defines the number as an int64, so it must not be higher.
+    // The OpenAPI document declares `after` as an int64, so refuse values above `i64::MAX`.
     if query
         .after
         .is_some_and(|after| i64::try_from(after).is_err())

@@ -1,9 +1,9 @@
 //! Access: which users can read and write a file with secrets.
 //!
-//! If this process cannot read such a file, the user may need an explanation,
-//! especially in containers. The user of the image has only a numeric uid, and no name.
-//! A mounted key file belongs to the host user that created it. In this case,
-//! "Permission denied" does not help, so the error message shows both uids.
+//! If this process cannot read such a file, the user may need an explanation, especially in
+//! containers. In a container, this process runs as a user that has a numeric uid but no name. A
+//! mounted key file belongs to the host user that created it. The message "Permission denied" does
+//! not explain this mismatch, so our error message shows both uids.
 
 use std::fs::{self, Metadata, OpenOptions};
 use std::io::{self, Write};
@@ -12,8 +12,9 @@ use std::path::Path;
 
 use nix::unistd::geteuid;
 
-/// The permissions of a file. Returns `None` if they do not protect the contents. For
-/// example, the permissions of a terminal do not protect the text that a user types.
+/// Returns the permission bits of a file. Returns `None` for a type of file whose permissions do
+/// not protect its contents. For example, the permissions of a terminal do not protect the text
+/// that a user types.
 pub(crate) fn permissions(found: &Metadata) -> Option<u32> {
     let protected = found.file_type().is_file() || found.file_type().is_fifo();
     protected.then(|| found.mode() & 0o777)
@@ -24,12 +25,12 @@ pub(crate) fn others_write(permissions: u32) -> bool {
     permissions & 0o022 != 0
 }
 
-/// Returns a warning if the file belongs neither to root nor to this user. Its
-/// owner can change the file at any time.
+/// Returns a warning if the file belongs neither to root nor to the user of this process. The owner
+/// of such a file can change it at any time.
 ///
-/// The file is not refused, because another owner can be legitimate. A file that is mounted
-/// into a container has the uid of a host user. In a rootless container, the host's root has
-/// the uid of `nobody`. With `sudo`, a node reads the files of the user that started it.
+/// The file is not refused, because a different owner can be legitimate. For example, a file that
+/// is mounted into a container has the uid of a host user. In a rootless container, the host's root
+/// has the uid of `nobody`. With `sudo`, a node reads the files of the user that started it.
 pub(crate) fn foreign_owner(path: &Path, found: &Metadata) -> Option<String> {
     let (us, owner, place) = (geteuid().as_raw(), found.uid(), path.display());
     let is_foreign = permissions(found).is_some() && owner != us && owner != 0;
@@ -74,13 +75,13 @@ pub(crate) fn create(path: &Path, secret: &str) -> Result<(), String> {
 /// would find the incomplete file and refuse to overwrite it.
 fn whole_or_none(path: &Path, written: io::Result<()>) -> io::Result<()> {
     if written.is_err() {
-        // The write error is more useful than an error from the removal.
+        // Ignore an error from the removal. The write error is more useful to the user.
         let _ = fs::remove_file(path);
     }
     written
 }
 
-/// Why this process cannot read the file, and what to do.
+/// Returns a message that explains why this process cannot read the file, and what to do.
 pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {
     if error.kind() != io::ErrorKind::PermissionDenied {
         return error.to_string();

@@ -46,8 +46,8 @@ impl Bar {
     }
 }
 
-/// The text of the line. The last column stays empty, because a line that wraps to the
-/// next row could not be erased.
+/// Builds the text of the progress line. The last column stays empty, because a line that wraps to
+/// the next row could not be erased.
 fn line(before: &str, done: f64, after: &str, columns: usize) -> String {
     let (before, room) = (format!("{before:<7}"), columns.saturating_sub(1));
     let length = COLUMNS.min(room.saturating_sub(width(&before) + 1 + width(after)));

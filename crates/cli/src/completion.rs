@@ -1,9 +1,9 @@
 //! Completion: finds the words that a shell offers when the user presses Tab.
 //!
-//! The script of `dui completions` starts this binary to get the words. So the binary
-//! can read member names and entry keys from a running node. Other users may have
-//! written these names and keys. So a word is not offered if it contains a character
-//! that has a special meaning for a shell.
+//! The script of `dui completions` starts this binary to get the words. This lets the completion
+//! include member names and entry keys from a running node. Other users may have chosen these names
+//! and keys. So a word is not offered if it contains a character that has a special meaning for a
+//! shell.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -20,9 +20,9 @@ use tokio::time::timeout;
 use crate::args::{Ask, command};
 use crate::{ask, context};
 
-/// The shell sets this variable when it needs words.
+/// The completion script sets this environment variable when it asks this binary for completions.
 const VARIABLE: &str = "DUI_COMPLETE";
-/// How long the user has to wait for the words, at most.
+/// The timeout for fetching completions from a node.
 const TIME_MAX: Duration = Duration::from_secs(1);
 /// The flags that decide which node is used.
 const ADDRESSES: &[&str] = &[
@@ -50,8 +50,8 @@ pub(crate) fn script(shell: Shell) -> io::Result<Vec<u8>> {
     let mut script = Vec::new();
     known.write_registration(VARIABLE, "dui", "dui", "dui", &mut script)?;
     if shell == Shell::Zsh {
-        // When the user presses Tab for the first time, zsh only loads this file.
-        // So the script must also answer this first call.
+        // When the user presses Tab for the first time, zsh only loads this script and does not
+        // call its completion function. So the script calls that function itself.
         script.extend_from_slice(
             b"if [[ \"${funcstack[1]}\" == _dui ]]; then _clap_dynamic_completer_dui \"$@\"; fi\n",
         );

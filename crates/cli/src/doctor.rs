@@ -34,14 +34,14 @@ pub(crate) async fn doctor(args: DoctorArgs) -> Result<u8, Failure> {
     Ok(if found.healthy { 0 } else { FAILED })
 }
 
-/// The diagnosis of the running node. `None` if no node answers.
+/// Asks the running node for its diagnosis. Returns `None` if no node answers.
 async fn asked(
     args: &DoctorArgs,
     loaded: &Result<Loaded, Vec<String>>,
 ) -> Result<Option<Diagnosis>, Failure> {
     let settings = loaded.as_ref().ok().map(|loaded| &loaded.settings);
-    // This setting may point to a node's token file. Such a file has only hashes and no
-    // token, so it is ignored here.
+    // The setting `token_file` may point to a node's own token file. Such a file has only hashes
+    // and no token. In that case, `token::read` returns `None`, and the file is ignored.
     let file = settings.and_then(|settings| settings.token_file.value.as_deref());
     let token = file.and_then(|path| token::read(path).ok().flatten());
     let token = token.or_else(|| token::of_environment().ok().flatten());
@@ -70,7 +70,7 @@ async fn asked(
     Ok(Some(client.doctor(&join.collect::<Vec<_>>()).await?))
 }
 
-/// The diagnosis that this process makes on its own, without a running node.
+/// Makes a diagnosis in this process, without a running node.
 async fn examined(loaded: Result<Loaded, Vec<String>>) -> Diagnosis {
     let loaded = match loaded {
         Ok(loaded) => loaded,

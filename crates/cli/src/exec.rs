@@ -23,7 +23,8 @@ use tokio::time::{sleep, timeout};
 
 /// The time between SIGTERM and SIGKILL.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
-/// The environment variable that holds the key of the lock under which a command runs.
+/// The name of an environment variable. For a command that runs under a lock, this variable
+/// contains the key of the lock.
 pub(crate) const LOCK: &str = "DUI_LOCK";
 /// How many bytes of a command's stderr are kept. This many bytes fit into one log field.
 const STDERR_BYTES_MAX: usize = 400;
@@ -31,8 +32,8 @@ const STDERR_BYTES_MAX: usize = 400;
 /// A command, with its input and its variables.
 #[derive(Debug)]
 pub(crate) struct Job {
-    /// The command. It must be a [child](crate::parent::child), so that it reacts
-    /// to SIGTERM.
+    /// The command. It must be created by [child](crate::parent::child), so that it reacts to
+    /// SIGTERM.
     pub(crate) command: Command,
     pub(crate) variables: Vec<(&'static str, String)>,
     pub(crate) input: Vec<u8>,
@@ -90,8 +91,8 @@ impl Job {
         done.map(|(end, _)| end)
     }
 
-    /// Runs the command, and returns its output. If it writes more than
-    /// `bytes_max` to stdout, the rest is lost, and its next write fails.
+    /// Runs the command, and returns its output. Only the first `bytes_max` bytes of stdout are
+    /// read. After that, the pipe is closed, so the command's next write to stdout fails.
     ///
     /// # Errors
     /// If the command cannot be started.
@@ -141,7 +142,8 @@ impl Job {
 
     fn start(&mut self, output: fn() -> Stdio) -> io::Result<(Child, Group)> {
         for (name, value) in &self.variables {
-            // An entry key can contain a NUL byte, but an environment variable cannot.
+            // A value can be an entry key, which can contain a NUL byte. An environment variable
+            // cannot contain that byte, so escape it.
             self.command.env(name, value.replace('\0', "\\0"));
         }
         let child = self
@@ -156,8 +158,8 @@ impl Job {
     }
 }
 
-/// Writes the input to the command's stdin. This function never returns, because the
-/// command may exit before it has read all of the input.
+/// Writes `input` to the command's stdin. This future never resolves, so the result does not depend
+/// on it. The command is allowed to exit before it has read all of the input.
 async fn feed(stdin: Option<ChildStdin>, input: &[u8]) -> Infallible {
     if let Some(mut stdin) = stdin {
         let _ = stdin.write_all(input).await;
@@ -185,14 +187,14 @@ fn keep_last(last: &mut Vec<u8>, part: &[u8]) {
 /// The processes of a running command. They are killed when this value is dropped.
 pub(crate) struct Group {
     leader: Option<Pid>,
-    /// The key of the lock for which the command runs. It is in the environment of all
-    /// processes of the command.
+    /// The key of the lock under which the command runs. All processes of the command have this key
+    /// in their environment.
     lock: Option<String>,
 }
 
 impl Group {
-    /// The group of a command. The command must have been started as the first
-    /// process of a new group.
+    /// Returns the process group of a command. The command must be the leader of a new process
+    /// group.
     pub(crate) fn of(child: &Child) -> Self {
         let leader = child.id().and_then(|id| i32::try_from(id).ok());
         Self::led_by(leader.map(Pid::from_raw))
@@ -203,8 +205,8 @@ impl Group {
         Self { leader, lock: None }
     }
 
-    /// Also includes the processes that have left the process group, as `timeout` does.
-    /// They are found by `key`, the key of the lock under which the command runs.
+    /// Extends this group to the processes that have left the process group. For example, `timeout`
+    /// leaves it. Such a process is recognized by the lock key `key` in its environment.
     pub(crate) fn with_lock(mut self, key: &str) -> Self {
         self.lock = Some(key.into());
         self
@@ -244,8 +246,8 @@ impl Group {
 fn send(signal: Signal, group: Pid) {
     // An error means that all processes of the group have ended.
     let _ = killpg(group, signal);
-    // A suspended process handles SIGTERM only after SIGCONT. For example, the kernel
-    // suspends a background process that reads from the terminal.
+    // Also send SIGCONT, because a suspended process handles SIGTERM only after it is resumed. For
+    // example, the kernel suspends a background process that reads from the terminal.
     let _ = killpg(group, Signal::SIGCONT);
 }
 
@@ -255,7 +257,7 @@ fn groups_of(key: &str) -> BTreeSet<Pid> {
     let variable = format!("{LOCK}={key}").into_bytes();
     let session = getsid(None);
     let runs_for_lock = |process: &Pid| {
-        // Only the environment of the same user's processes can be read.
+        // The read fails for the processes of other users. Such processes are skipped.
         let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
         let mut variables = environment.split(|byte| *byte == 0);
         variables.any(|one| one == variable)
@@ -341,7 +343,8 @@ mod tests {
         let pid = std::fs::read_to_string(&file).unwrap();
         let status = format!("/proc/{}/stat", pid.trim());
         let gone = || {
-            // An ended process is a zombie until its parent has waited for it.
+            // A zombie also counts as gone. An exited process is a zombie until its parent reaps
+            // it.
             let stat = std::fs::read_to_string(&status).unwrap_or_default();
             stat.is_empty() || stat.contains(") Z ")
         };

@@ -5,14 +5,15 @@ use std::io;
 use crate::text::escape;
 use crate::words;
 
-/// The exit code if the answer was "no", or if no other node confirmed that this node left.
+/// The exit code for a negative result, such as a refused request. It is also used if this node has
+/// left the cluster, but no other node confirmed the leave.
 pub(crate) const FAILED: u8 = 1;
-/// The command line is not valid. The parser of the command line uses the same
-/// code.
+/// The exit code for an invalid command line. The argument parser uses the same code.
 const USAGE: u8 = 2;
-/// No node has answered, so the result is unknown.
+/// The exit code if no node has answered, so that the result is unknown.
 const NO_ANSWER: u8 = 3;
-/// `EX_CONFIG`. Nothing was started, and a restart will not help.
+/// The exit code for an invalid configuration (`EX_CONFIG`). Nothing was started, and a restart
+/// will not help.
 pub(crate) const CONFIG: u8 = 78;
 
 /// Why a command has failed.
@@ -48,8 +49,8 @@ impl Failure {
         Self { code: CONFIG, text }
     }
 
-    /// The program that reads stdout has closed it, as `head` does. This is not an
-    /// error.
+    /// The result for a stdout that its reader has closed, as `head` closes it. This is not an
+    /// error, so the exit code is 0 and there is no message.
     fn nobody_reads() -> Self {
         let text = String::new();
         Self { code: 0, text }
@@ -65,8 +66,7 @@ impl From<dui_client::Error> for Failure {
             dui_client::Error::Problem(_) | dui_client::Error::Etcd { .. } => FAILED,
             _ => NO_ANSWER,
         };
-        // The text may come from another program. So escape it, and put it on one
-        // line.
+        // The error message may come from another program. So escape it, and put it on one line.
         let text = escape(&words::of_commands(&error.to_string()));
         Self { code, text }
     }

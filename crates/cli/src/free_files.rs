@@ -21,8 +21,8 @@ const COMMAND_MIN: usize = 12;
 pub(crate) fn check(command: &Command) -> Result<(), Failure> {
     let (what, needed) = match command {
         Command::Run(_) => {
-            // Ignore the error. The node tries again after its log is set up, and logs
-            // the error then.
+            // Ignore the error here. The node raises the limit again after its log is set up, and
+            // logs any error then.
             let _ = raise_own_file_limit();
             ("a node", NODE_MIN)
         }

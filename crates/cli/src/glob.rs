@@ -19,7 +19,7 @@ pub(crate) fn fits(pattern: &str, text: &str) -> bool {
                 at += 1;
                 read += 1;
             }
-            // Let the last star match one more character.
+            // There is a mismatch. Backtrack, and let the last `*` match one more character.
             _ => match star {
                 Some((behind, before)) => {
                     star = Some((behind, before + 1));

@@ -1,9 +1,9 @@
-//! Guard: kills the command of `dui lock` if `dui lock` itself cannot do it.
+//! Guard: a helper process that kills the command of `dui lock` if `dui lock` itself cannot do so.
 //!
-//! `dui lock` may be suspended (^Z) or killed while its command runs. So it starts a
-//! second process, the guard, in the process group of the command. `dui lock` regularly
-//! sends the guard a deadline, until which it certainly holds the lock. When the deadline
-//! passes, or when `dui lock` has exited, the guard kills all processes of the command.
+//! `dui lock` may be suspended (^Z) or killed while its command runs. So `dui lock` starts a second
+//! process, the guard, in the process group of the command. `dui lock` regularly sends the guard a
+//! deadline. Until that deadline, `dui lock` is certain to hold the lock. When the deadline passes,
+//! or when `dui lock` has exited, the guard kills all processes of the command.
 
 use std::future::pending;
 use std::io::{self, stdin};
@@ -27,14 +27,15 @@ use crate::failure::Failure;
 /// How often `dui lock` sends the guard a new deadline.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// Starts the guard of a process group. The guard kills the group before the lock can
-/// be lost. `before` is the safety margin.
+/// Starts the guard of a process group, and keeps sending it new deadlines. The guard kills the
+/// group before the lock can be lost. `before` is the safety margin.
 ///
 /// This function returns only if the guard cannot be started, and then returns the error.
 pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Error {
     let ends_ms = || {
-        // Read the clock first. If this process is paused before the next line, the
-        // deadline comes out too early, which is safe. It must never be too late.
+        // Read the clock before asking how long the lock is held. If this process is paused between
+        // the two steps, the deadline is too early, which is safe. The deadline must never be too
+        // late.
         let now_ms = now_ms();
         now_ms + lock.certain_for().saturating_sub(before).as_millis() as u64
     };
@@ -55,7 +56,7 @@ pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Er
             sleep(EVERY).await;
         }
     }
-    // The command has killed the guard.
+    // The write failed, because the command has killed the guard. Continue without a guard.
     pending().await
 }
 
@@ -79,8 +80,8 @@ pub(crate) fn stand(key: &str, mut ends_ms: u64) -> Failure {
         }
     }
     let group = Group::led_by(Some(getpgrp())).with_lock(key);
-    // Leave the process group. Otherwise, this process would kill itself before it has
-    // killed the processes outside of the group.
+    // Leave the process group first. Otherwise, the guard would kill itself before it has killed
+    // those processes of the command that are outside the group.
     let this = Pid::from_raw(0);
     let _ = setpgid(this, this);
     group.signal(Signal::SIGKILL);

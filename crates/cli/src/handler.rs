@@ -21,7 +21,7 @@ const TOGETHER_MAX: usize = 8;
 /// Rate-limits the log lines for each pair of query name and failure reason.
 type Failures = LogLimit<(String, String)>;
 
-/// Why this process cannot run commands. `None` if it can.
+/// Returns the reason why this process cannot run handler commands, or `None` if it can run them.
 pub(crate) fn refusal() -> Option<&'static str> {
     // PID 1 must reap all orphaned processes. In doing so, it would also consume the
     // exit codes of the handler commands.
@@ -59,8 +59,8 @@ async fn answer(command: String, query: Query, failures: Arc<Failures>) {
         variables: vec![
             ("DUI_QUERY", query.name.clone()),
             ("DUI_QUERY_FROM", query.from.to_string()),
-            // The command must not get the cluster key. An empty variable counts as
-            // not set.
+            // The command must not get the cluster key, so clear `DUI_KEY`. An empty variable
+            // counts as not set.
             ("DUI_KEY", String::new()),
         ],
         input: query.payload.clone(),
@@ -83,7 +83,8 @@ async fn answer(command: String, query: Query, failures: Arc<Failures>) {
             query.answer(stdout);
             return;
         }
-        // The timeout differs for each query, so the reason does not include it.
+        // The timeout differs for each query. Leave it out of the reason, because the rate limit
+        // for log lines compares reasons.
         Ok(End::Late(_)) => "it got SIGTERM, because the time of the query was over".into(),
         Ok(end) => format!("it ended with {end}"),
         Err(error) => format!("it cannot be started: {error}"),

@@ -24,20 +24,20 @@ use zeroize::Zeroizing;
 use crate::access::{create, foreign_owner, others_write, permissions, unreadable};
 
 const KEY_BYTES: usize = 32;
-/// The largest file that is read. 16 keys with comments take much less. The path
-/// may be wrong and lead to a large file.
+/// The maximum number of bytes that are read from a key file. 16 keys with comments need much less.
+/// The limit exists because a wrong path may lead to a large file.
 const FILE_BYTES_MAX: usize = 64 * 1024;
 
-/// The keys in a file, and a warning if other users can read or change the file. An
-/// error message says what is wrong, and includes the path, the line and the remedy. It
-/// never contains any part of a key.
+/// The result of reading a key file. On success, it has the keys, and a warning if other users can
+/// read or change the file. An error message says what is wrong, and includes the path, the line
+/// and the remedy. The message never contains any part of a key.
 pub(crate) type KeyFile = Result<(Keyring, Option<String>), String>;
 
-/// Protects the memory of this process before it reads keys. After that, other
-/// processes of this user cannot read the memory, and there are no core dumps. The
-/// user root can still use a debugger.
+/// Protects the memory of this process. Call this before reading keys. After the call, other
+/// processes of the same user cannot read the memory, and there are no core dumps. The root user
+/// can still attach a debugger.
 pub(crate) fn guard() {
-    // This cannot fail, because the value is valid.
+    // This call cannot fail, because its argument is valid.
     let _ = prctl::set_dumpable(false);
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn read(path: &Path) -> KeyFile {
             "there is no key file {place}: copy that of another node, or make the first one with \
              \"dui keys generate --out {place}\""
         ),
-        // PowerShell writes UTF-16 files with `>`.
+        // The file may be UTF-16, because PowerShell uses that encoding for `>`.
         ErrorKind::InvalidData => format!(
             "the key file {place} is no UTF-8 text: save it as UTF-8, or make a key with \
              \"dui keys generate\""
@@ -61,8 +61,8 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     };
     let file = File::open(path).map_err(failed)?;
     let warning = judge(path, &file.metadata().map_err(failed)?)?;
-    // The string never outgrows this capacity. A reallocation would leave a copy of the
-    // keys in memory.
+    // Reserve enough capacity, so that the string is never reallocated. A reallocation would leave
+    // a copy of the keys in memory.
     let mut text = Zeroizing::new(String::with_capacity(2 * FILE_BYTES_MAX));
     file.take(FILE_BYTES_MAX as u64)
         .read_to_string(&mut text)
@@ -72,8 +72,8 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     Ok((keys, warning))
 }
 
-/// The same as [`read`], for a file that was read before. `None` if the file is a
-/// pipe or a terminal, because its keys cannot be read again.
+/// Calls [`read`] for a key file that was read before. Returns `None` if the file is a pipe or a
+/// terminal, because such a file cannot be read a second time.
 pub(crate) fn read_again(path: &Path) -> Option<KeyFile> {
     match std::fs::metadata(path) {
         Ok(found) if !found.file_type().is_file() => None,
@@ -103,7 +103,7 @@ fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     let remedy = if us.is_root() || found.uid() == us.as_raw() {
         format!("chmod 600 {place}")
     } else {
-        // An orchestrator has mounted this secret.
+        // This user cannot `chmod` the file. The file is a secret that an orchestrator has mounted.
         "give the secret the mode 0400 or 0440 where it is defined".into()
     };
     let open = format!("everybody on this machine can read {place}: {remedy}");

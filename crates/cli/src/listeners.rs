@@ -1,9 +1,9 @@
-//! Listeners: opens the client, health and etcd ports, and moves them when the
-//! node's address changes.
+//! Listeners: opens the client, health and etcd ports, and moves them when the node's address
+//! changes.
 //!
-//! If a port is not on loopback, it is also open on 127.0.0.1. So on the same host,
-//! `dui leave` and health checks need no address. They also work after the node's
-//! address has changed.
+//! If a port is bound to an address other than loopback, it is also opened on 127.0.0.1. So
+//! `dui leave` and health checks on the same host do not need to know the node's address. They also
+//! keep working after that address has changed.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -56,7 +56,8 @@ pub(crate) struct Mover {
 }
 
 impl Mover {
-    /// Creates a mover for these listeners. The receiver gets each new listener.
+    /// Creates a mover for these listeners. Also returns a channel that receives the new listener
+    /// after each move.
     pub(crate) fn of(listeners: &Listeners) -> (Self, mpsc::Receiver<TcpListener>) {
         let (moves, moved) = mpsc::channel(1);
         let mover = Self {
@@ -67,8 +68,8 @@ impl Mover {
         (mover, moved)
     }
 
-    /// Opens the port at `ip`. Returns `false` if that has failed. Then the caller
-    /// must try again later.
+    /// Opens the port at `ip`. Returns `false` on failure, and the caller must then try again
+    /// later. `told` records whether the failure was already logged.
     async fn go(&mut self, ip: HostIp, told: &mut bool) -> bool {
         if ip == self.at.into() {
             return true;
@@ -77,7 +78,7 @@ impl Mover {
             Ok(listener) => {
                 // This cannot fail, because the listener was just opened.
                 self.at = listener.local_addr().unwrap_or(self.at);
-                // This fails only if the server has ended. Then the node is
+                // Ignore the error. The send fails only if the server has ended because the node is
                 // stopping.
                 let _ = self.moves.send(listener).await;
                 true
@@ -137,8 +138,8 @@ fn listen(ip: HostIp, port: Port) -> Result<TcpListener, String> {
     TcpListener::from_std(listener).map_err(|error| error.to_string())
 }
 
-/// A port with the same number. Other programs know this number, so it must not
-/// change.
+/// Returns a `Port` that requires exactly the port number of `address`. The number must not change,
+/// because other programs already know it.
 fn same(address: SocketAddr) -> Port {
     Port {
         number: address.port(),

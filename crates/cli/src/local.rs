@@ -1,9 +1,9 @@
-//! Local: finds the nodes of this host, for commands without an address.
+//! Local: finds the nodes on this host, for commands that were given no address.
 //!
-//! The first node on a host has the default client port, and further nodes have the
-//! ports after it. So if no node listens on the default port, the command tries the
-//! next ports that are in use. The kernel lists these ports. If a port is also bound
-//! for UDP, it is the peer port of a node, and not a client port.
+//! The first node on a host uses the default client port, and further nodes use the following
+//! ports. So if no node listens on the default port, the command tries those following ports that
+//! are in use. The command finds them in the kernel's socket tables. A port that is also bound for
+//! UDP is skipped, because it is the peer port of a node and not a client port.
 
 use std::collections::BTreeSet;
 use std::fs::read_to_string;
@@ -24,7 +24,7 @@ pub(crate) fn usual() -> String {
     address(client_port())
 }
 
-/// The address of this node's health port.
+/// The address of the health port of the local node.
 pub(crate) fn health() -> String {
     address(port("DUI_HEALTH_PORT", 8888))
 }
@@ -60,14 +60,16 @@ fn client_port() -> u16 {
     port("DUI_CLIENT_PORT", 7777)
 }
 
-/// The port from this environment variable, or `default`. In a container, this process
-/// has the same environment as the node, so it finds the port that the node uses.
+/// Returns the port number from the environment variable `variable`, or else `default`. In a
+/// container, this process has the same environment as the node, so the result is the port that the
+/// node uses.
 fn port(variable: &str, default: u16) -> u16 {
     let port = std::env::var(variable).ok();
     port.and_then(|port| port.parse().ok()).unwrap_or(default)
 }
 
-/// The client ports of other nodes. The lowest one comes first.
+/// Returns the client ports of the local nodes that do not use the default port `usual`, in
+/// ascending order.
 fn others(usual: u16) -> Vec<u16> {
     let near = usual.saturating_add(1)..=usual.saturating_add(PORTS_MAX);
     // If these files cannot be read, only the default port is tried.
@@ -79,7 +81,8 @@ fn others(usual: u16) -> Vec<u16> {
 
 /// Parses a socket table such as `/proc/net/tcp`. Returns the ports that are open on loopback.
 fn ports(table: &str) -> BTreeSet<u16> {
-    /// `TCP_LISTEN` and `TCP_CLOSE`. Unconnected UDP sockets have the state `TCP_CLOSE`.
+    /// The socket states `TCP_LISTEN` and `TCP_CLOSE`. The second state is needed because
+    /// unconnected UDP sockets have it.
     const STATES: [&str; 2] = ["0A", "07"];
     let port = |line: &str| {
         let mut fields = line.split_whitespace().skip(1);

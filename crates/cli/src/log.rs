@@ -29,7 +29,7 @@ static NODE: OnceLock<String> = OnceLock::new();
 
 /// Adds the name of the node to all further JSON lines.
 pub(crate) fn name_node(name: &str) {
-    // This can only fail if the name was set before.
+    // Ignore the error. `set` fails only if the name is already set.
     let _ = NODE.set(name.to_owned());
 }
 
@@ -68,8 +68,8 @@ impl Log {
 impl Subscriber for Log {
     fn enabled(&self, of: &Metadata<'_>) -> bool {
         let shown = self.level.load(Relaxed);
-        // From libraries, show only warnings and errors. From the Raft library, show
-        // nothing, because the node itself logs the important Raft events.
+        // Filter the events of libraries: show only their warnings and errors. Show no events of
+        // the Raft library, because the node itself logs the important Raft events.
         let theirs = of.target().starts_with("openraft");
         let ours = of.target().starts_with("dui") || (*of.level() <= Level::WARN && !theirs);
         of.target() == ALWAYS || (ours && rank(*of.level()) <= shown)
@@ -126,7 +126,7 @@ fn rank(level: Level) -> u8 {
 }
 
 enum Value {
-    /// A number or a boolean. JSON has it without quotes.
+    /// A number or a boolean. In JSON, it is written without quotes.
     Bare(String),
     Quoted(String),
 }
@@ -186,7 +186,7 @@ impl Visit for Fields {
         self.push(field.name(), Value::Bare(value.to_string()));
     }
     fn record_f64(&mut self, field: &Field, value: f64) {
-        // JSON cannot express NaN and infinity.
+        // JSON has no numbers for NaN and infinity, so write these values as strings.
         let text = value.to_string();
         self.push(
             field.name(),
@@ -265,8 +265,8 @@ fn push_json_text(line: &mut String, text: &str) {
 
 fn text(ts: &str, level: Level, fields: &Fields) -> String {
     let mut line = format!("{ts} {level:<5} ");
-    // A library may log a whole sentence here. It may contain text from other
-    // programs.
+    // For an event of a library, `event` can be a whole sentence that contains text from other
+    // programs. So shorten and escape it.
     line.push_str(&escape(&short(&fields.event).collect::<String>()));
     for (name, value) in &fields.rest {
         let _ = write!(line, " {name}=");

@@ -75,9 +75,9 @@ fn main() {
     if let Err(failure) = free_files::check(&command) {
         end(Err(failure));
     }
-    // Use one thread: a node mostly waits, and each further thread takes memory. Poll
-    // for I/O often. Under load, each poll of a task takes some time, and probes must
-    // not wait for sixty task polls.
+    // Use one thread, because a node mostly waits and each further thread takes memory. Check for
+    // I/O after every 8 task polls, instead of about sixty. Under load, each task poll takes some
+    // time, and probes must not wait for that many polls.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .event_interval(8)
         .max_io_events_per_tick(256)
@@ -94,8 +94,8 @@ fn main() {
 /// The work of a command. Its result is the exit code.
 type Work = Pin<Box<dyn Future<Output = Result<u8, Failure>>>>;
 
-/// Creates the future of a command. A node does not use [`dispatch`], because that
-/// future needs ten more pages of the stack.
+/// Creates the future of a command. `dui run` bypasses [`dispatch`], because the future of
+/// `dispatch` needs ten more pages of stack.
 fn start(command: Command) -> Work {
     match command {
         Command::Run(args) => boxed(|| run::run(args)),
@@ -103,7 +103,8 @@ fn start(command: Command) -> Work {
     }
 }
 
-/// Puts a future in a box. Only this call needs stack space for the future.
+/// Creates a future and boxes it. This function is never inlined, so the future occupies stack
+/// space only during this call.
 #[inline(never)]
 fn boxed<F: Future<Output = Result<u8, Failure>> + 'static>(work: impl FnOnce() -> F) -> Work {
     Box::pin(work())
@@ -131,8 +132,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Managers(args) => ask::managers(args).await,
         Command::Why(args) => ask::why(args).await,
         Command::Watch(args) => {
-            // With --exec, only the user's commands write to stdout. These commands
-            // must not outlive the watch. So the watch continues if stdout is closed.
+            // With --exec, only the user's commands write to stdout. These commands must not
+            // outlive the watch. So with --exec, a closed stdout does not stop the watch.
             let writes = args.handlers.exec.is_none();
             while_read(writes, ask::watch(args)).await
         }
@@ -181,8 +182,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Runs a command. If `endless` is true, the command prints output continuously. Then
-/// it stops without an error when the program that reads stdout closes it.
+/// Runs a command. `endless` is `true` for a command that prints output continuously. Such a
+/// command is stopped without an error when the reader of stdout closes the pipe.
 async fn while_read<T: Default>(
     endless: bool,
     command: impl Future<Output = Result<T, Failure>>,

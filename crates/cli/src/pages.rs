@@ -25,8 +25,8 @@ pub(crate) fn man(dir: Option<&Path>) -> Result<(), Failure> {
     command.build();
     if let Some(dir) = dir {
         return std::fs::create_dir_all(dir)
-            // If the path exists but is not a directory, this returns an error that
-            // says so.
+            // `AlreadyExists` means that the path is not a directory. Call `read_dir` to get an
+            // error message that says so.
             .or_else(|error| match error.kind() {
                 io::ErrorKind::AlreadyExists => std::fs::read_dir(dir).map(drop),
                 _ => Err(error),

@@ -1,11 +1,11 @@
 //! Parent: starts commands that are killed when this process dies.
 //!
-//! This is done in two steps. First, this binary starts itself again as a child. The
-//! child asks the kernel to kill it when its parent dies. Otherwise, the command could
-//! continue without supervision. The child also unblocks all signals, because it has
-//! inherited the signal mask of this process. Without that, SIGTERM would have no
-//! effect on the command. If this process has raised its limit of open files, the child
-//! lowers the limit again. Second, the child calls `exec` to become the command.
+//! Starting such a command takes two steps. First, this binary starts itself again as a child
+//! process, and the child prepares itself. It asks the kernel for SIGKILL when its parent dies, so
+//! that the command cannot continue without supervision. It unblocks all signals, because it has
+//! inherited the signal mask of this process. With that mask, SIGTERM would have no effect on the
+//! command. If this process has raised its limit of open files, the child restores the original
+//! limit. Second, the child calls `exec` to become the command.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -20,8 +20,8 @@ use tokio::process::Command;
 
 use crate::failure::Failure;
 
-/// The original soft limit of open files, which commands get. It is set when this
-/// process raises its own limit.
+/// The original soft limit of open files. Commands are started with this limit. The value is stored
+/// when this process raises its own limit.
 static FILES: OnceLock<u64> = OnceLock::new();
 
 /// Raises the limit of open files for this process, but not for its commands.
@@ -31,10 +31,10 @@ pub(crate) fn raise_own_file_limit() -> io::Result<()> {
     Ok(())
 }
 
-/// Creates the child that becomes this command. `command` has the program and its
+/// Builds the child process that will `exec` the user's command. `command` has the program and its
 /// arguments.
 pub(crate) fn child(command: impl IntoIterator<Item: AsRef<OsStr>>) -> Command {
-    // This path also works after a new version has replaced the file of the binary.
+    // `/proc/self/exe` still works after an upgrade has replaced the binary on disk.
     let mut child = Command::new("/proc/self/exe");
     let parent = std::process::id().to_string();
     child
@@ -70,7 +70,8 @@ pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsStrin
 pub(crate) fn end_with(parent: i32, by: Signal) -> Result<(), Failure> {
     prctl::set_pdeathsig(by)
         .map_err(|error| Failure::failed(format!("cannot follow the parent: {error}")))?;
-    // The parent may have died before this call.
+    // If the parent died before `set_pdeathsig`, no signal will come. So check that the parent is
+    // still there.
     match getppid().as_raw() {
         id if id == parent => Ok(()),
         _ => Err(Failure::failed(format!("the parent {parent} is gone"))),

@@ -27,8 +27,8 @@ pub(crate) fn options(
         Place::Auto => false,
     };
     let pod_ip = match pod_ip.filter(|text| !text.is_empty()) {
-        // If `bind` alone decides the address, ignore `POD_IP`. The variable was set
-        // for the program that started this process.
+        // If `bind` alone decides the address, ignore `POD_IP`, even if it is invalid. In that
+        // case, the variable is meant for the program that started this process.
         Some(_) if bind_decides && advertise.is_none() => None,
         Some(text) => Some(text.parse().map_err(|_| {
             format!(
@@ -71,8 +71,8 @@ pub(crate) fn options(
     })
 }
 
-/// The name of the container, if it was started for this node. In Docker, this is
-/// the id of the container, or its host name if one was set. In Kubernetes, it is
+/// Returns the host name of the container if this node is its main process (PID 1). In Docker, the
+/// host name is the id of the container, unless the user has set another name. In Kubernetes, it is
 /// the name of the pod.
 pub(crate) fn name_of_container() -> Option<NodeName> {
     if std::process::id() != 1 {

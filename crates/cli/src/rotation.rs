@@ -1,13 +1,13 @@
 //! Rotation: replaces the keys of a running node when its key file changes.
 //!
-//! The file is read every few seconds, and its keys are compared with the previous
-//! keys. The modification time of the file is ignored. Editors, copy tools and the
-//! symbolic links of Kubernetes change files in different ways, and the modification
-//! time does not always show the change. SIGHUP makes the node read the file at once.
+//! The file is read every few seconds, and its keys are compared with the previous keys. The
+//! modification time of the file is ignored. Editors, copy tools and the symbolic links of
+//! Kubernetes change files in different ways, and the modification time does not always show the
+//! change. SIGHUP makes the node read the file at once.
 //!
-//! Another program may be writing the file while the node reads it. A partly written
-//! file can also be valid. So a change counts only if two reads return the same keys.
-//! If the new file cannot be used, the node keeps its keys.
+//! Another program may be writing the file while the node reads it, and a partly written file can
+//! look valid. So the node accepts a change only if two consecutive reads return the same keys. If
+//! the new file cannot be used, the node keeps its current keys.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,15 +26,15 @@ const SETTLE: Duration = Duration::from_millis(200);
 const REMEDY: &str =
     "correct the file: the node keeps its keys, and reads the file again within seconds";
 
-/// Reads a key file again and again, until the node stops. If the file is a pipe,
-/// it can only be read once, so this function returns.
+/// Polls the key file until the node stops, and applies changed keys. Returns early if the file is
+/// a pipe, because a pipe can be read only once.
 pub(crate) async fn follow(handle: Handle, path: PathBuf, mut signals: Signals) {
     let mut last = None;
     loop {
         tokio::select! {
             () = sleep(LOOK_INTERVAL) => {}
-            // After SIGHUP, the user expects a log line, even if the file has the same
-            // error as before.
+            // Forget the last result. After SIGHUP, the user expects a log line, even if the file
+            // has the same error as before.
             () = signals.reload() => last = None,
         }
         let Some(seen) = settled(&path, last.as_ref()).await else {
@@ -47,8 +47,8 @@ pub(crate) async fn follow(handle: Handle, path: PathBuf, mut signals: Signals) 
     }
 }
 
-/// Reads the file. If it has changed since `last`, reads it until two reads return
-/// the same keys.
+/// Reads the key file. If the result differs from `last`, repeats the read until two consecutive
+/// reads return the same result.
 async fn settled(path: &Path, last: Option<&KeyFile>) -> Option<KeyFile> {
     let mut seen = read(path).await?;
     while last != Some(&seen) {
@@ -66,7 +66,7 @@ async fn settled(path: &Path, last: Option<&KeyFile>) -> Option<KeyFile> {
 async fn read(path: &Path) -> Option<KeyFile> {
     let path = path.to_owned();
     let read = spawn_blocking(move || keys::read_again(&path)).await;
-    // An error means that the process is exiting.
+    // `spawn_blocking` fails only if the process is exiting.
     read.ok().flatten()
 }
 

@@ -1,13 +1,14 @@
 //! Run: `dui run` starts a node, and runs it until it has left the cluster.
 //!
-//! The order of the steps matters. The start sets up the signals first, and then the settings,
-//! the sockets, the node, and the API. `ready` is logged after all ports accept connections. At
-//! shutdown, the node is first marked as not ready. Then it waits for its drain time. After
-//! that, it leaves the cluster while streams and requests finish. Finally, it closes its ports.
+//! The order of the steps matters. At startup, the process sets up the signals first, and then the
+//! settings, the sockets, the node, and the API. `ready` is logged after all ports accept
+//! connections. At shutdown, the node is first marked as not ready. Then it waits for its drain
+//! time. After that, it leaves the cluster while streams and requests finish. Finally, it closes
+//! its ports.
 //!
-//! File I/O can hang: a file may be a pipe without a writer, or its disk might not
-//! respond. So other threads read and write files, and each of these operations has a
-//! time limit. This way, signals always have an effect.
+//! File I/O can hang: a file may be a pipe without a writer, or its disk might not respond. So
+//! files are read and written in separate threads, and each of these operations has a time limit.
+//! As a result, the process always reacts to signals.
 
 use std::hint::black_box;
 use std::net::SocketAddr;
@@ -39,15 +40,15 @@ use crate::token_file::TokenFile;
 use crate::version::version;
 use crate::{handler, keys, plan, rotation, stderr, supervisor};
 
-/// How much longer than `--leave-timeout` a node may take to leave. All limits
-/// together are below 10 s, because Docker kills a container after this time.
+/// How much longer than `--leave-timeout` a node may take to leave. The sum of all shutdown
+/// timeouts is below 10 s, because Docker kills a container 10 s after SIGTERM.
 const LEAVE_MARGIN: Duration = Duration::from_millis(500);
 /// How long a node keeps memory that it no longer needs.
 const UNUSED_MEMORY_KEPT: Duration = Duration::from_secs(30);
-/// An allocation size that no process can get. It is still small enough that the
-/// allocator really tries to allocate it.
+/// An allocation size that always fails. The size is still small enough that the allocator really
+/// attempts the allocation.
 const MORE_THAN_THERE_IS: usize = 1 << 47;
-/// How long to wait for the last writes.
+/// How long the shutdown waits for the last disk writes, and for the handler task.
 const LAST_WRITE: Duration = Duration::from_secs(1);
 
 /// Runs a node until it must stop. Returns the exit code.
@@ -55,8 +56,8 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     let (mut signals, mut held) = Signals::hold(Children::Orphans)?;
     let no_log = |error| Failure::failed(format!("cannot write a log: {error}"));
     stderr::hold().map_err(no_log)?;
-    // Starting the signal thread and the log thread here would delay `ready` by 20 %.
-    // So they start after `ready`, or as soon as the start has to wait for something.
+    // Starting the signal thread and the log thread here would delay `ready` by 20 %. So these
+    // threads are started after `ready`, or earlier if the startup has to wait for something.
     let mut start_threads = || {
         held.release()
             .and_then(|()| stderr::start().map_err(no_log))
@@ -76,7 +77,8 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     let opened = tokio::select! {
         biased;
         opened = open(&args) => opened?,
-        // The node has not contacted other nodes yet, so it can exit at once.
+        // A signal arrived during startup. The node has not contacted other nodes yet, so the
+        // process can exit without leaving the cluster.
         code = stopped => return code,
     };
     let Some((node, settings, log)) = opened else {
@@ -96,16 +98,17 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     });
     let code = node.serve(&mut signals, &settings).await;
     if let Some(handler) = handler {
-        // Normally, this task has already finished. It can still be running only if the
-        // node stopped by itself.
+        // Wait briefly for the handler task. Normally, it has already finished. It can still be
+        // running only if the node stopped by itself.
         let _ = tokio::time::timeout(LAST_WRITE, handler).await;
     }
     code
 }
 
-/// Makes the allocator return unused memory to the system, by requesting an impossible
-/// allocation. The allocator returns memory when an allocation fails. Otherwise, it returns
-/// memory only after 10,000 searches for a page, which takes hours on an idle node.
+/// Periodically makes the allocator return unused memory to the system. For this, the function
+/// requests an impossible allocation, because the allocator returns memory when an allocation
+/// fails. Without a failure, the allocator returns memory only after 10,000 searches for a page,
+/// which takes hours on an idle node.
 async fn give_memory_back() {
     loop {
         tokio::time::sleep(UNUSED_MEMORY_KEPT).await;
@@ -115,8 +118,8 @@ async fn give_memory_back() {
     }
 }
 
-/// Reads the settings, and opens the sockets and files. `None` if the user only
-/// wants to see the settings.
+/// Reads the settings, and opens the sockets and files. With `--print-config`, only prints the
+/// settings and returns `None`.
 async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Failure> {
     let loaded = settings(args).await?;
     let has_file = loaded.settings.key_file.value.is_some();
@@ -130,8 +133,8 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
     }
     let mut settings = loaded.settings;
     if loaded.key.is_some() {
-        // The node uses the keys from `DUI_KEY`. So its keys must not change when the
-        // key file changes.
+        // The node uses the keys from `DUI_KEY`. Clear the setting `key_file`, so that a change of
+        // the key file does not replace these keys.
         settings.key_file.value = None;
     }
     let log = Log::new(settings.log_format.value, settings.log_level.value);
@@ -163,7 +166,7 @@ fn watchers_max(connections: usize) -> usize {
     connections / 3 * 2
 }
 
-/// Logs the flags that switch off a protection.
+/// Logs a warning for each flag that disables a security protection.
 fn tell_open(settings: &Settings, keys: &Keyring) {
     if settings.insecure.value && keys.primary().is_none() {
         tracing::warn!(
@@ -184,9 +187,9 @@ async fn settings(args: &Arc<RunArgs>) -> Result<Loaded, Failure> {
     read(args.start.config.is_some(), move || loaded(&args)).await
 }
 
-/// Calls a function that reads settings. If the function reads a file (`has_file`), it
-/// runs in another thread, because the read might hang. Most nodes have no such file,
-/// and a thread would make their start 10 % longer.
+/// Calls `read`, a function that loads settings. If that function reads a file (`has_file`), it
+/// runs in a separate thread, because the read might hang. Otherwise, it is called directly. Most
+/// nodes have no such file, and a thread would make their startup 10 % longer.
 async fn read<T: Send + 'static>(
     has_file: bool,
     read: impl FnOnce() -> Result<T, Failure> + Send + 'static,
@@ -205,7 +208,8 @@ fn refused(settings: &Settings, problem: String) -> Failure {
         (LogFormat::Text, None) => Failure::config(problem),
         (LogFormat::Text, Some(remedy)) => Failure::config(format!("{problem}\n{remedy}")),
         (LogFormat::Json, remedy) => {
-            // A program may read the log as JSON, so this one line must contain the whole error.
+            // A program may parse the log as JSON. So log the whole error as one JSON line, and
+            // print no plain text.
             tracing::error!(target: ALWAYS, event = "start_failed", reason = problem, remedy);
             Failure::config("")
         }
@@ -240,9 +244,9 @@ struct Opened {
     probes: Listeners,
     /// The discovery providers, as text for people.
     discovery: String,
-    /// The token file, and its tokens. The tokens are `None` if the file is not valid.
+    /// The token file, and its tokens. The inner `Option` is `None` if the file is not valid.
     tokens: Option<(TokenFile, Option<Tokens>)>,
-    /// The files for TLS, and the settings from them.
+    /// The TLS files, and the TLS configuration that was loaded from them.
     tls: Option<(TlsFiles, Tls)>,
 }
 
@@ -322,8 +326,8 @@ struct Running {
 }
 
 impl Running {
-    /// Starts to serve all ports. This does not wait for anything: a health check
-    /// needs an answer even if the node has found no other nodes yet.
+    /// Starts serving all ports at once, without waiting for other nodes. A health check needs an
+    /// answer even if the node has not found any other nodes yet.
     fn start(opened: Opened, settings: &Settings, signals: &Signals) -> Self {
         let Opened {
             node,
@@ -380,7 +384,8 @@ impl Running {
         running
     }
 
-    /// Starts to serve the ports, and to move them when the node's address changes.
+    /// Spawns the servers of the ports, and the task that moves the ports when the node's address
+    /// changes.
     fn serve_ports(&mut self, clients: Listeners, etcd: Option<Listeners>, probes: Listeners) {
         let (client, moved_clients) = Mover::of(&clients);
         let (health, moved_probes) = Mover::of(&probes);
@@ -399,9 +404,8 @@ impl Running {
                 let _ = closing.wait_for(|closing| *closing).await;
             }
         };
-        // Each task creates its router when it runs for the first time. This is
-        // after `ready` was logged. Until then, connections wait in the queue of
-        // the socket.
+        // Each task creates its router when it first runs, which is after `ready` is logged. Until
+        // then, new connections wait in the listen backlog of the socket.
         let app = self.app.clone();
         self.clients.spawn(async move {
             let port = dui_api::Port::clients(app);
@@ -430,7 +434,8 @@ impl Running {
         tokio::select! {
             () = signals.leave() => {}
             fatal = self.node.stopped() => {
-                // The node has already logged the reason.
+                // The node stopped by itself, and has already logged the reason. So the failure
+                // needs no message.
                 let code = if fatal.is_some() { CONFIG } else { FAILED };
                 return Err(Failure { code, text: String::new() });
             }
@@ -439,7 +444,7 @@ impl Running {
         Ok(self.goodbye(settings.leave_timeout.value).await)
     }
 
-    /// Lets the node leave the cluster. Returns the exit code.
+    /// Drains the node, and then makes it leave the cluster. Returns the exit code.
     async fn goodbye(mut self, leave_timeout: Duration) -> u8 {
         self.app.drain().await;
         let finish = async {
@@ -458,7 +463,8 @@ impl Running {
         // Write everything that is not on disk yet. The disk might hang, so there is a timeout.
         let _ = tokio::time::timeout(LAST_WRITE, self.node.stop()).await;
         match left {
-            // An earlier request to leave has already reported its result.
+            // The node was already leaving because of an earlier request. That request has reported
+            // the result of the leave.
             Ok((true, Ok(_))) => 0,
             Ok((_, Ok(LeaveOutcome { acked: 0, wanted }))) if wanted > 0 => {
                 tracing::warn!(target: "dui", event = "leave_incomplete", wanted);
@@ -514,7 +520,8 @@ fn listen(what: &'static str, bind: HostIp, port: Port) -> Result<Listeners, Str
     Ok(listeners)
 }
 
-/// Logs the bound port if it differs from the configured port, where users expect the node.
+/// Logs the bound port if it differs from the configured port. Users would otherwise look for the
+/// node at the configured port.
 fn tell_move(what: &str, port: Port, bound: SocketAddr) {
     if port.number != 0 && bound.port() != port.number {
         tracing::info!(
@@ -546,7 +553,7 @@ mod tests {
 
     #[test]
     fn one_principal_can_have_ten_thousand_watches() {
-        // The client port has this many connections with `ulimit -n 20000`, or more.
+        // With `ulimit -n 20000` or higher, the client port accepts 16,384 connections.
         let limit = watchers_max(16_384);
         let (mut shares, ann) = (Shares::default(), Consumer::Named("ann".into()));
         assert!((0..10_000).all(|_| shares.take(Some(&ann), 1, limit).is_ok()));

@@ -29,8 +29,8 @@ impl Draft {
     /// # Errors
     /// The error of the system.
     pub(crate) fn new(file: &Path) -> io::Result<Self> {
-        // Do not rename if the path is a device such as /dev/null. That would replace
-        // the device by a file.
+        // Refuse a target that is not a regular file, such as /dev/null. The rename would replace
+        // the device with a regular file.
         match fs::metadata(file) {
             Ok(there) if !there.file_type().is_file() => {
                 let what = "it is no regular file; \"-\" is stdout";
@@ -41,15 +41,16 @@ impl Draft {
         }
         let mut temporary = file.as_os_str().to_owned();
         temporary.push(format!(".{}.new", std::process::id()));
-        // Never open a file or a link that another user has created.
+        // Use `create_new`, so that this process never opens a file or a link that another user has
+        // created.
         let mut options = OpenOptions::new();
         options.write(true).create_new(true).mode(0o600);
         let opened = options.open(&temporary).or_else(|error| {
             if error.kind() != io::ErrorKind::AlreadyExists {
                 return Err(error);
             }
-            // An earlier process with the same PID was killed and left this file
-            // behind. If the file is a link, only the link is removed.
+            // An earlier process with the same PID was killed and left the temporary file behind.
+            // Remove it. If it is a link, only the link is removed.
             fs::remove_file(&temporary)?;
             options.open(&temporary)
         });
@@ -60,7 +61,7 @@ impl Draft {
         })
     }
 
-    /// Adds these bytes.
+    /// Appends `bytes` to the temporary file.
     ///
     /// # Errors
     /// The error of the system.
@@ -85,7 +86,7 @@ impl Draft {
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        // After `finish`, there is no such file any more.
+        // Ignore the error. After `finish`, the temporary file no longer exists.
         let _ = fs::remove_file(&self.temporary);
     }
 }
@@ -117,7 +118,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (file, other) = (dir.path().join("dui.backup"), dir.path().join("other"));
         fs::write(&other, b"of somebody else").unwrap();
-        // In a container, the next process may have the same id as the killed one.
+        // Simulate a file that a killed process left behind. In a container, the next process may
+        // have the same PID as the killed process.
         let left = dir
             .path()
             .join(format!("dui.backup.{}.new", std::process::id()));

@@ -92,9 +92,9 @@ impl Screen {
         stdout.flush()
     }
 
-    /// Shows a picture. On a terminal, it replaces the previous picture. Otherwise, it
-    /// is written after an empty line. If the terminal has too few lines, the end of
-    /// `body` is cut, and `foot` stays.
+    /// Shows a picture that consists of `body` and `foot`. On a terminal, the picture replaces the
+    /// previous picture. Otherwise, it is written after an empty line. If the terminal has too few
+    /// lines, the end of `body` is cut off, and `foot` is kept.
     pub(crate) fn draw(&mut self, body: &Text, foot: &Text) -> io::Result<()> {
         let text = self.redraw(body, foot);
         self.write(text.as_bytes())
@@ -110,9 +110,9 @@ impl Screen {
                 lines => format!("\x1b[{lines}A\r"),
             };
             self.drawn = kept.matches('\n').count();
-            // Clear all lines below, because the last picture may have been longer.
-            // Cut lines that are too long. If they were wrapped, the picture would
-            // have more lines than we have counted.
+            // Clear all lines below the cursor, because the previous picture may have been longer.
+            // Turn off line wrapping, so that the terminal cuts long lines. With wrapping, the
+            // picture would have more lines than `drawn` counts.
             format!("{up}\x1b[J\x1b[?7l{kept}\x1b[?7h")
         } else {
             let gap = if self.drawn > 0 { "\n" } else { "" };
@@ -139,8 +139,8 @@ pub(crate) async fn abandoned() {
     }
 }
 
-/// Whether the other end of the file is closed. `poll` always reports this, even if
-/// no events are requested.
+/// Whether the reader has closed the other end of this pipe. `poll` reports a closed end even if no
+/// events are requested.
 fn closed(file: impl AsFd) -> bool {
     let mut ends = [PollFd::new(file.as_fd(), PollFlags::empty())];
     poll(&mut ends, PollTimeout::ZERO).is_ok()
@@ -149,9 +149,9 @@ fn closed(file: impl AsFd) -> bool {
             .is_some_and(|found| found.intersects(PollFlags::POLLERR | PollFlags::POLLHUP))
 }
 
-/// Cuts the text to at most `rows` lines. The last line of `body` then says how
-/// many are missing. The cursor cannot go above the first row of a terminal, so a
-/// longer picture could not be replaced.
+/// Joins `body` and `foot`, and cuts the result to at most `rows` lines. If lines of `body` are
+/// cut, a last line says how many are missing. The cursor cannot move above the first row of a
+/// terminal, so a longer picture could not be replaced.
 fn fit(body: &str, foot: &str, rows: usize) -> String {
     let room = rows.saturating_sub(foot.lines().count());
     let mut lines: Vec<&str> = body.lines().collect();

@@ -25,7 +25,7 @@ use crate::text::Text;
 
 const DAY: Duration = Duration::from_secs(86_400);
 const DAYS: u32 = 365;
-/// Names of this host. They are in every certificate for a node.
+/// The names and addresses of localhost. Every node certificate includes them.
 const HERE: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 /// The name in the client's certificate.
 const CLIENT: &str = "client";
@@ -77,8 +77,8 @@ pub(crate) fn make(names: &[String], out: &Path) -> Result<Text, Failure> {
     Ok(text)
 }
 
-/// Whether the text is a host name. `_` is allowed, because Docker creates such
-/// names.
+/// Whether `name` is a host name or an IP address. `_` is allowed, because Docker creates host
+/// names that contain it.
 fn is_host(name: &str) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     name.parse::<IpAddr>().is_ok() || (!name.is_empty() && name.chars().all(fits))
@@ -119,8 +119,8 @@ fn files(hosts: Vec<String>) -> Result<Vec<File>, rcgen::Error> {
     ])
 }
 
-/// The parameters of a certificate that is valid for a year. Its validity begins one
-/// day in the past, because clocks differ.
+/// Returns the parameters of a certificate that is valid for a year. The validity begins one day in
+/// the past, so that a host whose clock is behind also accepts the certificate.
 fn params(name: &str, hosts: Vec<String>) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name.push(DnType::CommonName, name);

@@ -1,11 +1,11 @@
 //! Signals: converts Unix signals to requests to leave or to reload.
 //!
-//! All threads mask the signals, and one separate thread waits for them. So signals work
-//! even if other threads hang, for example on a key file that is a pipe, or on a disk that
-//! does not respond. The separate thread also exits the process at the second signal.
+//! All threads mask the signals, and one separate thread waits for them. So signals work even if
+//! other threads hang, for example on a key file that is a pipe, or on a disk that does not
+//! respond. When a second termination signal arrives, the signal thread exits the process.
 //!
-//! In a container, this process may be PID 1. Then the kernel ignores signals that have
-//! no handler. But a masked signal stays pending until a thread reads it.
+//! In a container, this process may be PID 1. For PID 1, the kernel discards signals that have no
+//! handler. This does not affect masked signals, which stay pending until a thread reads them.
 
 use std::fmt::Display;
 use std::process;
@@ -19,17 +19,16 @@ use tokio::sync::watch;
 use crate::failure::Failure;
 use crate::stderr;
 
-/// The exit code if the process ends without leaving. A shell reports the same code
-/// after SIGQUIT.
+/// The exit code after SIGQUIT, which exits the process without leaving the cluster. A shell
+/// reports the same code for a process that SIGQUIT killed.
 const QUIT: i32 = 131;
 
-/// A second signal is ignored if it arrives within this time after the first signal.
-/// For example, `timeout` sends a signal to its child, and then to the whole process
-/// group, although the user sent only one signal.
+/// A second signal is ignored if it arrives within this time after the first signal. One action of
+/// the user can cause two signals. For example, `timeout` signals its child, and then the whole
+/// process group.
 const ECHO: Duration = Duration::from_millis(50);
 
-/// How long to wait until the last lines of the log are written, if the process
-/// ends at once.
+/// How long an immediate exit waits for the last log lines to be written.
 const LAST_LINES: Duration = Duration::from_millis(100);
 
 /// Notifies other tasks of requests to leave or to reload.
@@ -97,15 +96,18 @@ impl Signals {
 
     /// Resolves when the process must leave its cluster and exit.
     pub(crate) async fn leave(&mut self) {
-        // An error means that the thread has ended, so there will be no request.
+        // An error means that the signal thread has ended. No request can come any more, so wait
+        // forever.
         if self.leave.wait_for(|leave| *leave).await.is_err() {
             std::future::pending().await
         }
     }
 
-    /// Resolves when files must be read again. Each clone gets each request.
+    /// Resolves when a signal asks the process to read its files again. Every clone of `Signals`
+    /// gets every request.
     pub(crate) async fn reload(&mut self) {
-        // An error means that the thread has ended, so there will be no request.
+        // An error means that the signal thread has ended. No request can come any more, so wait
+        // forever.
         if self.reload.changed().await.is_err() {
             std::future::pending().await
         }
@@ -177,7 +179,8 @@ fn end(code: i32) -> ! {
     process::exit(code)
 }
 
-/// Whether there is a terminal. If its window is closed, the process gets SIGHUP.
+/// Whether this process has a controlling terminal. If the user closes the window of that terminal,
+/// the process gets SIGHUP.
 fn has_terminal() -> bool {
     std::fs::File::open("/dev/tty").is_ok()
 }

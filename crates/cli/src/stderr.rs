@@ -1,18 +1,18 @@
 //! Stderr: writes the log lines of a running node, in a separate thread.
 //!
-//! A write to stderr can block forever, for example if nobody reads the pipe, or if the
-//! disk hangs. The node must not wait for such a write. So each line is added to a
-//! bounded queue, and one thread writes the lines. If the queue is full, lines are
-//! dropped. Later, the thread writes a line that says how many lines were dropped.
+//! A write to stderr can block forever, for example if nobody reads the pipe, or if the disk hangs.
+//! The node must not wait for such a write. So each line is added to a bounded queue, and one
+//! thread writes the lines. If the queue is full, lines are dropped. Later, the thread writes a
+//! line that says how many lines were dropped.
 //!
-//! Waking the thread takes more time than writing a line. So after a few writes in
-//! quick succession, the thread waits for more lines before each write.
+//! Waking the thread takes more time than writing a line. So after a few writes in quick
+//! succession, the thread waits for more lines before each write.
 //!
-//! A node starts the thread only when the node is ready. Until then, lines are written
-//! directly if stderr is a pipe that has room for them. All other lines wait in the queue.
+//! A node starts the thread only when the node is ready. Until then, a line is written directly if
+//! stderr is a pipe that has room for the line. All other lines wait in the queue.
 //!
-//! If a disk is full, it may accept only a part of a line. The thread writes the
-//! rest when there is space again. So every line is complete in the end.
+//! A full disk may accept only a part of a line. The thread writes the rest when there is space
+//! again, so no line stays incomplete.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
@@ -29,16 +29,17 @@ use nix::sys::signal::{SigSet, Signal};
 /// The size of the queue, which is enough for a few thousand lines. The thread can hold
 /// the same amount of unwritten lines in its own buffer.
 const QUEUE_BYTES_MAX: usize = 512 * 1024;
-/// The size of one write. It is PIPE_BUF: a pipe accepts this many bytes at once,
+/// The maximum size of one write, which is PIPE_BUF. A pipe write of at most this size is atomic,
 /// so the lines of several processes are never mixed.
 const WRITE_BYTES_MAX: usize = 4096;
 /// Time until a failed write is tried again.
 const RETRY: Duration = Duration::from_secs(1);
 /// How many writes can happen in quick succession before the thread begins to wait for more lines.
 const PROMPT_WRITES_MAX: u32 = 4;
-/// How long each further write waits for more lines.
+/// After several writes in quick succession, how long the thread waits for more lines before each
+/// further write.
 const GATHER: Duration = Duration::from_millis(200);
-/// If the buffer has become larger than this, its memory is freed when it is empty.
+/// If the thread's buffer has grown beyond this size, it is freed after its lines are written.
 const KEPT_BYTES_MAX: usize = 16 * 1024;
 
 static STDERR: OnceLock<Lines> = OnceLock::new();
@@ -52,7 +53,8 @@ pub(crate) fn start() -> io::Result<()> {
     STDERR.get().map_or(Ok(()), Lines::start)
 }
 
-/// From now on, log lines cannot block this process. They may stay in the queue until [`start`].
+/// Sets up the queue, but does not start the thread. From now on, log lines cannot block this
+/// process. They may stay in the queue until [`start`] is called.
 ///
 /// # Errors
 /// If the process has no free file descriptor.
@@ -69,7 +71,8 @@ pub(crate) fn hold() -> io::Result<()> {
 pub(crate) fn write(line: &str) {
     match STDERR.get().filter(|lines| !lines.0.state().has_failed) {
         Some(lines) => lines.add(line),
-        // If stderr is closed, the exit code still shows the failure.
+        // Ignore the error. If stderr is closed, the exit code still shows whether the command
+        // failed.
         None => drop(io::stderr().write_all(line.as_bytes())),
     }
 }
@@ -89,7 +92,7 @@ pub(crate) fn finish(wait_max: Duration) {
     }
 }
 
-/// Lines that must be written to a file.
+/// A queue of lines that a separate thread writes to a file.
 struct Lines(Arc<Shared>);
 
 #[derive(Default)]
@@ -103,7 +106,7 @@ struct Shared {
 }
 
 struct State {
-    /// The file, until the thread has started.
+    /// The output file. When the thread starts, it takes the file, and this field becomes `None`.
     file: Option<File>,
     /// If the file is a pipe, a non-blocking descriptor for it. It is used until the thread starts.
     pipe: Option<File>,
@@ -141,7 +144,8 @@ impl Lines {
     fn new(file: File) -> Self {
         let lines = Self(Arc::default());
         let mut state = lines.0.state();
-        // If this fails, the first lines are only delayed until the thread starts.
+        // Ignore the error. Without the pipe, the first lines wait in the queue until the thread
+        // starts.
         state.pipe = own_pipe(&file).ok();
         state.file = Some(file);
         drop(state);
@@ -169,7 +173,8 @@ impl Lines {
 
     fn add(&self, line: &str) {
         let mut state = self.0.state();
-        // A pipe write of at most PIPE_BUF bytes is atomic: it succeeds completely or not at all.
+        // Before the thread starts, try to write directly to the pipe. A pipe write of at most
+        // PIPE_BUF bytes is atomic, so it never writes only a part of the line.
         let is_next = state.queue.is_empty() && line.len() <= WRITE_BYTES_MAX;
         if let Some(pipe) = &mut state.pipe
             && is_next
@@ -187,7 +192,8 @@ impl Lines {
         state.queue.extend_from_slice(line.as_bytes());
         let idle = std::mem::take(&mut state.idle);
         drop(state);
-        // A notification is a system call, even if no thread waits for it.
+        // Notify the thread only if it is waiting. A notification costs a system call, even if no
+        // thread waits.
         if idle {
             self.0.work.notify_one();
         }
@@ -195,7 +201,8 @@ impl Lines {
 
     fn finish(&self, wait_max: Duration) {
         let deadline = Instant::now() + wait_max;
-        // Without a thread, the lines in the queue are lost.
+        // Start the thread if it does not run yet. If it cannot start, the lines in the queue are
+        // lost.
         let _ = self.start();
         let mut state = self.0.state();
         state.ending = true;
@@ -213,7 +220,7 @@ impl Lines {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code panics in the middle of a change, so a poisoned mutex still has valid data.
+        // A poisoned mutex is safe to use: no code panics while the state is partly updated.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -234,8 +241,7 @@ impl Shared {
         !buffer.is_empty()
     }
 
-    /// Waits for this time, even if there are new lines. Returns `false` if the
-    /// process is ending.
+    /// Waits for `time`, even if new lines arrive. Returns `false` if the process is ending.
     fn pause(&self, time: Duration) -> bool {
         let going_on = |state: &mut State| !state.ending;
         let waited = self.work.wait_timeout_while(self.state(), time, going_on);
@@ -254,8 +260,8 @@ struct Writer {
 
 impl Writer {
     fn work(mut self) {
-        // With the option `tostop`, a terminal stops background jobs that write to
-        // it. A thread that blocks the signal is not stopped.
+        // With the option `tostop`, a terminal uses SIGTTOU to stop background jobs that write to
+        // it. Block this signal, so that writing the log does not stop the process.
         let stop = SigSet::from_iter([Signal::SIGTTOU]);
         let _ = stop.thread_block();
         let mut buffer = Vec::new();
@@ -299,8 +305,8 @@ impl Writer {
                     // If this fails, the next write reports the error.
                     let _ = poll(&mut ends, PollTimeout::NONE);
                 }
-                // The disk is full, or nobody reads the pipe. Both can change, so
-                // try again.
+                // The disk is full, or nobody reads the pipe. Both conditions can be temporary, so
+                // try again after a pause.
                 Err(_) if self.shared.pause(RETRY) => {}
                 Err(_) => return false,
             }
@@ -336,8 +342,8 @@ fn path_of(file: &File) -> String {
     format!("/proc/self/fd/{}", file.as_raw_fd())
 }
 
-/// Whether the last line of the file is incomplete. An earlier process may have
-/// ended while the disk was full.
+/// Whether the last line of the file is incomplete. This happens if an earlier process exited while
+/// the disk was full.
 fn ends_within_a_line(file: &File) -> bool {
     let last = || -> io::Result<u8> {
         let found = file.metadata()?;
@@ -377,7 +383,7 @@ mod tests {
         let lines = Lines::new(OwnedFd::from(writer).into());
         lines.add("first\n");
         assert!(lines.0.state().queue.is_empty());
-        // These lines do not fit into a pipe, and nobody reads it yet.
+        // These lines are too many for the buffer of a pipe, and nobody reads the pipe yet.
         let line = |number: usize| format!("{number:>199}\n");
         let all: Vec<String> = (0..1_000).map(line).collect();
         all.iter().for_each(|line| lines.add(line));
@@ -401,15 +407,16 @@ mod tests {
             let mut text = String::new();
             reader.read_to_string(&mut text).map(|_| text)
         });
-        // Wait until the thread has taken all lines from the queue. Then the next
-        // line comes after the dropped ones.
+        // Wait until the thread has taken all lines from the queue. After that, the next line is
+        // accepted, and follows the count of dropped lines.
         while !lines.0.state().queue.is_empty() {
             thread::yield_now();
         }
         lines.add("last\n");
         lines.finish(PATIENCE);
         let text = reading.join().unwrap().unwrap();
-        // If the thread began after the queue was full, there are two gaps.
+        // Check that each line was either written or counted as dropped. There can be two counts of
+        // dropped lines, if the queue was full before the thread began to work.
         let (mut next, mut dropped) = (0, 0);
         for text in text.strip_suffix("last\n").unwrap().split_inclusive('\n') {
             match text.strip_suffix(" lines dropped\n") {
@@ -429,7 +436,7 @@ mod tests {
         assert!(one_more > QUEUE_BYTES_MAX, "{dropped} of {all} lines");
     }
 
-    /// This happens when hundreds of nodes start on one machine.
+    /// A node logs at this rate when hundreds of nodes start on one machine.
     #[test]
     fn forty_lines_in_a_second_take_nine_writes() {
         let start = Instant::now();

@@ -1,11 +1,11 @@
-//! Supervisor: tells the program that has started this node whether the node is
-//! ready, and whether it still works.
+//! Supervisor: tells the program that started this node whether the node is ready, and whether it
+//! still works.
 //!
-//! systemd gives a service the address of a socket in the variable `NOTIFY_SOCKET`.
-//! With `Type=notify`, a service counts as started when it has sent `READY=1`. With
-//! `WatchdogSec=`, it must send `WATCHDOG=1` regularly. Otherwise it is restarted.
-//! A process that is stopped, or whose main loop does not react, sends nothing.
-//! Without the variable, the node does not use a socket.
+//! systemd gives a service the address of a socket in the variable `NOTIFY_SOCKET`. With
+//! `Type=notify`, a service counts as started when it has sent `READY=1`. With `WatchdogSec=`, the
+//! service must send `WATCHDOG=1` regularly, or systemd restarts it. A node sends nothing while its
+//! process is suspended or its main loop hangs. If `NOTIFY_SOCKET` is not set, the node sends no
+//! notifications.
 //!
 //! Source: sd_notify(3), sd_watchdog_enabled(3).
 
@@ -26,7 +26,7 @@ use tokio::time::sleep;
 pub(crate) fn ready(node: Handle) {
     tell("READY=1");
     if let Some(limit) = watchdog_limit() {
-        // Send two messages within each limit, as systemd recommends.
+        // Send two messages per watchdog timeout, as systemd recommends.
         tokio::spawn(keep_alive(node, limit / 2));
     }
 }
@@ -49,7 +49,8 @@ async fn keep_alive(node: Handle, interval: Duration) {
 fn watchdog_limit() -> Option<Duration> {
     let number = |name: &str| env::var(name).ok()?.parse::<u64>().ok();
     let limit = number("WATCHDOG_USEC").filter(|limit| *limit > 0)?;
-    // The variables may be meant for the process that has started this process.
+    // This process may have inherited the variables from its parent. If `WATCHDOG_PID` is set, the
+    // watchdog applies only to the process with that PID.
     let ours = number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(process::id()));
     ours.then(|| Duration::from_micros(limit))
 }

@@ -12,8 +12,8 @@ pub(crate) struct Layout {
     /// The maximum width of a line. A line can be wider if it has cells that must not be truncated.
     pub(crate) columns: usize,
     pub(crate) colour: bool,
-    /// Whether a row may be printed on several lines if the table is too wide. In a
-    /// pipe this is not allowed, because a program may expect one line for each row.
+    /// Whether a row may be printed on several lines if the table is too wide. This is `false` for
+    /// a pipe, because the reading program may expect one line for each row.
     pub(crate) folds: bool,
 }
 

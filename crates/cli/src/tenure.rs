@@ -1,9 +1,10 @@
-//! Tenure: runs a command while this process holds a lock.
+//! Tenure: runs a command for as long as this process holds a lock.
 //!
-//! If no node answers any more, the lock is lost when its lease expires. When a third
-//! of the lease's TTL is left, the command gets SIGTERM. Just before the lease expires,
-//! the command gets SIGKILL. So the command has exited before another process gets the
-//! lock. If this process cannot send these signals, the `guard` kills the command.
+//! If no node answers any more, the lease cannot be renewed, and the lock is lost when the lease
+//! expires. When a third of the lease's TTL is left, the command gets SIGTERM. Just before the
+//! lease expires, the command gets SIGKILL. So the command exits before another process gets the
+//! lock. If this process cannot send these signals, the guard process (module `guard`) kills the
+//! command.
 
 use std::env;
 use std::ffi::OsString;
@@ -55,11 +56,11 @@ impl Task<'_> {
     /// returns the code that a shell would return: 128 plus the signal number.
     pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<u8, Failure> {
         let mut child = self.start(lock).map_err(failed)?;
-        // The group contains all background processes of the command. They must be
-        // killed when the command exits, because the lock is released then.
+        // The group contains all background processes of the command. Dropping `group` kills them.
+        // They must not outlive the command, because the lock is released when the command exits.
         let group = Group::of(&child).with_lock(lock.key());
         tokio::select! {
-            // The guard must start first.
+            // Poll the branches in order, so that the guard is started first.
             biased;
             error = guard::keep(&group, lock, self.ttl / GUARD) => Err(failed(error)),
             ended = self.watch(&mut child, &group, lock, signals) => ended,
@@ -84,8 +85,9 @@ impl Task<'_> {
             }
         };
         let why = tokio::select! {
-            // If the lock is almost lost, the guard may already have killed the command. Then
-            // we must report the lost lock, and not the exit code. So check the lock first.
+            // If the lock is almost lost, the guard may already have killed the command. In that
+            // case, report the lost lock instead of the command's exit code. So check the lock
+            // first.
             biased;
             () = lock.nearly_lost(self.ttl / TERM) => Why::Lost,
             ended = child.wait() => return Ok(code(ended.map_err(failed)?)),
@@ -96,7 +98,8 @@ impl Task<'_> {
         let killed = async {
             match why {
                 Why::Late(_) => sleep(GRACE).await,
-                // The command may continue as long as this process certainly holds the lock.
+                // There is no fixed grace period. The command may continue as long as this process
+                // is certain to hold the lock.
                 Why::Stopped | Why::Lost => pending().await,
             }
         };
@@ -127,16 +130,16 @@ impl Task<'_> {
             .env("DUI_TOKEN_REVISION", lock.token().to_string())
             .env(LOCK, lock.key());
         if stdin().is_terminal() {
-            // The command runs in its own process group. Such a group cannot read
-            // from the terminal.
+            // The command runs in a background process group, which cannot read from the terminal.
+            // So give the command an empty stdin.
             command.stdin(Stdio::null());
         }
         command.process_group(0).spawn()
     }
 }
 
-/// The lock for which `dui lock` or `dui elect` has started this process. Returns
-/// its key and its token.
+/// Returns the key and the fencing token of the lock under which this process runs. `dui lock` and
+/// `dui elect` pass both values in environment variables.
 pub(crate) fn of_environment() -> Result<(String, u64), Failure> {
     let key = env::var(LOCK).ok();
     let token = env::var("DUI_TOKEN_REVISION").ok();
@@ -155,7 +158,7 @@ fn failed(error: io::Error) -> Failure {
 
 fn code(status: ExitStatus) -> u8 {
     let signal = 128 + status.signal().unwrap_or_default();
-    // An exit code has only one byte.
+    // The cast loses nothing, because an exit code has only one byte.
     status.code().unwrap_or(signal) as u8
 }
 

@@ -42,7 +42,7 @@ impl Text {
         let json = serde_json::to_string(value)?;
         let mut line = String::with_capacity(json.len() + 1);
         for c in json.chars() {
-            // JSON has no hidden characters outside of its strings.
+            // Hidden characters can occur only inside JSON strings, where an escape is valid.
             push_json(&mut line, c);
         }
         line.push('\n');
@@ -152,7 +152,8 @@ fn is_hidden(c: char) -> bool {
     if c.is_ascii() {
         return c.is_ascii_control();
     }
-    // Unicode does not count these as invisible, because some programs show them.
+    // Unicode does not list these characters as ignorable, because some programs show them. So
+    // check them separately.
     let separators = matches!(c, '\u{2028}' | '\u{2029}' | '\u{fff9}'..='\u{fffb}');
     let ignorable = CodePointSetData::new::<DefaultIgnorableCodePoint>();
     c.is_control() || separators || ignorable.contains(c)
@@ -173,7 +174,7 @@ pub(crate) fn width(text: &str) -> usize {
     UnicodeWidthStr::width(text)
 }
 
-/// Cuts the text to at most `columns` columns. If it was cut, it ends with `…`.
+/// Cuts the text to at most `columns` columns. A text that was cut ends with `…`.
 pub(crate) fn cut(text: &str, columns: usize) -> String {
     if width(text) <= columns {
         return text.into();
@@ -187,9 +188,9 @@ pub(crate) fn cut(text: &str, columns: usize) -> String {
     kept.chain(['…']).collect()
 }
 
-/// Splits the text into lines of at most `columns` columns. It is only split
-/// between words, so a longer word stays whole. There is at least one line, which
-/// may be empty.
+/// Splits the text into lines of at most `columns` columns. The text is split only between words,
+/// so a word that is wider than `columns` stays whole. The result has at least one line, which may
+/// be empty.
 pub(crate) fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in escape(text).split_whitespace() {

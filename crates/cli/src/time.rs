@@ -71,7 +71,7 @@ impl Clock {
         }
     }
 
-    /// The present time, in the same form.
+    /// Formats the current time in the same way as `show`.
     pub(crate) fn present(&self) -> String {
         self.shown(self.now)
     }

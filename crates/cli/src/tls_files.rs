@@ -1,10 +1,10 @@
-//! TLS files: the certificate of the client port, its key, and the authorities for
-//! the certificates of clients.
+//! TLS files: loads the certificate of the client port, its key, and the certificate authorities
+//! for clients.
 //!
-//! The node reads the files again when one of them has changed. A new certificate
-//! and its key are not written at the same moment. So the node waits until there
-//! was no further change for a second. If the new files cannot be used, the reason
-//! is logged, and the node continues with the earlier ones.
+//! The node reads the files again when one of them has changed. A new certificate and its key are
+//! not written at the same moment. So the node first waits until the files have not changed for a
+//! second. If the new files cannot be used, the node logs the reason, and keeps its current TLS
+//! configuration.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
@@ -34,9 +34,9 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 /// The TLS files of a node.
 pub(crate) struct TlsFiles {
     paths: Paths,
-    /// The versions that were read last.
+    /// The versions that the files had when they were last read.
     read: Versions,
-    /// The versions that were found at the last check.
+    /// The versions that the files had at the last check for changes.
     seen: Versions,
     /// When the current certificate expires. `None` after the expiry warning was logged.
     expires_at: Option<SystemTime>,
@@ -81,7 +81,7 @@ impl TlsFiles {
         Ok(Some((files, tls)))
     }
 
-    /// Checks the files again and again. Passes each new version to the API.
+    /// Polls the files for changes, and passes each new TLS configuration to the API.
     pub(crate) async fn follow(mut self, app: App, mut signals: Signals) {
         loop {
             let asked = tokio::select! {
@@ -89,7 +89,7 @@ impl TlsFiles {
                 () = signals.reload() => true,
             };
             self.remind();
-            // An error means that the process is exiting.
+            // `elsewhere` fails only if the process is exiting.
             let Ok(now) = elsewhere(&self.paths, Paths::versions).await else {
                 return;
             };
@@ -126,8 +126,8 @@ impl TlsFiles {
         );
     }
 
-    /// Logs a warning before the certificate expires, but only once. With an
-    /// expired certificate, clients refuse this node.
+    /// Logs one warning if the certificate expires soon. Clients refuse a node whose certificate
+    /// has expired.
     fn remind(&mut self) {
         if let Some(at) = self.expires_at
             && at < SystemTime::now() + REMINDER
@@ -197,7 +197,7 @@ fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
         ));
     }
     warn_of_owner(path, &found);
-    // The buffer has enough space for the whole file. So it is never reallocated, which
+    // Reserve space for the whole file, so that the buffer is never reallocated. A reallocation
     // would leave a copy of the key in memory.
     let bytes = usize::try_from(found.len().min(FILE_BYTES_MAX)).unwrap_or_default();
     let mut text = Zeroizing::new(Vec::with_capacity(bytes + 1));

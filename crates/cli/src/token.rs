@@ -1,8 +1,9 @@
 //! Token: finds the token that a command sends to a node.
 //!
 //! The token comes from the file of `--token-file`, from `DUI_TOKEN`, or from the file of
-//! `DUI_TOKEN_FILE`. The first one that is set is used. In a container, `DUI_TOKEN_FILE`
-//! may point to the token file of the node itself. That file has only hashes, and no token.
+//! `DUI_TOKEN_FILE`. The first of these sources that is set is used. In a container,
+//! `DUI_TOKEN_FILE` may point to the token file of the node itself. That file has only hashes, so
+//! the command finds no token in it.
 
 use std::fs::File;
 use std::io::Read;
@@ -17,7 +18,8 @@ use crate::access::{create, unreadable};
 use crate::failure::Failure;
 
 const TOKEN_BYTES: usize = 32;
-/// The largest file that is read. The path may be wrong and lead to a large file.
+/// The maximum number of bytes that are read from a token file. The limit exists because a wrong
+/// path may lead to a large file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The text of a token. Its memory is overwritten when it is dropped.
@@ -67,8 +69,8 @@ pub(crate) fn read(path: &Path) -> Result<Option<Secret>, Failure> {
     Ok(token(&text).map(|token| Secret::new(token.to_owned())))
 }
 
-/// The first line that is a token. The file may contain the whole output of `dui
-/// token generate`.
+/// Returns the first line that is a token. Other lines are skipped, because the file may contain
+/// the whole output of `dui token generate`.
 fn token(text: &str) -> Option<&str> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     text.lines()

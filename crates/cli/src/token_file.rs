@@ -1,8 +1,8 @@
 //! Token file: reads the tokens that the API of this node accepts.
 //!
-//! The node reads the file again after each change. If the file has an error, the node
-//! logs the line number, and the earlier tokens stay valid. If there was no valid file
-//! yet, the API serves no clients.
+//! The node reads the file again after each change. If the file has an error, the node logs the
+//! line number, and the earlier tokens stay valid. If the file has never been valid since the node
+//! started, the API serves no clients.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
@@ -19,8 +19,8 @@ use crate::signals::Signals;
 
 /// Time between two checks whether the file has changed.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// A new version is only used if the file has not changed again within this time.
-/// Another program may be writing it line by line.
+/// A new version of the file is used only if the file stays unchanged for this long. Another
+/// program may be writing the file line by line.
 const SETTLED_AFTER: Duration = Duration::from_millis(200);
 /// The largest file that is read. A file with the maximum number of tokens, and with
 /// comments, is much smaller.
@@ -50,7 +50,7 @@ impl TokenFile {
         (file, tokens)
     }
 
-    /// Checks the file again and again. Passes new tokens to the API.
+    /// Polls the file for changes, and passes new tokens to the API.
     pub(crate) async fn follow(mut self, app: App, mut signals: Signals) {
         loop {
             tokio::select! {
@@ -66,12 +66,13 @@ impl TokenFile {
         }
     }
 
-    /// The tokens, if the file has changed and is valid.
+    /// Reads the file if it has changed. Returns its tokens, or `None` if the file is unchanged or
+    /// not valid.
     async fn changed(&mut self) -> Option<Tokens> {
         let (path, seen) = (self.path.clone(), self.seen);
-        // The file system might hang, and this must not block the node.
+        // Read in a separate thread, so that a hanging file system does not block the node.
         let read = spawn_blocking(move || read_if_changed(&path, seen)).await;
-        // An error means that the process is exiting.
+        // `spawn_blocking` fails only if the process is exiting.
         let (version, tokens) = read.ok().flatten()?;
         self.seen = version;
         match tokens {
@@ -116,7 +117,8 @@ fn read_if_changed(
         return None;
     }
     let found = read(path);
-    // Skip the wait at the first read: when the node starts, nobody is writing the file.
+    // Check that the file does not change again within `SETTLED_AFTER`. Skip this check if no
+    // version is known, as at the first read: when the node starts, nobody is writing the file.
     if seen.is_some() {
         std::thread::sleep(SETTLED_AFTER);
         let now = fs::metadata(path).map(|found| FileVersion::of(&found));
@@ -197,7 +199,8 @@ mod tests {
         assert_eq!(read_now(&path, &mut seen), Some(Ok(1)));
         assert_eq!(read_now(&path, &mut seen), None);
 
-        // Kubernetes updates a secret like this: the same path then refers to another file.
+        // Replace the file by a rename, as Kubernetes does when it updates a secret. The same path
+        // then refers to a different file.
         let next = directory.path().join("next");
         std::fs::write(&next, format!("{}\n{}\n", line("ann"), line("bo"))).unwrap();
         std::fs::rename(&next, &path).unwrap();

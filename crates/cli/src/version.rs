@@ -1,14 +1,13 @@
 //! Version: the output of `dui --version`. A static binary also shows its commit.
 //!
-//! `xtask/stamp` writes the commit into the finished binary. If the compiler did
-//! this, the binary would have to be built again for each commit, which takes ten
-//! minutes.
+//! `xtask/stamp` writes the commit id into the finished binary. If the id were compiled in, the
+//! binary would have to be built again for each commit, which takes ten minutes.
 
 use std::hint::black_box;
 use std::str::from_utf8;
 
 const PACKAGE: &str = env!("CARGO_PKG_VERSION");
-/// `xtask/stamp` searches the binary for this text. The version comes after it.
+/// `xtask/stamp` searches the binary for this marker. The version follows the marker.
 const MARK: &[u8] = b"dui-version:";
 /// The length of `MARK`, as a separate constant. If the code used `MARK` at run time,
 /// the binary would contain the marker twice.
@@ -34,8 +33,8 @@ const fn marked(version: &[u8]) -> [u8; BYTES] {
 
 /// The version, such as `0.1.0` or `0.1.0 (3f2a9c0d5e6b)`.
 pub(crate) fn version() -> &'static str {
-    // Without `black_box`, the compiler could use the text from before
-    // `xtask/stamp` changed it.
+    // Without `black_box`, the compiler could inline the original text, and ignore the change that
+    // `xtask/stamp` makes.
     let text = &black_box(&MARKED)[MARK_BYTES..];
     from_utf8(text).map_or(PACKAGE, |text| text.trim_end_matches('\0'))
 }

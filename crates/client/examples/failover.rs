@@ -40,8 +40,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         client = client.with_certificate(&fs::read(certificate)?, &fs::read(key)?)?;
     }
 
-    // If only one node has stored a change, and this node is lost, the change is
-    // lost, too.
+    // Require two members to store each write. A write that only one node has stored
+    // would be lost if that node failed.
     let safe = WriteOptions::default().ack(Ack::Members(2));
     let mut watch = client.follow(WatchFilter::shared(KEY));
     let (mut changes, mut slowest) = (0, Duration::ZERO);

@@ -1,4 +1,4 @@
-//! Tour: twenty calls. Each prints its result in one line.
+//! Tour: makes twenty different API calls, and prints the result of each call on one line.
 //!
 //! ```sh
 //! cargo run -p dui-client --example tour -- 127.0.0.1:7777

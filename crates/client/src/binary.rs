@@ -76,7 +76,8 @@ macro_rules! bytes {
 bytes!(Payload);
 bytes!(EntryValue);
 
-/// The value as text or as base64. One of the two is `None`.
+/// Returns the value as a string if it is UTF-8, and as `Binary` otherwise. The other
+/// element of the pair is `None`.
 pub(crate) fn split(value: Vec<u8>) -> (Option<String>, Option<Binary>) {
     match EntryValue::from(value) {
         EntryValue::Text(text) => (Some(text), None),

@@ -1,10 +1,10 @@
 //! The client: the HTTP API of a node, as async methods.
 //!
-//! Clones share their connections, which stay open between requests. If a node has a
-//! token file or TLS, clients may address it by any host name. Otherwise the node
-//! serves only requests that address it by IP. Without this rule, a web page could
-//! control the node through a domain that resolves to the node. So the client sends
-//! `localhost` as 127.0.0.1.
+//! Clones of a client share their connections, which stay open between requests. If a
+//! node has a token file or TLS, clients may address it by any host name. Otherwise the
+//! node serves only requests that address it by IP. Without this rule, a web page could
+//! control the node through a domain that resolves to the node. Because of this rule,
+//! the client replaces `localhost` with 127.0.0.1.
 
 use std::fmt::Display;
 use std::io;
@@ -36,16 +36,16 @@ use crate::{
 /// Default time to wait for an answer.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The timeout for a leave request. The node itself limits this time with its `--drain`
-/// and its `--leave-timeout`.
+/// The timeout for a leave request. The node itself limits the duration of a leave with
+/// its options `--drain` and `--leave-timeout`.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The timeout for a diagnostic run (`doctor`). A run takes three seconds. It takes
 /// longer if the node also has to resolve names or examine other clusters.
 const DOCTOR_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Longest wait for a request that the leader carries out. The node itself limits
-/// this time, and answers with the result.
+/// The timeout for a request that the leader executes. The node has its own timeout for
+/// such a request, and reports the result when that timeout expires.
 pub(crate) const OPERATE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The node has its own timeouts for a write, for a query, and for finding a leader.
@@ -120,8 +120,8 @@ impl Client {
         })
     }
 
-    /// Begins with the node at the first address. By default, a client begins with
-    /// a random node, so that many clients do not all use the same one.
+    /// Makes the client start with the first address in its list. By default, a client
+    /// starts with a random node, so that many clients are spread over all nodes.
     #[must_use]
     pub fn in_order(self) -> Self {
         self.nodes.begin_with_first();
@@ -161,16 +161,17 @@ impl Client {
     /// arguments are in PEM format.
     ///
     /// # Errors
-    /// [`Error::BadCertificate`] if one of them is not valid, or if they do not
-    /// belong together.
+    /// [`Error::BadCertificate`] if the certificate or the key is not valid, or if the
+    /// key does not match the certificate.
     #[cfg(feature = "tls")]
     pub fn with_certificate(mut self, certificate: &[u8], key: &[u8]) -> Result<Self, Error> {
         self.reach.trust.set_identity(certificate, key)?;
         Ok(self.reconnected())
     }
 
-    /// Resolves the host names of nodes with this function. By default, the client uses the
-    /// system resolver, but a static binary cannot rely on it.
+    /// Makes the client resolve the host names of nodes with `look_up`. By default, the
+    /// client uses the system resolver, but a static binary cannot rely on that
+    /// resolver.
     #[must_use]
     pub fn with_names<F>(mut self, look_up: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
@@ -180,7 +181,8 @@ impl Client {
         self.reconnected()
     }
 
-    /// The same client, but with new connections.
+    /// Replaces the connection pool, so that later requests use the current connection
+    /// settings.
     fn reconnected(mut self) -> Self {
         self.http = self.reach.http();
         self
@@ -207,8 +209,8 @@ impl Client {
         self.get("/v1/self").await
     }
 
-    /// The members in these states, sorted by name. If `states` is empty: all
-    /// members.
+    /// Returns the members in these states, sorted by name. Returns all members if
+    /// `states` is empty.
     pub async fn members(&self, states: &[MemberState]) -> Result<Vec<Member>, Error> {
         let words: Vec<_> = states.iter().map(|state| state.as_str()).collect();
         let state = (!words.is_empty()).then(|| words.join(","));
@@ -216,10 +218,10 @@ impl Client {
         Ok(self.get::<MemberList>(&path).await?.members)
     }
 
-    /// One member. `id_or_name` can be its id, its name, or a prefix of its id. A prefix
-    /// needs at least 4 digits, and must match only one id. All methods that take a member
-    /// accept these three forms. If several members have this name, the result is the
-    /// member that is alive.
+    /// Returns one member. `id_or_name` can be the member's id, its name, or a prefix
+    /// of its id. A prefix needs at least 4 digits, and must match only one id. All
+    /// methods that take a member accept these three forms. If several members have
+    /// this name, the result is the member that is alive.
     pub async fn member(&self, id_or_name: &str) -> Result<Member, Error> {
         self.get(&member_path(id_or_name, "")).await
     }
@@ -257,8 +259,8 @@ impl Client {
         self.get("/v1/leader").await
     }
 
-    /// The numbered views that the node still has, the oldest first. `after`: only
-    /// views with a higher number.
+    /// Returns the numbered views that the node still has, the oldest first. If `after`
+    /// is set, returns only views with a higher number.
     pub async fn views(&self, after: Option<u64>) -> Result<ViewList, Error> {
         let after = after.map(|number| number.to_string());
         self.get(&query("/v1/views", &[("after", after.as_deref())]))
@@ -276,8 +278,9 @@ impl Client {
         self.operate(manager_path(id_or_name, "/promote")).await
     }
 
-    /// Makes a manager a stand-by, and returns the manager in its new state. If no other
-    /// manager replaces it as a voter within 3 s, the result still shows it as a voter.
+    /// Makes a manager a stand-by, and returns the manager in its new state. If no
+    /// other manager takes over its vote within 3 s, the result still shows the demoted
+    /// manager as a voter.
     pub async fn demote(&self, id_or_name: &str) -> Result<Manager, Error> {
         self.operate(manager_path(id_or_name, "/demote")).await
     }
@@ -291,7 +294,8 @@ impl Client {
 
     /// Publishes an event to every node. `name` has 1 to 128 bytes without control
     /// characters, and `payload` has at most 8 KiB. The client never sends an event
-    /// twice. If it does not know the result, the error says so.
+    /// twice. If it is unknown whether the event was published, the returned error
+    /// shows this.
     pub async fn publish(&self, name: &str, payload: Vec<u8>) -> Result<UserEvent, Error> {
         let call = Call::new(Method::POST, event_path(name))
             .with(CONTENT_TYPE, "application/octet-stream")
@@ -299,16 +303,17 @@ impl Client {
         self.json(call, self.timeout).await
     }
 
-    /// The events that the node still has, the oldest first. `name`: only events
-    /// with this name.
+    /// Returns the events that the node still has, the oldest first. If `name` is set,
+    /// returns only events with this name.
     pub async fn events(&self, name: Option<&str>) -> Result<Vec<UserEvent>, Error> {
         let path = name.map_or_else(|| "/v1/events".into(), event_path);
         Ok(self.get::<EventList>(&path).await?.events)
     }
 
     /// Watches the events from now on. To resume an earlier watch, pass the `id` of its
-    /// last event as `last_event_id`. Then the watch begins with the event after that one.
-    /// This works only if the same process still has all later events.
+    /// last event as `last_event_id`. The new watch then begins with the next event.
+    /// Resuming works only if the client reaches the same node process, and that
+    /// process still has all later events.
     pub async fn watch(
         &self,
         filter: &WatchFilter,
@@ -324,26 +329,27 @@ impl Client {
     }
 
     /// Makes the node leave its cluster. Returns when the node has left, after two
-    /// minutes at most. The process continues in state `left` until somebody stops
-    /// it. The request can be repeated.
+    /// minutes at most. The node's process keeps running in the state `left` until
+    /// somebody stops it. It is safe to call this method again.
     pub async fn leave(&self) -> Result<LeaveOutcome, Error> {
         let call = Call::new(Method::POST, "/v1/leave");
         self.json(call, LEAVE_TIMEOUT).await
     }
 
-    /// Removes a member for good, and returns its last known state. A member that
-    /// is alive or suspect is removed only with `force`. If several members have
-    /// this name, the one that failed or left is meant.
+    /// Removes a member permanently, and returns its last known state. A member that is
+    /// alive or suspect is removed only with `force`. If several members have this
+    /// name, the node removes the member that has failed or left.
     pub async fn forget(&self, id_or_name: &str, force: bool) -> Result<Member, Error> {
         let path = member_path(id_or_name, "/forget");
         let path = query(&path, &[("force", force.then_some("true"))]);
         self.json(Call::new(Method::POST, path), self.timeout).await
     }
 
-    /// Asks the health port. The client must have the address of that port.
+    /// Sends a health probe. The client must have been created with the address of the
+    /// health port.
     ///
     /// # Errors
-    /// [`Error::Problem`] with the reason, if the answer is no.
+    /// [`Error::Problem`] with the reason, if the probe fails.
     pub async fn probe(&self, probe: Probe) -> Result<(), Error> {
         let path = match probe {
             Probe::Live => "/healthz",
@@ -372,7 +378,7 @@ impl Client {
         Ok((stream?, address))
     }
 
-    /// Uses another node for the next requests.
+    /// Switches from the node at `address` to the next node, for all later requests.
     pub(crate) fn turn_from(&self, address: &str) {
         self.nodes.turn_from(address);
     }
@@ -387,7 +393,7 @@ impl Client {
         self.json(Call::get(path), self.timeout).await
     }
 
-    /// The answer to a call, as JSON. Any node may send it.
+    /// Sends a call, with failover to other nodes, and parses the response body as JSON.
     pub(crate) async fn json<T: DeserializeOwned>(
         &self,
         call: Call,
@@ -399,7 +405,7 @@ impl Client {
         self.parsed(call, timeout, parse).await
     }
 
-    /// The answer to a call, as bytes. Any node may send it.
+    /// Sends a call, with failover to other nodes, and returns the raw response body.
     pub(crate) async fn bytes(&self, call: Call, timeout: Duration) -> Result<Bytes, Error> {
         self.parsed(call, timeout, |body, _| Ok(body)).await
     }
@@ -450,8 +456,8 @@ impl Client {
         }
     }
 
-    /// Returns the response if it is a success. Otherwise returns its problem as an
-    /// error.
+    /// Sends a call to the node at `address`. Returns the response if its status is a
+    /// success. Otherwise converts the response body to an error.
     async fn send(&self, call: &Call, address: &str) -> Result<Response<Incoming>, Error> {
         let payload = Payload::Left(call.body.clone().into());
         self.send_with(payload, call, address).await
@@ -493,7 +499,7 @@ pub(crate) struct Call {
 impl Call {
     pub(crate) fn new(method: Method, path: impl Into<String>) -> Self {
         Self {
-            // RFC 9110, section 9.2.2.
+            // RFC 9110, section 9.2.2, defines which HTTP methods are idempotent.
             repeatable: method.is_idempotent(),
             method,
             path: path.into(),
@@ -569,8 +575,8 @@ pub(crate) async fn body(response: Response<Incoming>, address: &str) -> Result<
     Ok(collected.to_bytes())
 }
 
-/// The error if there is no answer. `sent`: whether the node may have received the
-/// request.
+/// Builds the error for a request that got no response. `sent` is true if the node may
+/// have received the request.
 pub(crate) fn no_answer(
     address: &str,
     error: &(dyn std::error::Error + 'static),
@@ -588,7 +594,7 @@ pub(crate) fn no_answer(
     }
 }
 
-/// The error if the node has refused the request, made from the body of its answer.
+/// Converts the body of an error response to an `Error`.
 pub(crate) fn refused(address: &str, status: impl Display, body: &[u8]) -> Error {
     if let Ok(problem) = serde_json::from_slice::<Problem>(body) {
         return Error::Problem(Box::new(problem));
@@ -642,8 +648,7 @@ fn root_cause(error: &dyn std::error::Error) -> String {
     text[..end].to_owned()
 }
 
-/// Converts an accepted address to the form `http://HOST:PORT` or
-/// `https://HOST:PORT`.
+/// Validates an address, and converts it to the form `http://HOST:PORT` or `https://HOST:PORT`.
 fn base_url(given: &str) -> Result<String, Error> {
     let bad = |why| Error::BadAddress {
         given: given.into(),
@@ -682,15 +687,15 @@ fn host(authority: &Authority, scheme: &str) -> Option<String> {
     if authority.as_str().contains('@') {
         return None;
     }
-    // With `https`, keep `localhost`, because the certificate may have only this
-    // name.
+    // Replace `localhost` with 127.0.0.1 only for `http`. With `https`, the node's
+    // certificate may be valid only for the name `localhost`.
     if host.eq_ignore_ascii_case("localhost") && scheme == "http" {
         return Some(Ipv4Addr::LOCALHOST.to_string());
     }
     let v6 = host
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'));
-    // Names from Docker may also contain `_`.
+    // Also allow `_`, because host names in Docker can contain it.
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     let is_host = match v6 {
         Some(v6) => v6.parse::<std::net::Ipv6Addr>().is_ok(),

@@ -106,13 +106,14 @@ impl Names {
     }
 }
 
-/// The port is 0 here. The port of the request replaces it later.
+/// Converts IP addresses to socket addresses with port 0. The connector later replaces
+/// this port with the port of the request.
 fn addresses(ips: Vec<IpAddr>) -> Addresses {
     let all = ips.into_iter().map(|ip| SocketAddr::new(ip, 0));
     all.collect::<Vec<_>>().into_iter()
 }
 
-/// By default, the system looks up names.
+/// The default is the system's resolver.
 impl Default for Names {
     fn default() -> Self {
         Self::new(|name| async move {

@@ -22,8 +22,8 @@ pub struct ReadOptions {
 }
 
 impl ReadOptions {
-    /// Reads the copy of any manager, which may be old. This also works without a
-    /// leader.
+    /// Allows any manager to answer from its local copy, which may be out of date. Such
+    /// a read also works without a leader.
     #[must_use]
     pub fn stale(mut self) -> Self {
         self.stale = true;
@@ -134,12 +134,11 @@ impl Client {
         unless_unknown(self.json(call, self.consistent_timeout()).await)
     }
 
-    /// Sets the value of a key. Returns when a majority of the managers has stored
-    /// it.
+    /// Sets the value of a key. Returns when a majority of the managers has stored the value.
     ///
-    /// If the client has several nodes ([`Client::of`]) and the first does not
-    /// answer, it sends the request to the next one. Even then, the managers write
-    /// the value only once.
+    /// If the client has several nodes ([`Client::of`]) and one node does not answer,
+    /// the client sends the request to the next node. Even then, the managers write the
+    /// value only once.
     pub async fn put_consistent(
         &self,
         key: &str,
@@ -228,8 +227,8 @@ mod tests {
 
     use super::*;
 
-    /// If the next write did not use the same series, a node could still apply the
-    /// abandoned write after it.
+    /// The next write must reuse the request id series of the abandoned write.
+    /// Otherwise a node could still apply the abandoned write after the next write.
     #[tokio::test]
     async fn the_next_write_ends_one_whose_caller_has_stopped_waiting() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();

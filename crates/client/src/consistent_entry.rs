@@ -1,7 +1,7 @@
 //! Consistent entries: data on which a majority of the managers agrees.
 //!
-//! Each change has a revision, which is one higher than that of the change before.
-//! So every node has the same changes in the same order.
+//! Each change has a revision, which is one higher than the revision of the previous
+//! change. So every node has the same changes in the same order.
 
 use serde::{Deserialize, Serialize};
 

@@ -27,7 +27,7 @@ pub enum Error {
     /// A certificate or a key is not valid. The client has sent nothing.
     #[error("{0}")]
     BadCertificate(String),
-    /// The TLS handshake with the node has failed. Nothing has changed.
+    /// The TLS handshake with the node has failed. The node has not executed the request.
     #[error("no TLS connection to {address}: {why}")]
     Untrusted {
         /// The base URL.
@@ -35,7 +35,7 @@ pub enum Error {
         /// What is wrong, and what to do.
         why: String,
     },
-    /// No node answers at this address. Nothing has changed.
+    /// No node answers at this address. The request was not executed.
     #[error(
         "no node answers at {address} ({why}): start one with \"dui run\", or give the address of one that runs"
     )]
@@ -110,11 +110,12 @@ impl Error {
         }
     }
 
-    /// Whether the same request may succeed later, without a change.
+    /// Whether the error is transient, so that the same request may succeed later.
     pub fn may_pass(&self) -> bool {
         match self {
             Self::Unreachable { .. } | Self::Timeout { .. } | Self::Broken { .. } => true,
-            // The status 507 is not transient. It means that there is no memory for entries.
+            // Status 507 is excluded, because it is not transient: the node has no
+            // memory left for entries.
             Self::Problem(problem) => matches!(problem.status, 429 | 500..=504),
             Self::Etcd { code, .. } => *code == UNAVAILABLE,
             _ => false,

@@ -1,8 +1,8 @@
 //! Follow: a watch that switches to another node when its node stops or fails.
 //!
-//! The watch resumes after the last event that it has received. If it reaches the
-//! same process again, no event is missing. With another process, it begins with a
-//! reset.
+//! The watch resumes after the last event that it has received. If it reconnects to the
+//! same node process, no event is missing. If it reaches another process, the stream
+//! begins with a `reset` event.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -1,7 +1,7 @@
-//! Gateway: etcd's API in JSON. Both etcd and the nodes of dui have it.
+//! Gateway: a client for etcd's JSON gateway. Both etcd and dui nodes serve this API.
 //!
-//! This API is for programs that work with both, such as `dui migrate`. In this
-//! JSON, numbers are strings, and bytes are in base64.
+//! This API is for programs that work with both etcd and dui, such as `dui migrate`. In
+//! the gateway's JSON format, numbers are encoded as strings, and bytes as base64.
 
 use http_body_util::BodyExt;
 use hyper::Method;
@@ -24,13 +24,13 @@ pub struct Messages {
     address: String,
     /// The bytes that have arrived and were not read yet.
     received: Vec<u8>,
-    /// How many of these bytes were already searched for the end of the message.
+    /// How many bytes of `received` were already searched for the newline that ends a message.
     searched: usize,
 }
 
 impl Client {
-    /// Sends a request to the JSON gateway, such as `kv/range`. The client may
-    /// repeat it.
+    /// Sends a request to a method of the JSON gateway, such as `kv/range`. After an
+    /// error, the client may retry the request at another node.
     ///
     /// # Errors
     /// [`Error::Etcd`] with the message of etcd. See also [`Error`].

@@ -1,4 +1,4 @@
-//! Health: the answer of the health port if there is no problem.
+//! Health: the response to a successful health probe.
 
 use serde::{Deserialize, Serialize};
 

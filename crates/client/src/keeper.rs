@@ -18,10 +18,11 @@ use crate::problem::Code;
 
 /// How often the lease is renewed during one time to live.
 const RENEWALS: u32 = 3;
-/// How many attempts can time out before the next renewal is due.
+/// The timeout of one renewal attempt is the renewal interval divided by this number.
+/// So this many attempts fit into one interval.
 const TRIES: u32 = 2;
-/// The maximum number of attempts during one time to live, if nodes refuse them
-/// immediately.
+/// If nodes refuse renewals immediately, the client makes at most this many attempts
+/// during one time to live.
 const TRIES_MAX: u32 = 20;
 
 /// Renews a lease until this value is dropped. Then the lease is revoked at once.
@@ -48,7 +49,8 @@ impl Kept {
         })
     }
 
-    /// How long the lease is still guaranteed to be valid. Zero: it may have expired.
+    /// How long the lease is still guaranteed to be valid. If the result is zero, the
+    /// lease may have expired.
     pub(crate) fn certain_for(&self) -> Duration {
         self.ends.borrow().saturating_sub(clock::now())
     }
@@ -64,7 +66,7 @@ impl Kept {
             tokio::select! {
                 () = clock::sleep_until(end) => {}
                 renewed = ends.changed() => if renewed.is_err() {
-                    // Nothing renews the lease any more.
+                    // The renewal task has stopped, so `end` cannot change any more.
                     return clock::sleep_until(end).await;
                 },
             }
@@ -74,11 +76,11 @@ impl Kept {
     /// Revokes the lease.
     ///
     /// # Errors
-    /// [`Code::UnknownLease`]: the lease had already ended.
+    /// [`Code::UnknownLease`] if the lease had already expired or was revoked.
     pub(crate) async fn end(self) -> Result<(), Error> {
         drop(self.ends);
-        // If the task has no result, the runtime is shutting down. Then the lease expires by
-        // itself.
+        // Joining the task fails only if the runtime is shutting down. Ignore that
+        // error, because the lease then expires by itself.
         self.keeping.await.unwrap_or(Ok(()))
     }
 }
@@ -98,7 +100,8 @@ async fn keep(
     }
 }
 
-/// Renews a lease until that fails. Returns the error.
+/// Renews a lease periodically, until a node reports that the lease no longer exists.
+/// Returns that error.
 async fn over(client: &Client, id: &str, ttl: Duration, ends: &watch::Sender<Duration>) -> Error {
     loop {
         sleep(ttl / RENEWALS).await;

@@ -23,7 +23,7 @@ use crate::shared::{self, WriteOptions};
 /// Maximum number of headers in an answer. A node sends fewer, but a proxy may add
 /// some.
 const HEADERS_MAX: usize = 64;
-/// Size of the buffer. Most answers fit into it.
+/// The initial size of the receive buffer. Most responses fit into it.
 const BUFFER_BYTES: usize = 16 * 1024;
 
 /// Requests that are equal, except for the number at the end of their key.
@@ -31,8 +31,8 @@ const BUFFER_BYTES: usize = 16 * 1024;
 pub struct Prepared {
     /// The part of the head before the number.
     before: Vec<u8>,
-    /// The part of the head after the number, without the headers of the
-    /// connection.
+    /// The part of the request head after the number. It excludes the headers that are
+    /// the same for all requests on a connection.
     after: Vec<u8>,
     body: Bytes,
     /// The options of a write.
@@ -40,7 +40,7 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Writes this value to keys that begin with `prefix`.
+    /// Prepares requests that write `value` to the keys that consist of `prefix` and a number.
     pub fn put(prefix: &str, value: impl Into<Bytes>, options: &WriteOptions) -> Self {
         Self::new(
             Method::PUT,
@@ -50,7 +50,7 @@ impl Prepared {
         )
     }
 
-    /// Reads keys that begin with `prefix`.
+    /// Prepares requests that read the keys that consist of `prefix` and a number.
     pub fn get(prefix: &str) -> Self {
         Self::new(
             Method::GET,
@@ -60,7 +60,7 @@ impl Prepared {
         )
     }
 
-    /// Deletes keys that begin with `prefix`.
+    /// Prepares requests that delete the keys that consist of `prefix` and a number.
     pub fn delete(prefix: &str, options: &WriteOptions) -> Self {
         Self::new(
             Method::DELETE,
@@ -97,7 +97,7 @@ impl Prepared {
         )
     }
 
-    /// `path`: the path of the key with the number 0.
+    /// Prepares a request. `path` is the URL path of the key that ends with the number 0.
     fn new(method: Method, path: &str, body: Bytes, options: Option<&WriteOptions>) -> Self {
         let whole = options.map_or_else(|| path.to_owned(), |options| options.query(path));
         let (before, after) = (&path[..path.len() - 1], &whole[path.len()..]);
@@ -255,7 +255,7 @@ struct Wire {
     /// The headers that are the same for all requests of this connection. They come
     /// last.
     headers: Vec<u8>,
-    /// The head of the present request.
+    /// The head of the current request.
     head: Vec<u8>,
     /// The part of the answer that has arrived.
     received: Vec<u8>,
@@ -284,7 +284,8 @@ impl Wire {
         let mut arrived = self.received.len() - head.bytes;
         while arrived < head.body_bytes {
             if head.status < 300 {
-                // The body of a success is not needed.
+                // Discard the body of a successful response, because the caller does not
+                // need it.
                 self.received.clear();
             }
             arrived += self.receive().await?;
@@ -312,7 +313,7 @@ struct Head {
 }
 
 impl Head {
-    /// Reads the head of an answer. `None`: a part of it has not arrived yet.
+    /// Parses the head of a response. Returns `None` if the head is not complete yet.
     fn read(received: &[u8]) -> io::Result<Option<Self>> {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut answer = httparse::Response::new(&mut headers);

@@ -46,7 +46,7 @@ impl Client {
         self.renew(lease, self.consistent_timeout()).await
     }
 
-    /// The same as [`Self::keep_alive`]. `timeout`: the longest wait for each node.
+    /// The same as [`Self::keep_alive`], but waits at most `timeout` for each node.
     pub(crate) async fn renew(&self, lease: &str, timeout: Duration) -> Result<Lease, Error> {
         let call = Call::new(Method::PUT, path_of(lease));
         self.json(call, timeout).await

@@ -33,8 +33,8 @@ use crate::lock_queue::{ElectionList, HeldLock, LockList, LockPlace, LockQueue};
 use crate::path::{percent_encode, query};
 use crate::problem::Code;
 
-/// The longest wait of one request. After that, the client sends a new request. So it
-/// notices if its connection is dead.
+/// The longest time that one request waits for a lock. After this time, the client
+/// sends a new request. This lets the client detect a dead connection.
 const ROUND: Duration = Duration::from_secs(20);
 /// The delay before the client retries after an error.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -60,9 +60,10 @@ impl Default for LockOptions {
 }
 
 impl LockOptions {
-    /// If the client vanishes, another one gets the lock after this time. Default
-    /// 10 s, at least 2 s. With a shorter time, a slow network or a lost leader can
-    /// make the client lose the lock.
+    /// Sets the time to live of the lock's lease. If the holder disappears, another
+    /// client gets the lock after this time. The default is 10 s, and the minimum is 2
+    /// s. With a short time, a slow network or a leader failure can make the holder
+    /// lose the lock.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
@@ -76,8 +77,8 @@ impl LockOptions {
         self
     }
 
-    /// A text that shows people which client has the lock. For an election,
-    /// [`Client::campaign`] has a parameter for this text.
+    /// Sets a description of this client, which shows people who holds the lock. For an
+    /// election, pass the description as `value` to [`Client::campaign`] instead.
     #[must_use]
     pub fn who(mut self, who: impl Into<Vec<u8>>) -> Self {
         self.who = who.into();
@@ -123,13 +124,14 @@ impl Lock {
         &self.held.lease
     }
 
-    /// How long the client is still guaranteed to hold the lock, even if no node answers.
-    /// Zero: another client may hold it.
+    /// How long the client is still guaranteed to hold the lock, even if no node
+    /// answers. If the result is zero, another client may hold the lock.
     pub fn certain_for(&self) -> Duration {
         self.kept.certain_for()
     }
 
-    /// Waits until the lock may be lost, so that another client could hold it.
+    /// Waits until the client is no longer guaranteed to hold the lock. From then on,
+    /// another client could hold it.
     pub async fn lost(&self) {
         self.nearly_lost(Duration::ZERO).await;
     }
@@ -143,7 +145,7 @@ impl Lock {
     /// Releases the lock, and returns when the next client can have it.
     ///
     /// # Errors
-    /// [`Code::UnknownLease`]: the client had already lost the lock.
+    /// [`Code::UnknownLease`] if the client had already lost the lock.
     pub async fn release(self) -> Result<(), Error> {
         self.kept.end().await
     }
@@ -166,7 +168,7 @@ impl Leadership {
     /// Announces another value.
     ///
     /// # Errors
-    /// [`Code::LockLost`]: the client no longer leads.
+    /// [`Code::LockLost`] if the client is no longer the leader.
     pub async fn proclaim(&self, value: impl Into<Vec<u8>>) -> Result<Revision, Error> {
         let path = format!("/v1/elections/{}/proclaim", percent_encode(self.name()));
         let path = query(&path, &[("lease", Some(self.lease()))]);
@@ -177,7 +179,7 @@ impl Leadership {
     /// Resigns, and returns when the next candidate can lead.
     ///
     /// # Errors
-    /// [`Code::UnknownLease`]: the client had already lost the leadership.
+    /// [`Code::UnknownLease`] if the client had already lost the leadership.
     pub async fn resign(self) -> Result<(), Error> {
         self.0.release().await
     }
@@ -188,18 +190,18 @@ impl Leadership {
 pub struct Observe {
     client: Client,
     name: String,
-    /// The revision of the last known leader. 0: there was none. `None`: the client
-    /// has not asked yet.
+    /// The revision of the last known leader, or 0 if there was no leader. This is
+    /// `None` before the first response.
     known: Option<u64>,
 }
 
 impl Observe {
-    /// The leader, with its announced value. `None`: no client leads. The first
-    /// call returns the present leader. Each later call waits for a change, and
+    /// Returns the leader with its announced value, or `None` if no client leads. The
+    /// first call returns the current leader. Each later call waits for a change, and
     /// returns the newest state.
     ///
     /// # Errors
-    /// The reason why no node answers. The next call tries again.
+    /// Fails if no node answers. The next call tries again.
     pub async fn next(&mut self) -> Result<Option<LockPlace>, Error> {
         loop {
             let after = self.known.map(|revision| revision.to_string());
@@ -250,7 +252,7 @@ impl Client {
         self.take(&path, &options.who, options, stop).await
     }
 
-    /// Takes the lock if it is free. `None`: another client has it.
+    /// Takes the lock if it is free. Returns `None` if another client holds the lock.
     ///
     /// # Errors
     /// See [`Error`].
@@ -262,8 +264,8 @@ impl Client {
         }
     }
 
-    /// Waits until this client leads the election. Then announces a value to all
-    /// others, such as its address. The value must not be empty.
+    /// Waits until this client leads the election. Then announces `value`, such as this
+    /// client's address, to all other clients. The value must not be empty.
     ///
     /// # Errors
     /// The same as for [`Self::lock`].
@@ -352,8 +354,9 @@ impl Client {
             Ok(Err(stop)) => Ok(Err(stop)),
             Err(error) => Err(error),
         };
-        // Revoke the lease, so that the next client does not have to wait for it. If no node
-        // answers, the lease expires by itself.
+        // The client did not get the lock. Revoke the lease, so that the next client in
+        // the queue does not have to wait until the lease expires. If no node answers,
+        // the lease expires by itself.
         let _ = timeout(self.timeout, kept.end()).await;
         ended
     }
@@ -373,8 +376,8 @@ impl Client {
             let round = left.unwrap_or(ROUND).min(ROUND);
             let wait = milliseconds(round);
             let path = query(path, &[("lease", Some(&kept.id)), ("wait", Some(&wait))]);
-            // The client may repeat this request, because the lease already has its
-            // place in the queue.
+            // It is safe to repeat this request, because a repeated request with the
+            // same lease keeps its position in the queue.
             let call = Call::new(Method::POST, path).body(value.to_vec());
             let time = round + self.consistent_timeout();
             let answer = self.json(call.repeatable(), time).await;
@@ -382,8 +385,9 @@ impl Client {
             let is_late = options.wait.is_some_and(|wait| wait <= began.elapsed());
             match answer {
                 Ok(held) if is_certain => return Ok(held),
-                // This process was paused before it read the answer. So it may have
-                // lost the lock again.
+                // The lock was granted, but this process was paused before it read the
+                // response. The lease may have expired during the pause, so send the
+                // request again.
                 Ok(_) => {}
                 Err(error) if error.is(Code::LockHeld) && !is_late => continue,
                 Err(error) if is_late || !is_certain || !error.may_pass() => return Err(error),

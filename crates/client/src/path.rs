@@ -18,8 +18,9 @@ pub(crate) fn percent_encode(text: &str) -> PercentEncode<'_> {
     utf8_percent_encode(text, ESCAPED)
 }
 
-/// The path of an entry. A path cannot have the segments `.` and `..`, or empty
-/// segments. If the key has such a segment, the key is put into the query instead.
+/// Builds the URL path of an entry. `entries` is the path of the collection. A path
+/// cannot have the segments `.` and `..`, or empty segments. If the key has such a
+/// segment, the key is put into the query instead.
 pub(crate) fn key_path(entries: &str, key: &str) -> String {
     let lost = key.is_empty() || key.split('/').any(|part| matches!(part, "." | ".." | ""));
     if lost {

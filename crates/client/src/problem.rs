@@ -1,7 +1,8 @@
 //! Problem details: errors with a stable code for programs, and advice for people.
 //!
-//! Source: RFC 9457. `type` is a link to the paragraph in docs/errors.md with cause
-//! and remedy. `code` is the name of the same paragraph, for programs.
+//! Source: RFC 9457. `type` is a link to the section of docs/errors.md that explains
+//! the cause and the fix. `code` is the name of that section, and is meant for
+//! programs.
 
 use std::fmt;
 

@@ -131,7 +131,7 @@ impl BackupPieces {
     /// The next piece, or `None` at the end of the backup.
     ///
     /// # Errors
-    /// See [`Error`]. Then the backup is not complete.
+    /// See [`Error`]. After an error, the backup is incomplete.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let (body, address) = (&mut self.body, self.address.as_str());
         loop {
@@ -160,9 +160,10 @@ impl Client {
         self.json(Call::new(Method::POST, path), self.timeout).await
     }
 
-    /// Makes the node create a new cluster alone. Use this if a majority of the
-    /// voters is lost for good. The node must be a manager that has the agreed
-    /// state. If a majority is alive, `force` is needed.
+    /// Makes the node create a new cluster alone. Use this method if a majority of the
+    /// voters is permanently lost. The node must be a manager that has a copy of the
+    /// replicated state. If a majority of the voters is alive, the node refuses unless
+    /// `force` is true.
     pub async fn recover_quorum(&self, force: bool) -> Result<RecoveredCluster, Error> {
         let force = force.then_some("true");
         let path = query("/v1/recover", &[("quorum", Some("true")), ("force", force)]);
@@ -191,9 +192,9 @@ impl Client {
         self.abandon_bootstrap().await
     }
 
-    /// A backup of everything on which the managers have agreed, for
-    /// [`restore`](Self::restore). Any node can make it. A majority of the managers
-    /// confirms that it is up to date. If it is large, use
+    /// Downloads a backup of the managers' replicated state, for use with
+    /// [`restore`](Self::restore). Any node can create the backup. A majority of the
+    /// managers confirms that the backup is up to date. For a large backup, use
     /// [`backup_in_pieces`](Self::backup_in_pieces).
     pub async fn backup(&self) -> Result<Bytes, Error> {
         let mut pieces = self.backup_in_pieces().await?;
@@ -237,7 +238,8 @@ impl Client {
         });
         let answer = loop {
             let before = sent.load(Ordering::Relaxed);
-            // After the last piece, the node stores the whole backup.
+            // After the last piece, the node writes the whole backup to disk. So the
+            // timeout grows with the number of bytes sent.
             let limit = OPERATE_TIMEOUT + Duration::from_secs(before / STORED_BYTES);
             match timeout(limit, &mut answer).await {
                 Ok(answer) => break answer?,

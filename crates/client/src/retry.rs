@@ -48,7 +48,7 @@ impl Nodes {
                 why: "give at least one",
             });
         }
-        // Different clients of the same nodes begin with different nodes.
+        // Start with a random node, so that different clients are spread over all nodes.
         let first = random() as usize % bases.len();
         Ok(Self {
             bases,
@@ -97,7 +97,7 @@ impl Nodes {
 pub(crate) struct Tries<'a> {
     nodes: &'a Nodes,
     failed: usize,
-    /// The error of an attempt that a node may have executed.
+    /// The error of an earlier attempt whose outcome is unknown: a node may have executed it.
     unknown: Option<Error>,
     /// The time of the first attempt, as [`clock::now`] returns it.
     began: Duration,
@@ -134,27 +134,28 @@ impl Tries<'_> {
         is_unknown && now.saturating_sub(self.began) > REPEAT_MAX
     }
 
-    /// The error to return after the last attempt. If an earlier attempt may have been
-    /// executed, its error is returned, because the last error may be misleading.
+    /// Chooses the error to return after the last attempt. If an earlier attempt may
+    /// have been executed, returns the error of that attempt. The last error could
+    /// wrongly suggest that nothing was executed.
     pub(crate) fn result(self, last: Error) -> Error {
         match worth_another(&last, true) {
             true => self.unknown.unwrap_or(last),
-            // The node itself has answered the request, so this error is the right
-            // one.
+            // `last` is a final answer from a node, so it is more accurate than any
+            // earlier error.
             false => last,
         }
     }
 }
 
-/// The wait after this number of rounds. Half of it is random.
+/// Returns the backoff time after this number of rounds. Half of the time is random jitter.
 pub(crate) fn wait(rounds: usize) -> Duration {
     let doubled = 1 << rounds.saturating_sub(1).min(16);
     let full = (WAIT * doubled).min(WAIT_MAX);
     full / 2 + full.mul_f64(random() as f64 / u64::MAX as f64 / 2.0)
 }
 
-/// Whether the node has already waited for a leader. If so, another round would not
-/// help.
+/// Whether the error shows that the node has already waited for a leader. In that case,
+/// another round of retries would not help.
 fn has_waited(error: &Error) -> bool {
     error.is(Code::NoLeader) || error.is(Code::OutcomeUnknown)
 }
@@ -165,7 +166,8 @@ fn may_be_done(error: &Error) -> bool {
     is_broken || error.is(Code::Stalled) || error.is(Code::OutcomeUnknown)
 }
 
-/// Whether another node may succeed, and it is safe to ask it.
+/// Whether to retry at another node after this error. A retry must have a chance to
+/// succeed, and must be safe.
 fn worth_another(error: &Error, repeatable: bool) -> bool {
     match error {
         Error::Unreachable { .. } | Error::Untrusted { .. } => true,

@@ -50,7 +50,8 @@ impl WriteOptions {
         self
     }
 
-    /// Sets the longest wait for these members. Default 5 s, at most 60 s.
+    /// Sets the longest wait for the acks of other members. The default is 5 s, and the
+    /// maximum is 60 s.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
@@ -89,15 +90,16 @@ impl WriteOptions {
         query(path, &parameters)
     }
 
-    /// The longest wait for an answer.
+    /// Returns how long the client waits for the response to a write. `usual` is the
+    /// client's normal timeout.
     pub(crate) fn patience(&self, usual: Duration) -> Duration {
         usual.max(self.timeout.unwrap_or(usual) + MARGIN)
     }
 }
 
 impl Client {
-    /// The shared entry of a key, as the asked node has stored it. `None`: there is
-    /// none.
+    /// Returns the shared entry with this key, as the answering node has stored it.
+    /// Returns `None` if there is no such entry.
     ///
     /// # Errors
     /// See [`Error`]. The same is true for all methods below.
@@ -108,9 +110,9 @@ impl Client {
     /// Sets the value of a key. If a key is written twice, the later write wins on every
     /// node.
     ///
-    /// If the client has several nodes ([`Client::of`]) and the first does not
-    /// answer, it sends the request to the next one. Then there may be two writes,
-    /// with the same value and different versions.
+    /// If the client has several nodes ([`Client::of`]) and one node does not answer,
+    /// the client sends the request to the next node. In that case, there may be two
+    /// writes, with the same value and different versions.
     pub async fn put(
         &self,
         key: &str,

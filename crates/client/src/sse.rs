@@ -43,7 +43,8 @@ pub(crate) struct Parser {
     /// Whether a line was read already. Only the first line may begin with a byte
     /// order mark.
     started: bool,
-    /// The incomplete message. Its `data` ends with one line feed too many.
+    /// The incomplete message. Its `data` has an extra line feed at the end, which is
+    /// removed when the message is complete.
     building: Message,
     ready: VecDeque<Message>,
 }
@@ -108,8 +109,8 @@ impl Parser {
         Ok(())
     }
 
-    /// The standard says that a message without data is dropped. But its id still
-    /// counts.
+    /// Completes the current message. As the standard requires, a message without data
+    /// is dropped, but its id is kept for the following messages.
     fn end_of_message(&mut self) {
         let id = self.building.id.clone();
         let mut message = std::mem::take(&mut self.building);

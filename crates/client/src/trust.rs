@@ -14,7 +14,7 @@ use rustls::{AlertDescription, CertificateError, ClientConfig, InvalidMessage, R
 
 use crate::error::Error;
 
-/// The TLS settings of a client. At first it accepts no node.
+/// The TLS settings of a client. With the default settings, the client trusts no node.
 #[derive(Clone)]
 pub(crate) struct Trust(Arc<ClientConfig>);
 
@@ -43,7 +43,8 @@ impl Trust {
         Ok(())
     }
 
-    /// Sets the certificate for nodes that ask for one.
+    /// Sets the client certificate and its key. The client presents the certificate to
+    /// nodes that ask for one.
     pub(crate) fn set_identity(&mut self, certificate: &[u8], key: &[u8]) -> Result<(), Error> {
         let chain = certificates(certificate)?;
         // Do not show the error of the parser, because it might contain a part of
@@ -103,7 +104,8 @@ pub(crate) fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
         if let Some(found) = error.downcast_ref::<rustls::Error>() {
             return Some(explained(found));
         }
-        // For an `io::Error`, `source` does not return the error inside it.
+        // The `source` method of an `io::Error` skips the wrapped error, so use
+        // `get_ref` to get it.
         let wrapped = error
             .downcast_ref::<io::Error>()
             .and_then(io::Error::get_ref);
@@ -137,8 +139,8 @@ fn explained(error: &rustls::Error) -> String {
 /// What is wrong with the certificate of a node.
 fn certificate(why: &CertificateError) -> String {
     match why {
-        // A bad signature can also mean an unknown CA. Different CAs often have the same name
-        // if the same program has created them.
+        // A bad signature can also mean an unknown CA that has the same name as a
+        // trusted CA. This is common if the same program has created both CAs.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             "this client does not know the authority that has signed the node's certificate: give the file with it (--ca-file or DUI_CA_FILE)".into()
         }

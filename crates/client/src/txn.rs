@@ -90,7 +90,8 @@ pub enum Comparison {
 }
 
 impl Compare {
-    /// A condition: the key was last modified at this revision. 0: the key does not exist.
+    /// Creates the condition that the key was last modified at this revision. Revision
+    /// 0 means that the key does not exist.
     pub fn revision(key: impl Into<String>, revision: u64) -> Self {
         Self {
             revision: Some(revision),
@@ -98,7 +99,8 @@ impl Compare {
         }
     }
 
-    /// A condition: the key was created at this revision. 0: the key does not exist.
+    /// Creates the condition that the key was created at this revision. Revision 0
+    /// means that the key does not exist.
     pub fn create_revision(key: impl Into<String>, revision: u64) -> Self {
         Self {
             create_revision: Some(revision),
@@ -106,8 +108,8 @@ impl Compare {
         }
     }
 
-    /// A condition: the key was written this many times since it was created. 0: the key
-    /// does not exist.
+    /// Creates the condition that the key was written `version` times since it was
+    /// created. Version 0 means that the key does not exist.
     pub fn version(key: impl Into<String>, version: u64) -> Self {
         Self {
             version: Some(version),

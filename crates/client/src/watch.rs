@@ -101,8 +101,8 @@ impl WatchFilter {
 /// An event of a watch.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Watched {
-    /// The id with which a later watch can continue after this event. `None`: the
-    /// stream had no id yet.
+    /// The id with which a later watch can resume after this event, or `None` if the
+    /// stream has not sent an id yet.
     pub id: Option<String>,
     /// The event itself.
     pub event: WatchEvent,
@@ -164,7 +164,7 @@ impl Watch {
         None
     }
 
-    /// Ends the stream, and returns this error.
+    /// Closes the stream. Returns the error that `error` builds from the node's address.
     fn over(&mut self, error: impl FnOnce(String) -> Error) -> Error {
         self.body = None;
         error(self.address.clone())
@@ -206,7 +206,7 @@ impl Stream for Watch {
     }
 }
 
-/// The event in a message. `None`: the kind of the event is unknown.
+/// Parses the event in a message. Returns `None` if the kind of the event is unknown.
 fn typed(message: &Message) -> Result<Option<WatchEvent>, serde_json::Error> {
     fn data<T: DeserializeOwned>(message: &Message) -> Result<T, serde_json::Error> {
         serde_json::from_str(&message.data)

@@ -19,14 +19,15 @@ pub enum WatchEvent {
     MemberAlive(Member),
     /// A member is suspected.
     MemberSuspect(Member),
-    /// A member is gone, as others have observed.
+    /// A member has been declared failed.
     MemberFailed(Member),
     /// A member has left by choice.
     MemberLeft(Member),
     /// A member is no longer listed.
     MemberForgotten(Forgotten),
-    /// There is another leader, or there is none now. After a reset: the present
-    /// leader. The value is in a box, because it is rare and large.
+    /// The leader has changed, or there is no leader now. After a reset, this event
+    /// reports the current leader. The value is boxed, because it is large and this
+    /// event is rare.
     LeaderChanged(Box<Leader>),
     /// The managers have agreed on another view of the members.
     ViewChanged(View),

@@ -2,9 +2,9 @@
 //! `cargo bench -p dui-core`.
 //!
 //! Each of 32 peers receives packets that list 4,096 members, as after a welcome or a
-//! reconciliation. Then it runs probe rounds, rumors and comparisons, and every other
-//! member answers. Memory is measured as the growth of the process's resident memory,
-//! because a counting allocator needs unsafe code.
+//! reconciliation. Then each peer runs probe rounds, and handles rumors and comparisons.
+//! All other members answer its probes. Memory is measured as the growth of the process's
+//! resident memory, because a counting allocator needs unsafe code.
 
 #![allow(clippy::unwrap_used)]
 
@@ -265,8 +265,8 @@ impl Driven {
         self.drain();
     }
 
-    /// Lets time pass. `others` sends the answers of the other members after
-    /// each wake-up.
+    /// Advances the simulated time by `span`. After each wake-up of the peer, calls
+    /// `others`, which sends the answers of the other members.
     fn pass(&mut self, span: Duration, mut others: impl FnMut(&mut Self)) {
         let end = self.now + span;
         while self.wake <= end {
@@ -291,8 +291,9 @@ impl Driven {
                 Output::WakeAt { at, .. } => self.wake = at,
                 Output::Send { to, bytes } => {
                     let plain = self.seal.open(Channel::Packet, &bytes).unwrap().plain;
-                    // Decode only pings. Decoding the other packets would add time to the
-                    // measurement that the peer itself does not spend.
+                    // Decode only short packets, because only pings are needed here.
+                    // Decoding the other packets would add time to the measurement that
+                    // the peer itself does not spend.
                     if plain.len() < 40 {
                         let packet = Packet::decode(&plain, &"bench".parse().unwrap()).unwrap();
                         self.pings.extend(packet.probe.ping.map(|seq| (to, seq)));

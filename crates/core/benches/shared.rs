@@ -117,7 +117,8 @@ fn anonymous_bytes() -> u64 {
 struct Pair {
     peers: [Peer; 2],
     wakes: [Option<Mono>; 2],
-    /// For each peer and stream: the id of the same stream at the other peer.
+    /// Maps a peer's index and one of its stream ids to the id of the same stream at the
+    /// other peer.
     streams: BTreeMap<(usize, StreamId), StreamId>,
     next_stream: u64,
     arrivals: VecDeque<(usize, Arrival)>,

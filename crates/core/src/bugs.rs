@@ -16,9 +16,10 @@ pub enum Bug {
     StaleSuspicion,
     /// A reconciliation re-adds members that have left.
     AdoptedLeaver,
-    /// An ack counts even if it comes from another node at the same address.
+    /// A node accepts the ack for a probe even if a different node at the same address
+    /// sent it.
     StrangersAck,
-    /// A node believes news with an older incarnation.
+    /// A node accepts news about a member even if the news has an older incarnation.
     OlderWins,
     /// A member that has left can still be declared failed.
     LeaverFails,
@@ -36,12 +37,13 @@ pub enum Bug {
     ForgetfulLeader,
     /// A node believes impossible leader news without asking a manager.
     GullibleNews,
-    /// A node stops after a single packet says that it was forgotten.
+    /// A node stops if a single packet claims that an operator has removed this node.
     GullibleEnd,
-    /// An ICMP refusal counts even if it quotes the wrong packet.
+    /// A node accepts an ICMP refusal even if it quotes a packet that the node has not
+    /// sent.
     AnyRefusal,
-    /// Evidence counts at once, even if the member has contradicted earlier
-    /// evidence.
+    /// A node accepts evidence that a member has crashed, even if that member has
+    /// disproved such evidence before.
     Undamped,
     /// On any network, an ICMP refusal counts even if no witness confirms it. The correct
     /// code allows this only on loopback.
@@ -49,8 +51,8 @@ pub enum Bug {
     /// Without a cluster key, a node sends packets to any address that is given in a
     /// received packet.
     OpenHanded,
-    /// A newcomer compares at fixed times, and reconciles after every
-    /// difference.
+    /// A node that has just joined compares its view at fixed intervals, without
+    /// back-off. It starts a reconciliation after every difference.
     Impatient,
 }
 

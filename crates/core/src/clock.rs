@@ -18,8 +18,8 @@ pub type Mono = Duration;
 pub struct Now {
     /// Drives every timer.
     pub mono: Mono,
-    /// Milliseconds since the Unix epoch. This clock may jump, so it must not
-    /// order events by itself.
+    /// Milliseconds since the Unix epoch. This clock may jump, so do not use it alone to
+    /// order events.
     pub wall_ms: u64,
 }
 
@@ -60,8 +60,8 @@ impl HybridClock {
 
     /// Advances the clock to a timestamp from another node, or from an earlier run of
     /// this node, even if the wall clock is behind. The caller must check first that the
-    /// timestamp is not too far ahead. Otherwise one node with a wrong clock could stop
-    /// the clocks of all others.
+    /// timestamp is not too far ahead. Otherwise one node with a wrong clock could move
+    /// the hybrid clocks of all other nodes far ahead of their wall clocks.
     pub fn resume(&mut self, now: Now, last: Timestamp) {
         if last > self.last {
             self.last = last;
@@ -69,7 +69,8 @@ impl HybridClock {
         }
     }
 
-    /// Whether the next timestamp is certainly above this one.
+    /// Whether the next timestamp from this clock will certainly be higher than
+    /// `timestamp`.
     pub fn has_reached(&self, timestamp: Timestamp) -> bool {
         timestamp <= self.last
     }

@@ -1,11 +1,11 @@
 //! Identity: the ids of a node and of its processes, and the numbers that order
 //! its states.
 //!
-//! A node's address does not identify it. [`NodeId`] does. If there are two
-//! claims about one node, the [`Incarnation`] alone orders them. [`RunId`]
-//! distinguishes two processes with the same node id, which exist if somebody
-//! copied a data directory. The [`MessageCounter`] belongs to a run, and begins
-//! again with each run.
+//! A node is identified by its [`NodeId`], and not by its address. If there are two
+//! claims about the state of one node, only the [`Incarnation`] decides which claim is
+//! newer. [`RunId`] distinguishes two processes with the same node id. Such processes
+//! exist if somebody copied a data directory. The [`MessageCounter`] belongs to one run
+//! of a node, and restarts with each run.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -25,8 +25,8 @@ pub struct RunId(pub u128);
 /// Orders the claims about one node id. The claim with the highest incarnation
 /// wins at once.
 ///
-/// At a start it is `max(wall clock in ms, last persisted + 1)`. A node adds 1
-/// when it refutes a suspicion or changes its address.
+/// When a node starts, its incarnation is `max(wall clock in ms, last persisted + 1)`.
+/// The node adds 1 when it refutes a suspicion or changes its address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Incarnation(pub u64);
 
@@ -85,8 +85,9 @@ impl RunId {
     }
 }
 
-/// Converts each byte to two hexadecimal digits. Every response to a write contains such
-/// digits, and the formatting of the standard library takes several times as long.
+/// Converts each byte to two hexadecimal digits. This function exists for speed: every
+/// response to a write contains such digits, and the formatting of the standard library
+/// takes several times as long.
 pub(crate) fn hex<const N: usize>(bytes: [u8; N]) -> [[u8; 2]; N] {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     bytes.map(|byte| [byte >> 4, byte & 15].map(|digit| DIGITS[usize::from(digit)]))
@@ -203,7 +204,8 @@ impl Label {
         }
     }
 
-    /// The bytes sort in the same order as the string, and need no UTF-8 validation.
+    /// Returns the bytes of the label. Comparisons use them, because they sort in the
+    /// same order as the string and need no UTF-8 validation.
     fn as_bytes(&self) -> &[u8] {
         match self {
             Self::Short { len, bytes } => &bytes[..usize::from(*len)],

@@ -12,9 +12,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
-/// A cluster key: 32 secret bytes. `Debug` shows only its fingerprint. All
-/// clones share one copy. When the last clone is dropped, the copy is
-/// overwritten.
+/// A cluster key: 32 secret bytes. `Debug` shows only its fingerprint. All clones share
+/// one copy of the secret. When the last clone is dropped, that copy is overwritten with
+/// zeros.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Key {
     secret: Arc<Zeroizing<[u8; 32]>>,
@@ -29,8 +29,8 @@ pub struct KeyFingerprint(pub [u8; 4]);
 impl KeyFingerprint {
     /// The fingerprint in a packet that is not encrypted.
     pub const NONE: Self = Self([0; 4]);
-    /// The fingerprint in the answer to a packet with an unknown key; see
-    /// [`crate::seal`].
+    /// A reserved fingerprint. It marks the reply that a node sends when it receives a
+    /// packet with an unknown key; see [`crate::seal`].
     pub const TURNED_AWAY: Self = Self([0xff; 4]);
 
     /// Reads a fingerprint that `Display` has written: 8 hexadecimal digits.
@@ -82,14 +82,15 @@ impl Key {
         if bytes.iter().all(|byte| *byte == 0) {
             return Err(KeyError::Zero);
         }
-        // The secret is written directly to its final place, because moving a
-        // value leaves a copy in memory.
+        // Copy the secret directly into its heap allocation. Moving it there from the
+        // stack would leave a copy of the secret in memory.
         let mut secret = Arc::new(Zeroizing::new([0; 32]));
         if let Some(secret) = Arc::get_mut(&mut secret) {
             secret.copy_from_slice(bytes);
         }
         let hash = blake3::derive_key("dui v1 key fingerprint", &secret[..]);
-        // The fingerprints that begin with 0 or 0xff have a special meaning.
+        // Keep the first byte away from 0 and 0xff. Fingerprints that begin with these
+        // bytes are reserved, see `KeyFingerprint::NONE` and `TURNED_AWAY`.
         let [a, b, c, d] = [hash[0].clamp(1, 0xfe), hash[1], hash[2], hash[3]];
         let fingerprint = KeyFingerprint([a, b, c, d]);
         Ok(Self {
@@ -169,7 +170,8 @@ impl Keyring {
         Self::new(keys).map_err(|error| (text.lines().count(), error.to_string()))
     }
 
-    /// The key that encrypts. `None`: nothing is encrypted.
+    /// Returns the key that encrypts, or `None` if the keyring is empty and nothing is
+    /// encrypted.
     pub fn primary(&self) -> Option<&Key> {
         self.0.first()
     }

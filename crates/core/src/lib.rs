@@ -12,11 +12,10 @@
 //!
 //! The node (`dui-node`) and the simulator use the same [`Peer`].
 //!
-//! Modules depend only on modules before them in this order: `bugs`, `clock`,
-//! `id`, `rate`, `wire`, `rotation`, `seal`, `reconcile`, `entry`, `tuning`,
-//! `types`, `diagnosis`. The next four are `membership`, `gossip`, `discovery`
-//! and `entries`, which never import one another. `peer` is the last, and
-//! combines these four.
+//! Each module depends only on modules that come earlier in this list: `bugs`, `clock`,
+//! `id`, `rate`, `wire`, `rotation`, `seal`, `reconcile`, `entry`, `tuning`, `types`,
+//! `diagnosis`. The next four are `membership`, `gossip`, `discovery` and `entries`,
+//! which never import one another. `peer` is the last module, and combines these four.
 
 mod bugs;
 pub mod clock;

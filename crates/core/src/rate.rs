@@ -15,9 +15,10 @@ use crate::clock::Mono;
 
 /// Maximum number of addresses with a bucket.
 const ADDRESSES_MAX: usize = 4_096;
-/// Up to this number of buckets, full ones are not dropped.
+/// Full buckets are dropped only after the table has reached this number of buckets.
 const ADDRESSES_FEW: usize = 64;
-/// Time between two searches for full buckets, if the table is full.
+/// If the table has reached its maximum size, it is searched for full buckets at most
+/// once per this interval.
 const TIDY_EVERY: Duration = Duration::from_secs(1);
 
 /// A rate limit: the average number of events per second, and the burst size.
@@ -65,7 +66,7 @@ impl Bucket {
 pub(crate) struct PerAddress {
     rate: Rate,
     buckets: BTreeMap<SocketAddr, Bucket>,
-    /// When there are this many buckets, full ones are dropped.
+    /// When the table reaches this number of buckets, the full buckets are dropped.
     room: usize,
     tidied: Mono,
 }
@@ -87,8 +88,8 @@ impl PerAddress {
             if self.room < ADDRESSES_MAX || now.saturating_sub(self.tidied) >= TIDY_EVERY {
                 self.tidy(now);
             }
-            // The table is full, so allow the event. Otherwise a real member would be
-            // refused only because there is no room for its bucket.
+            // If the table has no room for another bucket, allow the event. Otherwise a
+            // real member would be refused only because its bucket does not fit.
             if self.buckets.len() >= ADDRESSES_MAX {
                 return true;
             }

@@ -4,9 +4,9 @@
 //! each node   old ── add ─▶ old, new ── swap ─▶ new, old ── remove ─▶ new
 //! ```
 //!
-//! The first key encrypts, and every key decrypts. So two members can read each
-//! other's packets if each of them has the first key of the other. Two rules
-//! keep this true for all pairs, in any order of the nodes:
+//! The first key encrypts, and every key decrypts. So two members can read each other's
+//! packets if each of them has the first key of the other. Two rules keep this true for
+//! all pairs of members, regardless of the order in which the nodes are updated:
 //!
 //! - Move a key to the first place only if every member has it.
 //! - Remove a key only if it is not the first key of any member.
@@ -21,13 +21,14 @@ use crate::keyring::KeyFingerprint;
 pub struct MemberKeys {
     /// The id of the member.
     pub id: NodeId,
-    /// The fingerprints of the member's keys, in their order. `None`: they are
-    /// not known.
+    /// The fingerprints of the member's keys, in the order of its keyring. It is `None`
+    /// if the member's keys are not known.
     pub keys: Option<Vec<KeyFingerprint>>,
 }
 
-/// Which members use a key. A member with unknown keys is in both lists, because any step
-/// might cut it off from the other members.
+/// Which members use a key. If the keys of a member are unknown, the member is in both
+/// `first_on` and `missing_on`, because any rotation step might disconnect it from the
+/// other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyUse {
     /// The fingerprint of the key.

@@ -1,4 +1,4 @@
-//! Tuning: the protocol parameters that could also have other values.
+//! Tuning: the adjustable parameters of the protocol.
 //!
 //! Every node uses [`Tuning::default`]. The simulator also uses other values,
 //! to measure their effects. `docs/tuning.md` shows the results.
@@ -8,13 +8,14 @@ use std::time::Duration;
 /// Constants of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Tuning {
-    /// Number of rings on which both neighbours get a rumor in full. A member
-    /// sends the rumor to each of them, except to the sender.
+    /// Number of gossip rings on which a member sends the complete rumor to both of its
+    /// neighbours. The member skips the neighbour from which the rumor came.
     pub full_rings: usize,
-    /// Number of further rings, on which the successor gets only the id of the
-    /// rumor.
+    /// Number of additional rings for repair. On these rings, a member sends only the id
+    /// of the rumor to its successor, which pulls the rumor if it lacks it.
     pub repair_rings: usize,
-    /// Delay before the first repair. Each further delay is twice as long.
+    /// Delay before the id of a rumor is sent on the first repair ring. The delays for
+    /// the further repair rings grow by doubling.
     pub repair_first: Duration,
     /// If many rumors come at once, they wait this long and are then sent
     /// together.
@@ -30,7 +31,8 @@ pub struct Tuning {
     pub suspicion_max_times: u32,
     /// Number of further accusers that shorten a suspicion to the minimum.
     pub accusers: usize,
-    /// Highest score of the node's awareness. 0 turns awareness off.
+    /// Highest value of the awareness score (Lifeguard's local health multiplier). 0
+    /// turns awareness off.
     pub awareness_max: u32,
     /// Number of other members that have to confirm a crash.
     pub witnesses: usize,
@@ -45,8 +47,8 @@ impl Default for Tuning {
             storm_batch: Duration::from_millis(20),
             probe_unit: Duration::from_millis(100),
             relays: 3,
-            // With less than 2.8 s, a process that stops for 3 s would be
-            // declared failed before it can refute.
+            // If `suspicion_min` were below 2.8 s, a process that pauses for 3 s would be
+            // declared failed before it can refute the suspicion.
             suspicion_min: Duration::from_millis(3_200),
             suspicion_max_times: 2,
             accusers: 3,

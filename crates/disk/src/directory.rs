@@ -53,11 +53,12 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// An error of the disk. It contains a [`Missing`](crate::Missing) if a file was
     /// removed, moved or replaced.
     fn check(&self) -> io::Result<()>;
-    /// Starts again after files were lost. Creates the directory if it is missing.
-    /// [`Self::check`] no longer expects the earlier files.
+    /// Resets this `Disk` after files were lost. Creates the directory if it is missing.
+    /// After this call, [`Self::check`] no longer expects the earlier files to exist.
     ///
     /// # Errors
-    /// An error of the disk. It is also an error if the outer directory is missing.
+    /// An error of the disk. It is also an error if the outer directory, which contains
+    /// this directory, is missing.
     fn renew(&self) -> io::Result<()>;
     /// How many bytes are free on the disk. [`u64::MAX`] if this is unknown.
     ///
@@ -166,7 +167,7 @@ pub fn prepare(disk: &dyn Disk, name: &str, contents: &[u8]) -> io::Result<Box<d
         Ok(file)
     });
     if prepared.is_err() {
-        // If this fails, the next start removes the file.
+        // Ignore a failed removal, because the next start removes the temporary file.
         let _ = disk.remove(&unfinished);
     }
     prepared
@@ -175,7 +176,8 @@ pub fn prepare(disk: &dyn Disk, name: &str, contents: &[u8]) -> io::Result<Box<d
 /// The second half of [`put`]: gives the file its final name.
 ///
 /// # Errors
-/// An error of the disk. It is then unknown which file has the name.
+/// An error of the disk. It is then unknown whether `name` refers to the old file or to
+/// the new file.
 pub fn give_name(disk: &dyn Disk, name: &str) -> io::Result<()> {
     disk.rename(&unfinished(name), name)?;
     disk.sync_names()

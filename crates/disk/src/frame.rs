@@ -41,7 +41,8 @@ pub fn frame(salt: u128, place: u64, body: &[u8]) -> Vec<u8> {
 /// frame.
 pub(crate) fn body_in(bytes: &[u8], salt: u128, place: u64) -> Option<&[u8]> {
     let (head, rest) = bytes.split_first_chunk()?;
-    // The cheap checks come first: this runs for every offset after a torn frame.
+    // Do the cheap checks first, because this function is called for every byte offset
+    // after a torn frame.
     let length = Head::length_of(head)?;
     let body = rest.get(..length)?;
     let head = Head::decode(head, salt, place)?;
@@ -108,7 +109,7 @@ impl Head {
         self.length as usize
     }
 
-    /// Whether this body belongs to the head.
+    /// Whether `body` has the length and the checksum that this head specifies.
     pub(crate) fn is_of(&self, salt: u128, place: u64, body: &[u8]) -> bool {
         body.len() == self.length() && check(salt, place, body) == self.body_check
     }

@@ -31,13 +31,15 @@ pub struct Format {
 pub struct Header {
     /// The kind of the file. Each log defines its own kinds.
     pub kind: u32,
-    /// The number in the file's name. It shows if a file was renamed by mistake.
+    /// A copy of the number in the file's name. A mismatch shows that the file was
+    /// renamed by mistake.
     pub number: u64,
     /// An offset, in this file or in another file. All data before this offset was synced
     /// before this file got its final name. So invalid data before this offset is damage,
     /// and not the result of a crash.
     pub mark: u64,
-    /// Random, and different for every file.
+    /// A random number that is different for every file. It is part of each frame's
+    /// checksums.
     pub salt: u128,
 }
 
@@ -86,7 +88,8 @@ impl Header {
         if check.as_bytes()[..8] != bytes[CHECKED_BYTES..] {
             return damaged("its header's checksum is wrong");
         }
-        // The checksum has the same format in all versions. The other fields may differ.
+        // Check the version only after the checksum. The checksum has the same format in
+        // all versions, but the other fields may differ.
         let version = u32::from_le_bytes(array(&bytes[8..12]));
         if version > format.version {
             return Err(Wrong::Newer(version));

@@ -7,8 +7,8 @@
 //! A file gets its final name only when it is [complete](put). [Frames](Frames) have
 //! checksums, which detect damage from a crash or a bad disk.
 //!
-//! The [`Directory`] of a real disk also notices when another process removes a
-//! file. Later writes to that file would be lost.
+//! The [`Directory`] of a real disk also detects when another process removes a file.
+//! This matters because later writes to the removed file would be lost.
 //!
 //! The feature `memory` is for tests only. It adds a disk in memory that crashes,
 //! tears writes, fills up and delays its syncs.

@@ -1,10 +1,10 @@
 //! Memory: an in-memory disk for tests. It can crash, fill up, slow down, damage files,
 //! and delay its syncs.
 //!
-//! Like a kernel, it keeps the visible contents apart from the durable contents. A
-//! test repeats its steps, and lets the disk crash at each call in turn. Then
-//! [`dice`] decide which unsynced writes are lost. Every acknowledged write must
-//! survive.
+//! Like a kernel, this disk distinguishes the contents that readers see from the contents
+//! that are durable. A test runs its steps many times, and lets the disk crash at a
+//! different call in each run. Then random numbers from [`dice`] decide which unsynced
+//! writes are lost. Every acknowledged write must survive.
 
 use std::collections::BTreeMap;
 use std::io::{self, Cursor};
@@ -36,13 +36,13 @@ struct State {
     /// A snapshot of the directory after each unsynced change to it.
     pending_names: Vec<BTreeMap<String, usize>>,
     calls: usize,
-    /// This call and all later calls fail, as after a crash.
+    /// After this number of calls, all further calls fail, as after a crash.
     crash_at: Option<usize>,
     /// The limit for the bytes of all files together.
     room: Option<usize>,
     /// How many more files the process can open.
     files_left: Option<usize>,
-    /// Syncs fail, and their data are lost, as on Linux.
+    /// If `true`, syncs fail and the unsynced data is lost, as on Linux.
     fail_syncs: bool,
     hold_syncs: bool,
     /// How long a sync takes.
@@ -146,8 +146,8 @@ impl Memory {
         disk
     }
 
-    /// The disk that the next process finds after a crash. `chance` decides which
-    /// unsynced names and sectors it still has.
+    /// Returns the disk as the next process would find it after a crash. `chance` decides
+    /// which unsynced directory changes and sectors survive.
     pub fn after_crash(&self, mut chance: impl FnMut(usize) -> usize) -> Self {
         let before = self.state().clone();
         let kept = chance(before.pending_names.len() + 1);
@@ -271,7 +271,7 @@ impl Memory {
         drop(waited.expect(POISONED));
     }
 
-    /// Lets waiting and later syncs return.
+    /// Unblocks the syncs that are waiting. Later syncs no longer wait.
     pub fn release_syncs(&self) {
         self.state().hold_syncs = false;
         self.0.changed.notify_all();

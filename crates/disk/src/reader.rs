@@ -42,10 +42,10 @@ pub struct Frames {
     rest: Vec<u8>,
 }
 
-/// The bytes after the first sequence of valid frames.
+/// Describes the bytes that remain in a file after the reader has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rest {
-    /// The length without the zeros at the end.
+    /// The number of remaining bytes, without trailing zeros.
     pub bytes: u64,
     /// Whether these bytes contain a valid frame. If so, that frame was written after the
     /// invalid frame.
@@ -83,7 +83,8 @@ impl Frames {
     /// invalid frame. After that, only [`Self::rest`] can be called.
     ///
     /// # Errors
-    /// [`ReadError`], also if `take` refuses a body.
+    /// Returns a [`ReadError`] if reading fails, or if `take` returns an error for a
+    /// body.
     pub fn each(
         &mut self,
         end: Option<u64>,

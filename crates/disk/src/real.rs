@@ -3,9 +3,10 @@
 //!
 //! A sync makes the contents of a file durable, but not its name. Suppose that another
 //! process removes, moves or replaces the log's directory. Then the log can still write
-//! its records, but no later process finds them. So each important file stays open. The
-//! directory compares the inode of the open file with the inode that the file's path
-//! refers to now. No other file can get this inode number while the file is open.
+//! its records, but no later process finds them. To detect this, `Directory` keeps each
+//! important file open. It compares the inode of the open file with the inode that the
+//! file's path refers to now. No other file can get the same inode number while the file
+//! is open.
 //!
 //! Only the error *not found* means that a file is absent. Every other error of the
 //! system is returned: if a disk does not answer, its files may still exist.
@@ -160,8 +161,8 @@ impl Directory {
     }
 
     fn held(&self) -> MutexGuard<'_, BTreeMap<String, Held>> {
-        // No code panics in the middle of a change, so the data is valid even after
-        // a panic.
+        // A poisoned lock is safe to use, because no code can panic while the map is
+        // partly updated.
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -169,8 +170,8 @@ impl Directory {
 impl Disk for Directory {
     fn list(&self) -> io::Result<Vec<String>> {
         let names = fs::read_dir(&self.path)?.map(|entry| {
-            // Our file names are ASCII, so a name that is not UTF-8 belongs to
-            // another program.
+            // A name that is not UTF-8 becomes an empty string. Such a file belongs to
+            // another program, because our file names are ASCII.
             Ok(entry?.file_name().into_string().unwrap_or_default())
         });
         names.collect()
@@ -200,15 +201,16 @@ impl Disk for Directory {
         let moved = held.remove(from);
         let replaced = moved.and_then(|file| held.insert(to.into(), file));
         // Release the lock before closing the replaced file. Closing makes the system
-        // free the file, which takes long for a snapshot. The log needs the lock after
-        // each sync.
+        // free the file's blocks, which takes a long time for a large snapshot. The log
+        // must not wait for that, and it needs the lock after each sync.
         drop(held);
         drop(replaced);
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        // Nothing needs the file any more, even if its removal fails.
+        // Stop watching the file first. It is no longer needed, even if its removal
+        // fails.
         self.held().remove(name);
         fs::remove_file(self.path.join(name))
     }
@@ -237,7 +239,8 @@ impl Disk for Directory {
             return Ok(0);
         }
         let found = statvfs(&self.path)?;
-        // Some network file systems do not report their size.
+        // Some network file systems report a size of 0 blocks. Then the free space is
+        // unknown.
         match found.blocks() {
             0 => Ok(u64::MAX),
             _ => Ok(found
@@ -249,16 +252,17 @@ impl Disk for Directory {
 
 /// The device and the inode to which a name leads. A symbolic link is not followed.
 ///
-/// This does not request the timestamps of the file. After such a request, Linux 6.13 and
-/// later update the file's timestamp at the next write. Then the next sync must write the
-/// inode, too.
+/// This function avoids requesting the timestamps of the file. After such a request,
+/// Linux 6.13 and later update the file's timestamp at the next write. Then the next sync
+/// would have to write the inode, too.
 fn inode_of(path: &Path) -> io::Result<(u64, u64)> {
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
         match statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::INO) {
             Ok(it) => return Ok((makedev(it.stx_dev_major, it.stx_dev_minor), it.stx_ino)),
-            // An old kernel or an old seccomp profile does not know the call.
+            // An old kernel or an old seccomp profile does not support `statx`. Fall back
+            // to `symlink_metadata` below.
             Err(rustix::io::Errno::NOSYS) => {}
             Err(error) => return Err(error.into()),
         }
@@ -282,9 +286,10 @@ impl DiskFile for File {
     #[cfg(target_os = "linux")]
     fn uncache(&mut self, end: u64) {
         use rustix::fs::{Advice, fadvise};
-        // Without a length, the advice would apply to the whole file.
+        // Skip the call if `end` is 0. For `fadvise`, a length of 0 means the whole file.
         if let Some(length) = std::num::NonZeroU64::new(end) {
-            // If the system ignores the advice, the bytes only stay in the page cache.
+            // Ignore errors. If the call fails, the bytes stay in the page cache, which
+            // is harmless.
             let _ = fadvise(&*self, 0, Some(length), Advice::DontNeed);
         }
     }
@@ -382,9 +387,9 @@ pub fn make_directory(path: &Path) -> io::Result<()> {
     })
 }
 
-/// Explains the error "File exists" of the standard library. The library also
-/// returns it if a disk does not answer, or if a link leads to a disk that is not
-/// mounted.
+/// Finds the real cause when creating `path` has failed with "File exists". The standard
+/// library also returns that error if a disk does not answer, or if a symbolic link
+/// points to a disk that is not mounted.
 fn in_the_way(path: &Path) -> Option<io::Error> {
     path.ancestors()
         .find_map(|place| match is_directory(place) {
@@ -431,7 +436,8 @@ mod tests {
         put(&directory, "b", b"2").unwrap();
         directory.check().unwrap();
 
-        // A copy has the same bytes and the same name, but another inode.
+        // Replace the file with a copy. The copy has the same bytes and the same name,
+        // but a different inode, so the check must fail.
         fs::copy(path.join("a"), path.join("copy")).unwrap();
         fs::rename(path.join("copy"), path.join("a")).unwrap();
         assert_eq!(missing(&directory), ("a".into(), true));
@@ -498,7 +504,8 @@ mod tests {
         }
         assert_eq!(fs::read(path("victim")).unwrap(), b"precious");
         assert_eq!(fs::read_dir(path("elsewhere")).unwrap().count(), 0);
-        // The first failed `put` has removed the link at its temporary name.
+        // This `put` succeeds, because the failed `put` above has removed the link
+        // `state.new`.
         put(&*data, "state", b"mine").unwrap();
         assert_eq!(fs::read(path("victim")).unwrap(), b"precious");
         assert_eq!(fs::read(path("real/state")).unwrap(), b"mine");

@@ -7,8 +7,8 @@
 //!   zeros       written ahead, so that a new frame does not change the file's length
 //! ```
 //!
-//! A sync needs one write to the disk if the length of the file is the same, and
-//! two if the file has grown.
+//! The zeros make syncs faster. A sync needs one disk write if the length of the file has
+//! not changed, and two writes if the file has grown.
 
 use std::io;
 
@@ -105,8 +105,9 @@ impl Appender {
                 Ok(true)
             }
             Err(error) if is_full(&error) => {
-                // Remove the zeros, because other files may need the space. If this
-                // fails, the reader treats the zeros as preallocated space.
+                // The disk is full. Remove the zeros that were just written, because
+                // other files may need the space. A failed truncation is harmless: the
+                // reader treats the zeros as preallocated space.
                 let _ = self.file.truncate(from);
                 Ok(false)
             }
@@ -117,8 +118,8 @@ impl Appender {
     /// Removes all frames that were not synced, and the preallocated zeros. Returns
     /// whether the file was truncated successfully.
     pub fn cut(&mut self) -> bool {
-        // If this fails, the reader finds a torn end. Other files record where this
-        // file ends.
+        // If the truncation fails, a later reader finds a torn frame at the end. The
+        // reader can handle that, because other files record where this file ends.
         let cut = self.file.truncate(self.end);
         self.written = self.end;
         self.ahead = self.end;

@@ -1,7 +1,7 @@
 //! Auth: lets a client log in with a name and a password.
 //!
-//! The password is a token of dui, and the name is the name of this token.
-//! Afterwards the client sends the token with each request.
+//! The password must be a dui token, and the user name must be the name of that token.
+//! After the login, the client sends the token with each request.
 
 use bytes::Bytes;
 use prost::Message;

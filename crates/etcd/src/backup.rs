@@ -1,8 +1,8 @@
 //! Backup: sends the whole replicated state of the managers as a file for `dui restore`.
 //!
-//! The leader sends the file in pieces, and encodes each piece only when the one before it
-//! was sent. So neither the leader nor a node that forwards the file needs much memory, and
-//! a slow client does not delay any writes.
+//! The leader sends the file in chunks. It encodes a chunk only after it has sent the
+//! previous chunk. So neither the leader nor a node that forwards the file needs much
+//! memory, and a slow client does not delay any writes.
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -11,15 +11,18 @@ use tonic::Status;
 use crate::codec::Responses;
 use crate::service::{Etcd, apart};
 
-/// The method by which nodes get the file. Etcd does not have this method.
+/// The path of the gRPC method that nodes call to get the backup file. Etcd does not have
+/// this method.
 pub(crate) const PATH: &str = "/dui.Managers/Backup";
 
-/// Sends the file in many responses. A majority first confirms that the state is up to date.
+/// Sends the backup file as a stream of responses. Before that, a majority of the voters
+/// confirms that the leader's state is up to date.
 pub(crate) async fn backup(etcd: &Etcd, _request: Bytes) -> Result<Responses, Status> {
     let backup = etcd.handle().backup().await;
     let backup = backup.map_err(|refused| Status::unavailable(refused.why))?;
     let pieces = stream::try_unfold(backup.pieces(), |mut pieces| {
-        // After the last piece, this thread also frees the state.
+        // `apart` encodes each chunk on another thread. After the last chunk, that thread
+        // also drops `pieces`, which frees the copy of the state.
         apart(move || Some((Bytes::from(pieces.next()?), pieces)))
     });
     Ok(Box::pin(pieces))

@@ -1,8 +1,8 @@
 //! Caller: identifies the client of a request, for per-client limits and for logging.
 //!
-//! When a node forwards a long call, it puts the client's identity into a header. So all
-//! watches of a client count towards one memory share on the leader, even if the client
-//! uses several nodes.
+//! When a node forwards a long-running call, it puts the client's identity into a header.
+//! So the leader counts all watches of a client towards one per-client memory limit, even
+//! if the client uses several nodes.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,8 @@ use dui_node::Consumer;
 use http::HeaderMap;
 use tonic::Request;
 
-/// The header with the client of a forwarded request. Only other nodes can set it.
+/// The header that identifies the client of a forwarded request. Only other nodes can set
+/// this header.
 const HEADER: &str = "dui-client";
 
 /// The client of a request.
@@ -23,7 +24,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// The client of a request that another node has forwarded.
+    /// Reads the client's identity from the headers of a request that another node has forwarded.
     pub(crate) fn forwarded(headers: &HeaderMap) -> Option<Self> {
         let consumer = match headers.get(HEADER)?.to_str().ok()?.split_once('=')? {
             ("name", name) => Consumer::Named(name.into()),

@@ -7,9 +7,10 @@
 //!                └────────────┘ repeat for up to 5 s
 //! ```
 //!
-//! A failed request is retried in three cases: it has changed nothing, it only reads or
-//! renews a lease, or it has an id by which the managers detect duplicates. In all other
-//! cases, the client learns that the result is unknown.
+//! A failed request is retried in three cases: the failed attempt has changed nothing, or
+//! the request only reads or renews a lease, or the request has an id that lets the
+//! managers detect duplicates. In all other cases, the client gets an error that says that
+//! the result is unknown.
 
 use std::time::Duration;
 
@@ -30,15 +31,16 @@ use crate::service::{Etcd, TIME_MAX};
 /// The longest wait before a request is sent again. The wait ends early if a new leader
 /// becomes known.
 const PAUSE: Duration = Duration::from_millis(20);
-/// How long a node still waits for the response of a replaced leader, if the request can be
-/// retried.
+/// After a new leader becomes known, a node waits this long for the response of the old
+/// leader. This limit applies only to requests that can be retried.
 const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
-/// If an attempt of a long request fails after more than this time, the deadline is reset.
-/// The request then has the full [`TIME_MAX`] again to find the next node.
+/// If an attempt of a long-running request fails after more than this time, the deadline is
+/// reset. The request then has the full [`TIME_MAX`] again to find a node for the next
+/// attempt.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// The largest number of requests of one stream that run at the same time. So
-/// one log record can renew many leases.
+/// The largest number of requests of one stream that run concurrently. Concurrent requests
+/// let one log record renew many leases.
 const TOGETHER_MAX: usize = 64;
 
 /// The sender of a request.
@@ -79,14 +81,16 @@ impl Etcd {
             if Instant::now() + PAUSE >= until {
                 return Err(tries.result(status));
             }
-            // This wait is rare. Box it, so that it does not enlarge the future of every request.
+            // Retries are rare. Box the future of `pause`, so that it does not enlarge the
+            // future of every request.
             Box::pin(self.pause(asked, asked.is_some() && asked != last)).await;
             last = asked;
         }
     }
 
-    /// Waits before the next try. `is_first` is true if the node `asked` has just failed
-    /// for the first time. In that case, the wait ends as soon as another node leads.
+    /// Waits before the next attempt. `asked` is the node that got the failed attempt.
+    /// `is_first` is true if the attempt before that did not go to the same node. In that
+    /// case, the wait ends as soon as another node leads.
     async fn pause(&self, asked: Option<Place>, is_first: bool) {
         tokio::select! {
             () = sleep(PAUSE) => {}
@@ -174,7 +178,8 @@ impl Etcd {
         }
         let limit = match origin {
             Origin::Client => until.saturating_duration_since(Instant::now()),
-            // The sender may have learned that this node leads shortly before this node learns it.
+            // The sender may have learned of this node's election before this node did. So
+            // wait briefly.
             Origin::Node => PAUSE,
         };
         match self.consistent().leader(limit).await.map_err(failed)? {
@@ -193,22 +198,23 @@ fn is_long(method: &Method) -> bool {
     matches!(method.handler, Handler::Long(_))
 }
 
-/// Whether a request with this result can be sent again.
+/// Whether a request that has failed with `status` can be sent again.
 fn is_repeatable(method: &Method, status: &Status) -> bool {
     let nothing_done = Problem::NotLeader.is(status) || Problem::NoLeader.is(status);
     nothing_done || is_unknown(status) && is_harmless(method)
 }
 
-/// Whether it does no harm if a request is carried out twice.
+/// Whether it is safe to carry out a request of this method twice.
 fn is_harmless(method: &Method) -> bool {
-    // A client that waits for a lock in rounds has a place in the queue. If its
-    // request is sent again, the request finds this place.
+    // `WAIT` is safe to repeat. The first request adds the client's key to the queue of the
+    // lock. A repeated request finds this key, and does not add a second key.
     method.access == Access::Read || [once::PATH, WAIT, KEEP_ALIVE].contains(&method.path)
 }
 
-/// Waits for the response of a leader. Gives up shortly after the future `replaced` reports
-/// another leader. If the host of the old leader has vanished, the connection would need
-/// seconds to detect that.
+/// Waits for `response` from the leader. The future `replaced` completes when another node
+/// becomes the leader. Shortly after that, this function stops waiting and returns an
+/// error. The reason is that a connection needs seconds to detect that the host of the old
+/// leader has vanished.
 async fn unless(
     replaced: impl Future<Output = ()>,
     response: impl Future<Output = Result<Bytes, Status>>,
@@ -224,15 +230,16 @@ async fn unless(
     }
 }
 
-/// Whether a request with this result may have been carried out.
+/// Whether a request that has failed with `status` may have been carried out anyway.
 fn is_unknown(status: &Status) -> bool {
     Problem::ConnectionLost.is(status) || Problem::LeaderLost.is(status)
 }
 
-/// The results of several tries of one request.
+/// The results of several attempts of one request.
 #[derive(Default)]
 struct Tries {
-    /// The error of the last try that may have been carried out.
+    /// The error of the last attempt whose outcome is unknown. That attempt may have been
+    /// carried out.
     unknown: Option<Status>,
 }
 
@@ -243,14 +250,14 @@ impl Tries {
         }
     }
 
-    /// The result that the client gets. `last` is the result of the last try.
+    /// Returns the error that the client gets. `last` is the error of the last attempt.
     fn result(self, last: Status) -> Status {
         self.unknown.unwrap_or_else(|| for_client(last))
     }
 }
 
-/// Replaces the error `NotLeader` with `TimedOut`. A client can do nothing about
-/// `NotLeader`, and some clients would give up.
+/// Replaces the error `NotLeader` with `TimedOut`. A client cannot fix the cause of
+/// `NotLeader`, and some clients would stop retrying after that error.
 fn for_client(status: Status) -> Status {
     match Problem::NotLeader.is(&status) {
         true => Problem::TimedOut.status(),
@@ -258,10 +265,10 @@ fn for_client(status: Status) -> Status {
     }
 }
 
-/// Reports a missing leader as [`Problem::LeaderLost`]. After this error, etcd's clients
-/// open their stream again. After another error about the leader, they would cancel their
-/// watches. If a client requires a leader (header `hasleader`), the module `leaderless`
-/// closes its stream.
+/// Replaces the errors `NotLeader` and `NoLeader` with [`Problem::LeaderLost`]. After
+/// `LeaderLost`, etcd's clients reopen their stream. After the other two errors, they would
+/// cancel their watches. If a client requires a leader (header `hasleader`), the module
+/// `leaderless` closes the client's stream.
 fn for_stream(status: Status) -> Status {
     match Problem::NotLeader.is(&status) || Problem::NoLeader.is(&status) {
         true => Problem::LeaderLost.status(),

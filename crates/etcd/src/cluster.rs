@@ -15,13 +15,13 @@ use tonic::Status;
 use crate::proto::etcdserverpb::{self, MemberListResponse};
 use crate::service::{Etcd, stopped};
 
-/// The query for the address of the client port.
+/// The name of the query that asks a node for the address of its client port.
 const QUERY: &str = "dui/client-url";
 /// If a member does not answer within this time, it is listed without its client address.
 const QUERY_TIME: Duration = Duration::from_secs(1);
 
-/// The id of a node for etcd's clients. It is the upper half of the node id.
-/// Responses have the same id in their header.
+/// Converts a node id to the member id that etcd's clients see: the upper 64 bits of the
+/// node id. Response headers contain the same member id.
 pub(crate) fn member_id(id: NodeId) -> u64 {
     ((id.0 >> 64) as u64).max(1)
 }
@@ -53,7 +53,7 @@ pub(crate) async fn member_list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, S
     Ok(response.encode_to_vec().into())
 }
 
-/// The addresses of all members that answer the query.
+/// Asks the members in `of` for their client URLs. Returns the URLs of the members that answer.
 async fn client_urls(etcd: &Etcd, of: &[Member]) -> Result<BTreeMap<NodeId, String>, Status> {
     let alive = of
         .iter()

@@ -1,6 +1,6 @@
 //! Codec: a gRPC codec that leaves messages as raw bytes.
 //!
-//! So a node can forward a message without decoding it, and a response of the
+//! With this codec, a node can forward a message without decoding it, and a response of the
 //! store is copied only once.
 
 use std::pin::Pin;
@@ -16,8 +16,8 @@ pub(crate) type Requests = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Se
 /// All responses that a client receives on one stream.
 pub type Responses = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
-/// Size of the buffer for each request or response. Most messages are smaller.
-/// The default of the library is 8 KiB.
+/// The buffer size for each request or response. Most messages are smaller than this.
+/// Tonic's default is 8 KiB.
 const BUFFER_BYTES: usize = 512;
 /// Responses on a stream are batched up to this size.
 const TOGETHER_BYTES: usize = 32 << 10;

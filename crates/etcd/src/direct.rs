@@ -1,4 +1,5 @@
-//! Direct: the API for other parts of this program. It uses etcd's messages.
+//! Direct: lets other parts of this program call etcd's API directly, with etcd's Protobuf
+//! messages.
 
 use bytes::Bytes;
 use dui_kv::WatchCreateRequest;
@@ -48,7 +49,8 @@ impl Etcd {
         };
         let request = Bytes::from(request.encode_to_vec());
         let requests = stream::iter([Ok::<_, Status>(request)]);
-        // The watch ends when the stream of requests ends. So this stream must never end.
+        // The watch ends when the stream of requests ends. So append `pending()`, which
+        // keeps the stream of requests open.
         let requests = Box::pin(requests.chain(stream::pending()));
         self.open(method, requests, Origin::Client).await
     }

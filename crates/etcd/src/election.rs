@@ -1,8 +1,8 @@
-//! Election: one candidate leads at a time. The next leader is the candidate
-//! that has waited longest.
+//! Election: etcd's election API. One candidate leads at a time. The next leader is the
+//! candidate that has waited longest.
 //!
-//! Each candidate has a place in a queue. The key of this place has the value
-//! that the candidate announces as the leader.
+//! Each candidate has a key in a queue. The value of this key is the value that the
+//! candidate announces while it is the leader.
 
 use std::collections::VecDeque;
 
@@ -51,7 +51,7 @@ pub(crate) async fn proclaim(etcd: &Etcd, request: Bytes) -> Result<Bytes, Statu
     Ok(done(revision.ok_or_else(not_leader)?, &header))
 }
 
-/// Ends the leadership of a client, or its candidacy.
+/// Removes a client from the election. The client can be the leader or a waiting candidate.
 pub(crate) async fn resign(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let ResignRequest { leader } = decode(request)?;
     let place = place_of(leader)?;
@@ -63,8 +63,8 @@ pub(crate) async fn resign(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaderRequest { name } = decode(request)?;
     let header = etcd.header().await?;
-    // Get the handle before the read. Then all requests that wait for this read share one
-    // sorted queue.
+    // Get the handle to the sorted queue before waiting for `read()`. Then all requests
+    // that wait at the same time share one sorted queue.
     let order = etcd.orders().share(&name);
     etcd.consistent().read().await.map_err(status)?;
     let (leader, revision) = order.read(etcd.consistent(), |order, store| {
@@ -124,7 +124,7 @@ fn response(leader: &Record, revision: i64, header: &Header) -> Bytes {
     response.encode_to_vec().into()
 }
 
-/// The client that observes an election.
+/// The state of the stream of one client that observes an election.
 struct Observer {
     etcd: Etcd,
     feed: Feed,
@@ -146,8 +146,8 @@ impl Observer {
                     Answer::Events(_, events) => {
                         self.news.extend(self.candidates.follow(&events.events));
                     }
-                    // The client was too slow. The next events for it are compacted, so
-                    // restart from the current state.
+                    // The client was too slow, and its next events were compacted. So restart from
+                    // the current state.
                     Answer::Notice(_) => self.begin()?,
                 }
             }
@@ -168,7 +168,8 @@ impl Observer {
     }
 }
 
-/// A watch request for the changes of an election. Each event includes the previous version.
+/// Creates a request to watch the keys of the election `name` after `revision`. Each event
+/// includes the previous version of the key.
 fn changes_after(revision: i64, name: &[u8]) -> WatchCreateRequest {
     let range = places(name);
     WatchCreateRequest {
@@ -183,15 +184,15 @@ fn changes_after(revision: i64, name: &[u8]) -> WatchCreateRequest {
 /// The candidates of an election.
 #[derive(Default)]
 struct Candidates {
-    /// The first candidate is the leader.
+    /// The candidates in the order of their arrival. The first candidate is the leader.
     order: Order,
     /// The last announcement that the client has received.
     heard: Option<Record>,
 }
 
 impl Candidates {
-    /// Replaces all candidates with the candidates in a store. Returns the
-    /// announcement if it is new for the client.
+    /// Replaces all candidates with the candidates in `store`. Returns the leader's record
+    /// if the client has not received this record yet.
     fn replace(&mut self, store: &Store, name: &[u8]) -> Option<Record> {
         self.order = Order::of(store, name);
         self.news()
@@ -202,8 +203,8 @@ impl Candidates {
     fn follow(&mut self, events: &[Event]) -> Vec<(i64, Record)> {
         let revision = |event: &Event| event.change.mod_revision();
         let mut news = Vec::new();
-        // A client sees all changes of one revision at the same time. So only
-        // the state after the whole revision counts.
+        // A client sees all changes of one revision at the same time. So apply all events
+        // of a revision before checking who leads.
         for events in events.chunk_by(|one, next| revision(one) == revision(next)) {
             for event in events {
                 self.order.apply(&event.change, event.before.as_ref());
@@ -273,7 +274,8 @@ mod tests {
             }));
         }
 
-        /// The revisions and values that the client receives after all changes.
+        /// Returns the revisions and values of the announcements that the client receives
+        /// for the changes since the last call.
         fn heard(&mut self) -> Vec<(i64, String)> {
             self.watches.update(&self.store);
             let events = self.watches.read(self.watch, &self.store).unwrap();
@@ -305,7 +307,7 @@ mod tests {
                 .map(|(at, value)| (*at, &value[..]))
                 .eq(expected)
         );
-        // Both candidates are deleted in the same revision. So the second one never was the leader.
+        // This deletes `e/2` and `e/3` in the same revision. So `e/3` never becomes the leader.
         election.delete("e/2", "e/4");
         assert_eq!(election.heard(), []);
         election.put("e/4", "di");

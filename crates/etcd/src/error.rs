@@ -45,7 +45,7 @@ impl Problem {
         Status::new(code, text)
     }
 
-    /// Whether a client would read this status as this problem.
+    /// Whether `status` has the code and the message of this problem.
     pub(crate) fn is(self, status: &Status) -> bool {
         self.parts() == (status.code(), status.message())
     }
@@ -84,7 +84,7 @@ impl Problem {
     }
 }
 
-/// The status for a client if the managers did not carry out its request.
+/// Converts a failed request to the managers into the gRPC status for the client.
 pub(crate) fn status(failure: Failure) -> Status {
     match failure {
         Failure::Refused(error) => refused(error),
@@ -97,7 +97,7 @@ pub(crate) fn status(failure: Failure) -> Status {
     }
 }
 
-/// The status for a client if the store has refused its request.
+/// Converts an error of the store into the gRPC status for the client.
 pub(crate) fn refused(error: dui_kv::Error) -> Status {
     Status::new(Code::from(error.code()), error.to_string())
 }

@@ -29,22 +29,22 @@ use crate::service::Etcd;
 use crate::tunnels::WINDOW_MAX;
 use crate::unary::{self, BodyError, REQUEST_BYTES_MAX, too_long};
 
-/// If a client sends this header with `true`, it gets an error when there is no leader.
+/// If a client sets this header to `true`, the client gets an error when there is no leader.
 const WANTS_LEADER: &str = "hasleader";
 
-/// How often a node pings a node that has forwarded requests to it. Without pings, the
-/// requests from a dead node could wait for ever.
+/// How often this node pings each node that forwards requests to this node. Without pings,
+/// requests from a dead node could stay pending for ever.
 const PING_EVERY: Duration = Duration::from_secs(30);
 const PING_TIME: Duration = Duration::from_secs(20);
 /// How many requests another node may cancel at the same time. The limit is high, because
-/// the timeouts of all its clients can expire together.
+/// all clients of that node can time out together.
 const GIVEN_UP_MAX: usize = 100_000;
 /// The HTTP/2 flow-control window for one forwarded request or stream. The connection has
 /// no limit of its own, so a stalled stream does not block the other streams.
 const REQUEST_WINDOW: u32 = 256 << 10;
 
 impl Etcd {
-    /// Answers a request of gRPC. Its content type begins with
+    /// Answers a gRPC request, which is a request whose content type begins with
     /// `application/grpc`. The caller must have checked the client's [role](Self::role).
     pub async fn grpc<B>(&self, request: Request<B>) -> Response<Body>
     where
@@ -100,7 +100,8 @@ impl Etcd {
         B::Error: Into<BodyError>,
     {
         let request = unary::request(body).await?;
-        // The client port has already charged direct requests to the memory budget.
+        // Charge only forwarded requests to the memory budget. The client port has already
+        // charged the requests that come directly from clients.
         let _place = match origin {
             Origin::Client => None,
             Origin::Node => memory::place_for(request.len(), self.budget())
@@ -109,8 +110,8 @@ impl Etcd {
         unary::response(&self.call(method, request, origin).await?)
     }
 
-    /// Serves the requests that other nodes forward, until this node stops. Run
-    /// this task with every node. Without it, other nodes cannot serve their clients.
+    /// Serves the requests that other nodes forward, until this node stops. Every node must
+    /// run this task. Otherwise other nodes cannot serve their clients.
     pub async fn serve_tunnels(self) {
         self.tunnels().drive_here();
         tokio::join!(self.accept(), tell_client_url(&self));
@@ -158,7 +159,7 @@ fn is_too_long(error: &Status) -> bool {
     error.code() == Code::OutOfRange && error.message().contains("message length too large")
 }
 
-/// A stream, with everything that the handler of its method needs.
+/// A streaming call, with everything that the handler of its method needs.
 #[derive(Clone)]
 struct Call {
     etcd: Etcd,

@@ -33,8 +33,8 @@ pub(crate) async fn check(_etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
     }
 }
 
-/// Sends the status once, and then keeps the stream open. The status only changes when the
-/// node stops. Then the connection is closed, too.
+/// Sends the status once, and then keeps the stream open. No update is needed: the status
+/// changes only when the node stops, and then the connection is closed.
 pub(crate) async fn watch(_etcd: &Etcd, request: Bytes) -> Result<Responses, Status> {
     let status = status(request)?;
     let first = stream::iter([Ok::<_, Status>(encode(status))]);

@@ -78,16 +78,16 @@ pub(crate) async fn compact(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status
 
 /// Writes a change, and returns the response.
 pub(crate) async fn write(etcd: &Etcd, change: Change) -> Result<Bytes, Status> {
-    // Get the header first, because that can fail. If it failed after the write, the client
-    // would wrongly conclude that nothing has changed.
+    // Get the header before the write, because `header()` can fail. If it failed after the
+    // write, the client would wrongly conclude that nothing has changed.
     let header = etcd.header().await?;
     if let Some(txn) = txn_in(&change) {
         etcd.copy()?.visits(txn).map_err(refused)?;
     }
     let response = etcd.write(change).await?;
     match memory::is_excessive(&response, etcd.budget()) {
-        // The response is too large, but the change was applied. The client can read the
-        // current state.
+        // The change was applied, but its response is too large to send. This error tells
+        // the client to read the current state instead.
         true => Err(refused(dui_kv::Error::DoneBefore)),
         false => Ok(response.encode(&header).into()),
     }
@@ -101,8 +101,8 @@ fn txn_in(change: &Change) -> Option<&TxnRequest> {
     }
 }
 
-/// Returns this node's own copy for a serializable read. Otherwise returns a copy that
-/// contains all earlier writes.
+/// Returns the store to read from. For a serializable read, this is this node's own copy,
+/// which can be stale. For other reads, it is a copy that contains all earlier writes.
 async fn store_to_read(etcd: &Etcd, is_serializable: bool) -> Result<Store, Status> {
     match is_serializable {
         true => etcd.copy(),
@@ -132,7 +132,8 @@ pub(crate) fn is_read_only(txn: &TxnRequest) -> bool {
     txn.success.iter().chain(&txn.failure).all(reads)
 }
 
-/// Unlike in etcd, a transaction without any operation is not serializable. Its client
+/// Whether `txn` has at least one operation, and all its operations are serializable reads.
+/// Unlike in etcd, a transaction without operations is not serializable, because its client
 /// wants to know whether the conditions hold now.
 fn has_only_serializable_reads(txn: &TxnRequest) -> bool {
     let mut operations = txn.success.iter().chain(&txn.failure).peekable();

@@ -1,4 +1,4 @@
-//! Leaderless: if a client requires a leader and there is no leader, closes the client's stream.
+//! Leaderless: closes a client's stream if the client requires a leader and there is no leader.
 //!
 //! Such a client then connects to another node. That node may still reach a majority.
 

@@ -21,7 +21,8 @@ pub(crate) async fn grant(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> 
     write(etcd, Change::Grant(with_id(request)?)).await
 }
 
-/// Reads the request for a new lease. If the client has not chosen an id, this chooses one.
+/// Decodes a request for a new lease. If the client has not chosen a lease id, this
+/// function chooses a random id.
 pub(crate) fn with_id(request: Bytes) -> Result<LeaseGrantRequest, Status> {
     let mut request: LeaseGrantRequest = decode(request)?;
     if request.id == 0 {
@@ -37,7 +38,8 @@ pub(crate) async fn revoke(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 pub(crate) async fn keep_alive(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaseKeepAliveRequest { id } = decode(request)?;
     let header = etcd.header().await?;
-    // Use the revision before the renewal. The lease may already be gone in the next revision.
+    // Read the revision for the response before the renewal. In a later revision, the lease
+    // may already be gone.
     let revision = etcd.copy()?.revision();
     let renewed = etcd.consistent().keep_alive(id).await.map_err(status)?;
     let body = Body::Lease(renewed);
@@ -70,7 +72,7 @@ pub(crate) async fn leases(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status
     Ok(response.encode_to_vec().into())
 }
 
-/// The newest state, and the header for a response about it.
+/// Returns the newest state of the store, and a response header with the revision of this state.
 async fn read(etcd: &Etcd) -> Result<(Store, Option<Header>), Status> {
     let header = etcd.header().await?;
     let store = etcd.consistent().read().await.map_err(status)?;

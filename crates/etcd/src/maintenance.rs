@@ -19,13 +19,13 @@ use crate::proto::etcdserverpb::{
 };
 use crate::service::{Etcd, apart};
 
-/// The version of etcd whose API this node serves. With a version below 3.5.13,
+/// The etcd version that this node reports to clients. If the version were below 3.5.13,
 /// Kubernetes would not use all features.
 pub(crate) const VERSION: &str = "3.5.17";
 
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
-/// A worker asks the leader for its status. If the leader needs more time than
-/// this, the worker only returns its own status.
+/// How long a worker waits for the leader's status. If the leader does not answer in time,
+/// the worker returns only its own status.
 const STATUS_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) async fn status(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
@@ -61,7 +61,8 @@ pub(crate) async fn status(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status
     } else if let Ok(Place::There(id)) = place
         && let Ok(Ok(leader)) = timeout(STATUS_TIME, status_of(etcd, id)).await
     {
-        // A worker has no entries. So use the numbers of the leader.
+        // A worker has no copy of the consistent entries. So report the leader's revision,
+        // database size and Raft indexes.
         revision = leader.header.map_or(0, |header| header.revision);
         response.db_size = leader.db_size;
         response.db_size_in_use = leader.db_size_in_use;
@@ -78,15 +79,16 @@ async fn status_of(etcd: &Etcd, node: NodeId) -> Result<StatusResponse, Status> 
     decode(tunnels.call(node, STATUS, None, Bytes::new()).await?)
 }
 
-/// Lists, sets or clears alarms. The quota alarm is reported as an alarm of the leader. In
-/// etcd, it belongs to the member that has noticed the problem.
+/// Lists, sets or clears alarms. Dui reports the quota alarm as an alarm of the leader.
+/// Etcd reports it as an alarm of the member that noticed the problem.
 pub(crate) async fn alarm(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let asked: AlarmRequest = decode(request)?;
     if asked.action() == AlarmAction::Get {
         let header = etcd.header().await?;
         let store = etcd.consistent().read().await.map_err(failed)?;
         let mut alarms = store.alarms(header.member_id);
-        // As in etcd, the client can select a kind of alarms, but not a member.
+        // As in etcd, the client can filter alarms by kind, but not by member. The kind 0
+        // means all kinds.
         alarms.retain(|alarm| [0, alarm.alarm].contains(&asked.alarm));
         let response = Response {
             revision: store.revision(),
@@ -122,7 +124,7 @@ pub(crate) async fn hash_kv(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status
     Ok(response.encode_to_vec().into())
 }
 
-/// The hash of this node's copy. For a million keys, this takes a second.
+/// Computes the hash of this node's copy of the store. For a million keys, this takes a second.
 async fn hash_of(etcd: &Etcd, revision: i64) -> Result<(Option<Header>, KvHash), Status> {
     let header = etcd.header().await?;
     let store = etcd.copy()?;

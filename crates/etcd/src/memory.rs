@@ -26,7 +26,7 @@ pub(crate) fn place_for(bytes: usize, budget: &Budget) -> Result<Option<Account>
 /// Encodes the response to a read. Its bytes count in the budget until they are dropped.
 ///
 /// # Errors
-/// An error for the client, if the budget is used up. Then nothing is encoded.
+/// An error for the client, if the budget is used up. In that case, the response is not encoded.
 pub(crate) fn encode(
     response: &Response,
     header: &Header,
@@ -40,15 +40,15 @@ pub(crate) fn encode(
     Ok(held(response.encode(header).into(), place))
 }
 
-/// Counts these bytes in the budget until the connection has sent them. If the
-/// budget is full, they are still sent, because they are already in memory.
+/// Counts `bytes` in the budget until the connection has sent them. If the budget is full,
+/// the bytes are not counted. They are sent anyway, because they are already in memory.
 pub(crate) fn until_sent(bytes: Bytes, budget: &Budget) -> Bytes {
     let place = place_for(bytes.len(), budget);
     held(bytes, place.unwrap_or_default())
 }
 
-/// Whether this response is too large for the whole budget. A transaction can
-/// read the same keys a hundred times.
+/// Whether this is the response to a transaction, and is larger than the whole budget. That
+/// can happen because a transaction can read the same keys a hundred times.
 pub(crate) fn is_excessive(response: &Response, budget: &Budget) -> bool {
     matches!(response.body, Body::Txn { .. }) && response.size() > budget.bytes_max()
 }
@@ -75,8 +75,8 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-/// The error for a client if the node has no memory for its request. The client
-/// tries again, unless the request can never fit.
+/// Creates the error for a client if the node has no memory for the client's request. The
+/// error code tells the client to retry, unless the request is too large to ever fit.
 pub fn overloaded(full: BudgetFull) -> Status {
     let why = format!("dui: {full}: read and write less at once, or raise --request-memory");
     match full {

@@ -1,5 +1,5 @@
-//! Methods: the table of all methods. It shows what each method needs, and
-//! which function carries it out.
+//! Methods: the table of all API methods. For each method, the table lists the required
+//! access level, the nodes that can serve it, and its handler function.
 
 use std::pin::Pin;
 
@@ -27,7 +27,7 @@ pub(crate) struct Method {
 /// The access level that a client needs for a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Access {
-    /// Nothing, not even a token.
+    /// The client needs no role and no token.
     Anyone,
     /// The role `read`. The method changes nothing.
     Read,
@@ -42,7 +42,7 @@ pub enum Access {
 pub enum Length {
     /// The call has one request, and ends soon.
     Short,
-    /// The call has one request. It can last as long as the client waits.
+    /// The call has one request. It can last as long as the client is willing to wait.
     Long,
     /// The call is a stream. It can last for days.
     Stream,
@@ -65,7 +65,8 @@ pub(crate) enum Needs {
 pub(crate) enum Handler {
     /// There is one request. The response comes soon.
     Unary(Unary),
-    /// There is one request. The response can take as long as the client waits.
+    /// There is one request. The response can be delayed for as long as the client is
+    /// willing to wait.
     Long(Unary),
     /// Client and node send streams. There is one response for each request.
     Each(Unary),
@@ -105,7 +106,8 @@ macro_rules! methods {
     };
 }
 
-/// The most frequent methods come first, because a search begins at the top.
+/// All methods. The most frequently used methods come first, because the table is searched
+/// linearly.
 static METHODS: &[Method] = methods! {
     "/etcdserverpb.KV/Range", "kv/range", Read, Needs::LeaderUnless(kv::is_serializable), Unary kv::range;
     "/etcdserverpb.KV/Put", "kv/put", Write, Needs::Leader, Unary kv::put;
@@ -183,7 +185,7 @@ static COMMANDS: &[(&str, &str, &str)] = &[
 #[derive(Clone, Copy)]
 pub(crate) enum Found {
     Method(&'static Method),
-    /// A method of etcd that dui does not have. The text says what to do instead.
+    /// A method of etcd that dui does not have. The string tells the user what to do instead.
     Command(&'static str),
     Nothing,
 }
@@ -203,7 +205,7 @@ pub(crate) fn by_json(path: &str) -> Found {
     let Some(rest) = rest.filter(|rest| !rest.is_empty()) else {
         return Found::Nothing;
     };
-    // The gateway has two paths for each lease method.
+    // The gateway accepts two paths for each lease method: `lease/…` and `kv/lease/…`.
     let lease = rest.strip_prefix("kv/");
     let rest = lease
         .filter(|path| path.starts_with("lease/"))
@@ -242,11 +244,11 @@ impl Found {
         })
     }
 
-    /// The method.
+    /// Returns the method that was found.
     ///
     /// # Errors
-    /// An error for the client if dui does not have the method. It says what to
-    /// do instead.
+    /// An error for the client if dui does not have the method. If a dui command replaces
+    /// the method, the error message says what to do instead.
     pub(crate) fn method(self) -> Result<&'static Method, Status> {
         match self {
             Self::Method(method) => Ok(method),

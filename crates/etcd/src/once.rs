@@ -1,8 +1,9 @@
 //! Once: writes that are safe to retry, because the managers detect duplicates by a request id.
 //!
-//! If the leader is lost before its answer arrives, it is unknown whether the write was
-//! applied. A write with an id is then sent to the next leader. If the write was already
-//! applied, that leader returns the first answer.
+//! If the leader is lost before its response arrives, it is unknown whether the write was
+//! applied. If the write has a request id, the node then sends it to the next leader. If
+//! the write was already applied, the next leader returns the stored response of the first
+//! attempt.
 
 use bytes::Bytes;
 use dui_kv::{Change, Once, RequestId};
@@ -14,7 +15,8 @@ use crate::error::refused;
 use crate::service::Etcd;
 use crate::{kv, lease};
 
-/// The method by which nodes forward such a write. Etcd does not have this method.
+/// The path of the gRPC method that nodes use to forward a write with a request id. Etcd
+/// does not have this method.
 pub(crate) const PATH: &str = "/dui.KV/Once";
 
 impl Etcd {
@@ -52,7 +54,8 @@ impl Etcd {
 pub(crate) async fn once(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     Once::check_bytes(&request).map_err(refused)?;
     let once: Once = decode(request)?;
-    // Clients must not send the changes that only a leader may make.
+    // Accept only the kinds of change that `unary_once` sends. Some other kinds are
+    // reserved for the leader, and clients must not send them.
     let is_for_clients = matches!(
         once.change,
         Some(Change::Txn(_) | Change::Compact(_) | Change::Grant(_) | Change::Revoke(_))

@@ -36,13 +36,13 @@ struct Shared {
     settings: Settings,
 }
 
-/// Checks whether a token exists and has this name. The last argument is the
-/// address of the client.
+/// A function that checks a login. Its arguments are the user name, the token and the
+/// client's address. The token must exist and must have this name.
 type CheckLogin = Box<dyn Fn(&str, &str, Option<IpAddr>) -> Login + Send + Sync>;
 
 /// What the API needs to know about the client port.
 pub struct Settings {
-    /// How clients reach the port at present.
+    /// Returns the current number and TLS setting of the client port.
     pub client_port: Box<dyn Fn() -> ClientPort + Send + Sync>,
     /// Checks the name and the token of a client.
     pub login: CheckLogin,
@@ -83,9 +83,11 @@ impl Etcd {
         Self(Arc::new(shared), None)
     }
 
-    /// Returns the same API, bound to one client. The client's watches then count towards
-    /// its memory share, and a failed login is reported with the client's address. Short
-    /// calls from clients with a token do not need this binding.
+    /// Returns a handle to this API for one client. The client's watches count towards the
+    /// memory limit of that client, and failed logins are logged with its address.
+    ///
+    /// A short call that requires a token does not need such a handle, because it can
+    /// neither create a watch nor log in.
     #[must_use]
     pub fn for_caller(&self, caller: Caller) -> Self {
         Self(self.0.clone(), Some(Arc::new(caller)))
@@ -142,15 +144,15 @@ impl Etcd {
         header.ok_or_else(|| Problem::NoLeader.status())
     }
 
-    /// Writes a change. If this node leads but has lost its majority, the write might never
-    /// complete. So the wait has a timeout.
+    /// Writes a change, with a timeout. The timeout is needed because the write might never
+    /// complete if this node leads but has lost its majority.
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Status> {
         let written = timeout(TIME_MAX, self.consistent().write(change)).await;
         let written = written.map_err(|_| Problem::TimedOut.status())?;
         written.map_err(status)
     }
 
-    /// This node's own copy. Only a manager has one.
+    /// Returns this node's own copy of the store. Only managers have a copy.
     pub(crate) fn copy(&self) -> Result<Store, Status> {
         let copy = self.consistent().copy();
         copy.ok_or_else(|| Problem::NotLeader.status())
@@ -172,7 +174,8 @@ pub(crate) fn stopped(_: HandleError) -> Status {
 pub(crate) async fn apart<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
-    // If there is no result, the runtime has shut down. Then the node has stopped, too.
+    // If the task returns no result, the runtime has shut down. That means that the node
+    // has stopped, too.
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|_| Problem::Stopped.status())
 }

@@ -1,12 +1,12 @@
 //! Tunnels: sends requests to other nodes, by HTTP/2 over the streams between nodes.
 //!
-//! A node has at most two connections to each node that it calls: one for single
-//! requests, and one for streams. The other node trusts it as a member, so a request
-//! needs no token.
+//! A node has at most two connections to each node that it calls: one for unary requests,
+//! and one for streams. The called node trusts the caller because the caller is a cluster
+//! member. So a request needs no token.
 //!
-//! A stream is read only as fast as its client reads. So each stream has a small
-//! flow-control window, and the connection has no limit of its own. Otherwise a few clients
-//! that do not read would block all other clients (RFC 9113, section 5.2.2).
+//! This node reads a forwarded stream only as fast as the client reads it. So each stream
+//! has a small flow-control window, and the connection has no limit of its own. Otherwise a
+//! few clients that do not read would block all other clients (RFC 9113, section 5.2.2).
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -36,9 +36,9 @@ use crate::error::Problem;
 
 /// How often a node pings the other node while it waits for a response.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// If a ping has no answer after this time, the connection is closed. The time is short, so
-/// that a request still has time to reach the next leader if the host of the old leader
-/// vanishes.
+/// If a ping gets no answer within this time, the connection is closed. The time is short
+/// because the leader's host can vanish. A pending request then still has time to reach the
+/// next leader.
 const PING_TIME: Duration = Duration::from_secs(2);
 /// The largest window that HTTP/2 allows.
 pub(crate) const WINDOW_MAX: u32 = (1 << 31) - 1;
@@ -63,7 +63,8 @@ pub(crate) struct Tunnels {
     all: Mutex<BTreeMap<(NodeId, Kind), Slot>>,
 }
 
-/// The connection to one node. If several callers need it, one opens it and the others wait.
+/// The connection to one node. If several callers need the connection at the same time, one
+/// caller opens it and the other callers wait.
 type Slot = Arc<tokio::sync::Mutex<Option<SendRequest<Body>>>>;
 
 impl Tunnels {
@@ -75,14 +76,15 @@ impl Tunnels {
         }
     }
 
-    /// Makes the runtime of the caller drive all connections.
+    /// Selects the caller's runtime as the runtime that drives all connections.
     pub(crate) fn drive_here(&self) {
         self.runtime.get_or_init(Handle::current);
     }
 
     /// Runs a task on the runtime that drives the connections.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        // If there is no runtime, this node does not serve clients yet.
+        // If no runtime is set, this node does not serve clients yet. In that case, the
+        // task is dropped.
         if let Some(runtime) = self.runtime.get() {
             runtime.spawn(task);
         }
@@ -91,9 +93,9 @@ impl Tunnels {
     /// Sends one request to another node, and returns its response.
     ///
     /// # Errors
-    /// The errors of the other node. [`Problem::NotLeader`] can also mean that
-    /// the request did not reach that node. [`Problem::ConnectionLost`] means
-    /// that its response did not arrive.
+    /// The errors of the other node. [`Problem::NotLeader`] can also mean that the request
+    /// did not reach that node. [`Problem::ConnectionLost`] means that the response did not
+    /// arrive.
     pub(crate) async fn call(
         &self,
         to: NodeId,
@@ -120,7 +122,7 @@ impl Tunnels {
     ) -> Result<Responses, Status> {
         let path = PathAndQuery::from_static(path);
         let mut node = self.node(to, Kind::Streams).await?;
-        // The stream of requests ends at the first error of the client.
+        // If the client's stream of requests yields an error, end the forwarded stream there.
         let requests = requests.scan((), |_, request| std::future::ready(request.ok()));
         let requests = request_for(client, requests);
         let responses = node.streaming(requests, path, Raw).await?;
@@ -129,7 +131,7 @@ impl Tunnels {
 
     async fn node(&self, to: NodeId, kind: Kind) -> Result<Grpc<Link>, Status> {
         let link = self.link(to, kind).await?;
-        // HTTP/2 requires a host name. Nothing reads this one.
+        // HTTP/2 requires a host name, but the other node ignores it.
         let grpc = Grpc::with_origin(link, Uri::from_static("http://dui"));
         Ok(grpc.max_decoding_message_size(usize::MAX))
     }
@@ -195,7 +197,8 @@ impl GrpcService<Body> for Link {
         let answer = self.0.try_send_request(request);
         Box::pin(async move {
             let response = answer.await.map_err(|error| {
-                // If the error returns the request, nothing was sent.
+                // If hyper hands the request back inside the error, the request was not sent.
+                // Report that as `NotLeader`, which allows a retry.
                 let problem = match error.message() {
                     Some(_) => Problem::NotLeader,
                     None => Problem::ConnectionLost,

@@ -1,8 +1,9 @@
 //! Unary: the framing of gRPC for calls with one request and one response.
 //!
-//! Tonic treats each call as two streams, and makes buffers and metadata for both. Most
-//! calls are short reads and writes, so this module frames them itself. It follows the
-//! specification "gRPC over HTTP2". Tonic serves all real streams.
+//! Tonic treats each call as two streams, and allocates buffers and metadata for both. Most
+//! calls are short reads and writes. To avoid this overhead, this module does the framing
+//! of such calls itself. It follows the specification "gRPC over HTTP2". Tonic still serves
+//! all streaming calls.
 
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
@@ -17,7 +18,8 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
 
-/// The longest request that a node reads, as in etcd. The store only accepts 1.5 MiB.
+/// The longest request that a node reads. Etcd has the same limit. The store has a lower
+/// limit of 1.5 MiB.
 pub(crate) const REQUEST_BYTES_MAX: usize = 2 << 20;
 /// Each message has a prefix: one byte for the compression flag, and four bytes for the length.
 const PREFIX_BYTES: usize = 5;
@@ -35,7 +37,8 @@ where
     B::Error: Into<BodyError>,
 {
     let mut body = pin!(body);
-    // Memory grows with the bytes that arrive, not with the length that the client announces.
+    // Start with an empty buffer. So memory usage grows with the bytes that arrive, not
+    // with the length that the client announces.
     let mut read = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| Status::from_error(error.into()))?;
@@ -73,7 +76,8 @@ fn compressed() -> Status {
     status
 }
 
-/// The same error as from gRPC's library for Go.
+/// Returns the error for a request that is too long. It is the same error as in gRPC's
+/// library for Go.
 pub(crate) fn too_long() -> Status {
     let why = format!("grpc: received message larger than max ({REQUEST_BYTES_MAX})");
     Status::resource_exhausted(why)
@@ -160,7 +164,7 @@ mod tests {
             for incomplete in [&b""[..], b"\0\0\0", b"\0\0\0\0\x03ab"] {
                 assert_eq!(read(incomplete, part, true).await, Err(Code::Internal));
             }
-            // These are refused before the client sends more.
+            // The node must refuse these bodies at once, although the client has not closed them.
             for (wrong, code) in [
                 (&b"\0\0\0\0\x01a\0"[..], Code::Internal),
                 (b"\x01\0\0\0\x01", Code::Unimplemented),

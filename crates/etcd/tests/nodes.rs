@@ -19,7 +19,7 @@ use http_body_util::{BodyExt, Full};
 use prost::Message;
 use tokio::time::timeout;
 
-/// No step here takes longer than this, even on a busy machine.
+/// The timeout for each step of these tests. It is long enough even on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// A node and its API.
@@ -239,7 +239,8 @@ async fn each_request_to_renew_a_lease_has_a_response() {
     let lines: Vec<_> = renewed.lines().collect();
     assert_eq!(lines.len(), 2, "{renewed}");
     assert_has(lines[0], r#""ID":"7","TTL":"60""#);
-    // This lease does not exist, so its time to live is 0. The JSON omits fields that are 0.
+    // Lease 8 does not exist, so its time to live is 0. The response has no `TTL`, because
+    // the JSON omits fields that are 0.
     assert_has(lines[1], r#""ID":"8"}"#);
 }
 
@@ -289,7 +290,8 @@ async fn a_client_that_stops_waiting_for_a_lock_leaves_no_lease() {
 #[tokio::test]
 async fn the_name_of_a_lock_can_have_any_bytes() {
     let [manager, worker] = TestNode::pair("bytes").await;
-    // The bytes 00, ff and "/". The second name has one more ff in place of the slash.
+    // The names are in base64. The first name has the bytes 00, ff and "/". The second name
+    // has the bytes 00, ff and ff.
     for name in [r#"{"name":"AP8v"}"#, r#"{"name":"AP//"}"#] {
         let locked = timeout(DEADLINE, worker.post("/v3/lock/lock", name)).await;
         assert_has(&locked.unwrap(), r#""key":"AP"#);
@@ -373,7 +375,7 @@ async fn a_client_that_wants_a_leader_is_refused_at_once_without_one() {
 async fn a_message_that_is_too_long_is_refused_as_by_etcd() {
     let alone = TestNode::start("long", &[], |options| options.expect = Some(3)).await;
     for path in ["/etcdserverpb.KV/Put", "/etcdserverpb.Lease/LeaseKeepAlive"] {
-        // The gRPC prefix contains the length of the message. So the node refuses the
+        // Send only a gRPC prefix that announces a huge message. The node must refuse the
         // message before its content arrives.
         let message = Bytes::from_static(b"\0\x7f\0\0\0");
         let request = Request::post(path).body(Full::new(message)).unwrap();

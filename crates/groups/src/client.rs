@@ -90,7 +90,8 @@ async fn write(world: &World, process: &Process, key: &'static str, puts: bool) 
     true
 }
 
-/// Compare-and-swap: writes a new value if the key still has the value from this manager's copy.
+/// Does a compare-and-swap. Reads the old value from this manager's local copy, and writes
+/// a new value only if the key still has the old value.
 async fn swap(world: &World, process: &Process, key: &'static str) -> bool {
     let old = value_in(&process.copy(), key);
     let call = world.record().call();

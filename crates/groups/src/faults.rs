@@ -11,10 +11,11 @@ use tokio::time::{Instant, timeout};
 use crate::process::Process;
 use crate::world::{MANAGERS, Trouble, World};
 
-/// How long the faults continue, and the longest pause between two faults.
+/// `TROUBLE` is the duration of the phase with faults. `EVERY_MS` is the longest pause
+/// between two faults.
 const TROUBLE: Duration = Duration::from_secs(15);
 const EVERY_MS: u64 = 900;
-/// A disk that is chosen to fail will fail within this many calls.
+/// When a disk is chosen to fail, it fails within this many disk operations.
 const CALLS: u64 = 12;
 /// When a disk is made full, it keeps at most this much free space. A log often
 /// fits into this space, but a snapshot does not fit.
@@ -104,12 +105,13 @@ async fn change_voters(world: Arc<World>) {
     let voters: BTreeSet<NodeId> = voters.collect();
     let names: Vec<u128> = voters.iter().map(|id| id.0).collect();
     world.tell(&format!("the voters become {names:?}"));
-    // If the change takes too long, the next leader must finish it.
+    // Ignore a timeout or an error. If the change stays incomplete, the next leader must
+    // finish it.
     let _ = timeout(CHANGE_MAX, leader.set_voters(&voters)).await;
 }
 
-/// Replaces the leader. Either the leader hands over to another voter, or this
-/// voter assumes that the leader is dead.
+/// Replaces the leader with the voter `other`. Either the leader hands over to `other`, or
+/// `other` assumes that the leader is dead and campaigns.
 async fn replace_leader(world: Arc<World>, other: Arc<Process>) {
     let Some(leader) = world.leader() else {
         return;

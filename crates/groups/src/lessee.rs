@@ -19,8 +19,8 @@ const TTL: Duration = Duration::from_secs(TTL_S);
 const RENEWALS: u64 = 3;
 /// The time between two checks of a lease.
 const LOOK_MS: u64 = 500;
-/// A lease may expire this much too early. The reason: a leader that was replaced
-/// might not know that yet, and its clock can be ahead.
+/// A lease may expire this much too early, because a replaced leader might still believe
+/// that it leads, and its clock can be ahead.
 const EARLY_MAX: Duration = Duration::from_millis(500);
 
 /// Takes one lease after another, until the trial is over. The lease ids start at
@@ -92,7 +92,8 @@ async fn watch(world: &World, id: i64, renewed: Instant) {
         let Some(lease) = store.lease(id, store.now_ms()) else {
             return judge_end(world, id, renewed);
         };
-        // The store rounds the remaining time down to seconds.
+        // The store rounds the remaining time down to whole seconds. So the check below
+        // tolerates a difference of one second.
         let end_ms = store.now_ms() + lease.left as u64 * 1_000;
         if end_ms > *first_end_ms.get_or_insert(end_ms) + 1_000 {
             let what = format!("lease {id} began anew, and nobody has renewed it");
@@ -101,8 +102,8 @@ async fn watch(world: &World, id: i64, renewed: Instant) {
     }
 }
 
-/// Called when a lease has expired. Reports a violation if it expired too early.
-/// `renewed` is the time of its last renewal.
+/// Checks a lease that has expired, and reports a violation if it expired too early.
+/// `renewed` is the time of the last renewal.
 fn judge_end(world: &World, id: i64, renewed: Instant) {
     let lived = renewed.elapsed();
     world.tell(&format!("lease {id} has ended"));

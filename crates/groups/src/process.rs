@@ -101,8 +101,8 @@ impl Process {
 
     // --- requests ---
 
-    /// The entries, with all changes that were made before this call. `None` if
-    /// the manager cannot confirm that its copy is new enough.
+    /// Does a linearizable read. Returns the entries with all changes that were made before
+    /// this call. Returns `None` if the manager cannot confirm that its copy is up to date.
     pub(crate) async fn read(&self) -> Option<Store> {
         let confirming = self.life.within(self.group.confirm());
         let confirmed = timeout(ANSWER_MAX, confirming).await.ok()??;
@@ -128,8 +128,8 @@ impl Process {
         }
     }
 
-    /// Makes these managers the only voters. If an earlier change is not
-    /// finished, finishes that one instead.
+    /// Makes these managers the only voters. If an earlier change of the voters is not
+    /// finished, this method only finishes the earlier change.
     pub(crate) async fn set_voters(&self, voters: &BTreeSet<NodeId>) -> Result<(), GroupError> {
         let status = self.status();
         if status.is_changing() {
@@ -145,8 +145,8 @@ impl Process {
 
     /// Answers a request of another manager. Returns `None` if the process dies before it answers.
     pub(crate) async fn answer(&self, from: NodeId, request: &[u8]) -> Option<Vec<u8>> {
-        // The power may have failed while a snapshot was being saved. Then the log
-        // has not noticed the failure.
+        // The simulated power may have failed while a snapshot was being saved. The log
+        // writer does not notice such a failure, so kill the process here.
         if self.disk.has_crashed() {
             self.kill();
             return None;
@@ -186,10 +186,12 @@ impl Process {
             }
             let due = led.and_then(|_| self.copy().due(self.time.now_ms(), None));
             if let Some(change) = due {
-                // If this takes too long, check again whether this manager still leads.
+                // The write has a timeout, so that the loop regularly checks whether this
+                // manager still leads.
                 if let Ok(Err(_)) = timeout(LOOK_EVERY, self.write(change)).await {
-                    // A refused write returns at once, and wakes `watch`. Without a
-                    // pause, the virtual time would never advance.
+                    // Pause after a failed write. A refused write returns at once and wakes
+                    // `watch`. So without the pause, this loop would spin, and the virtual
+                    // time would never advance.
                     sleep(LOOK_EVERY).await;
                 }
             }

@@ -11,13 +11,15 @@ use crate::process::Process;
 use crate::wire::Wire;
 use crate::world::World;
 
-/// The longest delay before a restart. Half of the restarts use the short delay.
-/// Then a leader can return before the other managers have elected a new leader.
+/// The upper limits for the delay before a restart. Half of the restarts use `SOON_MS`.
+/// With this short delay, a leader can return before the other managers have elected a new
+/// leader.
 const SOON_MS: u64 = 150;
 const LATER_MS: u64 = 3_000;
 /// On average, one in this many processes gets a disk that will fail.
 const ONE_FAILS_OF: u64 = 4;
-/// Such a disk fails within this many calls. The first calls happen while the process starts.
+/// A disk that is chosen to fail does so within this many disk operations. The first
+/// operations happen while the process starts.
 const CALLS: u64 = 300;
 
 /// Runs the manager until the end of the simulation.

@@ -1,8 +1,8 @@
 //! Time: the agreed time on one manager. Leases expire according to this time.
 //!
-//! A follower counts the time from the timestamp of the last applied command. The
-//! leader keeps using its own clock instead. The reason: when the leader applies
-//! its own command, the timestamp in the command is already old.
+//! A follower measures the time from the timestamp of the last applied command. The leader
+//! keeps using its own clock instead, because the timestamp of a command is already old
+//! when the leader applies this command.
 
 use std::sync::{Mutex, MutexGuard};
 

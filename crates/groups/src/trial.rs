@@ -164,14 +164,15 @@ fn broken(rule: &'static str, what: String) -> Broken {
     Broken { rule, what }
 }
 
-/// Finishes a change of the voters, as a new leader does. Returns whether the
-/// leader can serve reads.
+/// Finishes an incomplete change of the voters, as a real new leader does. Returns whether
+/// the leader can serve reads.
 async fn recover(world: &World) -> bool {
     let Some(leader) = world.leader() else {
         return false;
     };
     if leader.status().is_changing() {
-        // If the change removes this leader, it may never learn the result.
+        // Use a timeout, because a leader that is removed by the change may never get the
+        // result.
         let finished = timeout(CHANGE_MAX, leader.group.finish_change()).await;
         if !matches!(finished, Ok(Ok(()))) {
             return false;

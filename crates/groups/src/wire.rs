@@ -12,9 +12,9 @@ use tokio::time::timeout;
 use crate::life::Life;
 use crate::world::World;
 
-/// The longest usual delay of a message. Heartbeats are faster than records. So
-/// a majority can confirm a leader before the leader knows which records this
-/// majority has.
+/// The longest normal delay of a heartbeat, and of a request with records. Heartbeats are
+/// faster on purpose. So a majority can confirm a leader before the leader knows which
+/// records this majority has.
 const HEARTBEAT_MS: u64 = 3;
 const RECORDS_MS: u64 = 25;
 /// The longest delay before the duplicate of a request arrives.

@@ -19,14 +19,15 @@ use crate::request::RequestId;
 use crate::response::{Body, Response};
 use crate::sequence::Sequence;
 
-/// A client may send a request again only within this time. Afterwards the
-/// store drops the response.
+/// The store keeps a response for this long. So a client may retry a request only within this time.
 const KEPT_MS: u64 = 600_000;
-/// The memory limit for all responses together. Above it, the oldest responses are dropped.
+/// The memory limit for all responses together. If the limit is exceeded, the oldest
+/// responses are dropped.
 const BYTES_MAX: usize = 32 << 20;
 /// The memory overhead of each response, in addition to its body.
 const OVERHEAD_BYTES: usize = 160;
-/// A larger response is not stored. The store then only knows that the request was applied.
+/// A response that is larger than this is not stored. The store then records only that the
+/// request was applied.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// The last response of a series. Snapshots store it in this form.
@@ -34,10 +35,10 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 pub(crate) struct Answer {
     #[prost(message, required, tag = "1")]
     pub(crate) id: RequestId,
-    /// The agreed time of the response.
+    /// The cluster time (see `Clock`) at which the response was created.
     #[prost(uint64, tag = "2")]
     pub(crate) at_ms: u64,
-    /// The revision of the store at that time.
+    /// The revision of the store when the response was created.
     #[prost(int64, tag = "3")]
     pub(crate) revision: i64,
     /// The body of the response. `None` if it was too large.
@@ -48,7 +49,8 @@ pub(crate) struct Answer {
 /// The last response of each series.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Answers {
-    /// The responses, sorted by series. A copy of this list does not copy the responses.
+    /// The responses, sorted by series. They are in an `Arc`, so a copy of this list does
+    /// not copy the responses.
     all: Sequence<Arc<Answer>>,
     /// The timestamp and the series of each response, sorted by time.
     ages: Sequence<(u64, u64)>,
@@ -100,10 +102,12 @@ impl Answers {
 
     // --- changes ---
 
-    /// Stores the response to a request, and drops old ones.
+    /// Stores the response to a request. Then drops the oldest responses if they have
+    /// expired, or if the memory limit is exceeded.
     pub(crate) fn add(&mut self, id: RequestId, response: &Response, now_ms: u64) {
-        // A transaction can read the same values again and again. So its encoded
-        // response can be far larger than the store.
+        // Check the size before encoding the response. A transaction can read the same
+        // values many times, so its encoded response can be far larger than the whole
+        // store.
         let body = (response.size() <= ANSWER_BYTES_MAX).then(|| {
             let mut body = Vec::new();
             response.body.encode(&mut body);
@@ -122,7 +126,7 @@ impl Answers {
         }
     }
 
-    /// Adds a response. It replaces the last one of its series.
+    /// Adds a response, and removes the previous response of the same series.
     pub(crate) fn insert(&mut self, answer: Answer) {
         let series = answer.id.series;
         self.remove(series);

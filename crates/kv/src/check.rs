@@ -1,9 +1,9 @@
 //! Check: finds invalid requests before they reach the log.
 //!
-//! The rules and their order are those of etcd. A transaction must not write a
-//! key twice, and must not write a key that another operation deletes. The two
-//! branches of a nested transaction may write the same key, because only one of
-//! them runs.
+//! The rules, and the order in which they are checked, are the same as in etcd. A
+//! transaction must not write a key twice, and must not write a key that another operation
+//! deletes. The two branches of a nested transaction may write the same key, because only
+//! one branch runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -23,7 +23,8 @@ pub const REQUEST_BYTES_MAX: usize = 1_536 * 1_024;
 const OPERATIONS_MAX: usize = 128;
 
 impl Change {
-    /// Refuses an invalid change. A leader calls this before it writes a record.
+    /// Returns an error if the change is invalid. The leader calls this before it writes
+    /// the change to the log.
     ///
     /// # Errors
     /// [`Error`], as etcd reports it.
@@ -92,8 +93,8 @@ impl TxnRequest {
         Ok(())
     }
 
-    /// Checks the number of operations. The operations of a nested transaction
-    /// also count for the transaction that contains it.
+    /// Checks that the transaction has at most `most` operations. The operations of a
+    /// nested transaction also count towards the limit of the outer transaction.
     fn check_operations(&self, most: usize) -> Result<(), Error> {
         let longest = self.success.len().max(self.failure.len());
         let operations = longest.max(self.compare.len());
@@ -171,8 +172,8 @@ impl<'a> Writes<'a> {
 #[derive(Default)]
 struct Deletions<'a> {
     keys: BTreeSet<&'a [u8]>,
-    /// The first key of each range, and the first key after the range. `None`
-    /// if the range has no end.
+    /// Maps the first key of each range to the exclusive end of that range. The end is
+    /// `None` if the range is unbounded.
     ranges: BTreeMap<&'a [u8], Option<&'a [u8]>>,
 }
 
@@ -212,8 +213,8 @@ impl<'a> Deletions<'a> {
         is_within || self.keys.contains(key)
     }
 
-    /// The last range that begins at this key or before it. If `key` is `None`, returns the
-    /// last range.
+    /// Returns the last range that begins at or before `key`. If `key` is `None`, returns
+    /// the last of all ranges.
     fn last_range(&self, key: Option<&[u8]>) -> Option<(&'a [u8], Option<&'a [u8]>)> {
         let to: Bound<&[u8]> = key.map_or(Bound::Unbounded, Bound::Included);
         let mut ranges = self.ranges.range::<[u8], _>((Bound::Unbounded, to));
@@ -333,7 +334,8 @@ mod tests {
         assert_eq!(keeps_value, Err(Error::ValueProvided));
         let keeps_lease = put(|put| (put.ignore_lease, put.lease) = (true, 7));
         assert_eq!(keeps_lease, Err(Error::LeaseProvided));
-        // The key takes 3 bytes, and the header of the value takes 4 bytes.
+        // The encoded request has 7 bytes besides the value: 3 bytes for the key field, and
+        // 4 bytes for the header of the value field.
         let fits = put(|put| put.value = vec![0; REQUEST_BYTES_MAX - 7]);
         assert_eq!(fits, Ok(()));
         let too_large = put(|put| put.value = vec![0; REQUEST_BYTES_MAX - 6]);

@@ -1,13 +1,14 @@
 //! Clock: the time that all managers agree on. Lease expiry is based on this time.
 //!
-//! Each command contains a timestamp from the leader, but the clocks of the managers
-//! differ. So a new leader starts with the timestamp of the last command that it has
-//! applied. It adds the time that its own clock has measured since that command. This clock
-//! also runs while the machine sleeps.
+//! Each command contains a timestamp from the leader, but the local clocks of the managers
+//! differ. So a new leader does not use its local time directly. It starts with the
+//! timestamp of the last command that it has applied, and adds the time that has passed on
+//! its local clock since that command. The local clock also runs while the machine sleeps.
 
 use std::time::Duration;
 
-/// The agreed time, as one manager measures it. It is not part of the replicated state.
+/// One manager's view of the time that all managers agree on. It is not part of the
+/// replicated state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
     agreed_ms: u64,
@@ -16,21 +17,22 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// The agreed time at the moment when this manager's own clock shows `now`.
+    /// Converts `now`, a reading of this manager's local clock, to the agreed time.
     pub fn now_ms(&self, now: Duration) -> u64 {
         let since = now.saturating_sub(self.at);
         self.agreed_ms.saturating_add(since.as_millis() as u64)
     }
 
-    /// Called when this manager has applied commands up to this agreed time
+    /// Sets the agreed time to `agreed_ms` at the local time `now`. Call this after the
+    /// manager has applied commands, with the timestamp of the last command
     /// ([`Store::now_ms`](crate::Store::now_ms)).
     pub fn applied(&mut self, agreed_ms: u64, now: Duration) {
         *self = Self { agreed_ms, at: now };
     }
 
-    /// Called when this manager becomes the leader. The cluster has had no leader since the
-    /// local time `lost`. No client could renew a lease in that period, so the period is
-    /// not added to the agreed time.
+    /// Excludes the period without a leader from the agreed time, because no client could
+    /// renew a lease in that period. Call this when this manager becomes the leader. The
+    /// period began at the local time `lost`, and ends at `now`.
     pub fn lead(&mut self, lost: Duration, now: Duration) {
         self.applied(self.now_ms(lost.min(now)), now);
     }
@@ -49,8 +51,8 @@ mod tests {
         clock.lead(second(9), second(12));
         assert_eq!(clock.now_ms(second(12)), 52_000);
         assert_eq!(clock.now_ms(second(13)), 53_000);
-        // The manager's own clock never goes back. But a thread may call this
-        // function with an earlier time.
+        // The manager's local clock never goes back. But a thread may pass an earlier
+        // reading to `now_ms`. The agreed time must not go back in that case.
         assert_eq!(clock.now_ms(second(11)), 52_000);
     }
 }

@@ -8,14 +8,13 @@ pub enum Error {
     /// The request has no key.
     #[error("etcdserver: key is not provided")]
     EmptyKey,
-    /// The request keeps the value or the lease of a key, but the key does not
-    /// exist.
+    /// The request asks to keep the current value or lease of a key, but the key does not exist.
     #[error("etcdserver: key not found")]
     KeyNotFound,
-    /// The request has a value, but also says that the key keeps its value.
+    /// The request contains a value, but also sets `ignore_value`.
     #[error("etcdserver: value is provided")]
     ValueProvided,
-    /// The request has a lease, but also says that the key keeps its lease.
+    /// The request contains a lease, but also sets `ignore_lease`.
     #[error("etcdserver: lease is provided")]
     LeaseProvided,
     /// A transaction has more than 128 operations.
@@ -49,8 +48,8 @@ pub enum Error {
     /// The lease would last for more than 285 years.
     #[error("etcdserver: too large lease TTL")]
     LeaseTtlTooLarge,
-    /// The request was already applied, and its response is not stored any more. Etcd does
-    /// not have this error, because only requests with an id can get it.
+    /// The request was already applied, but its response is not available. The response was
+    /// too large, or is no longer stored. Etcd does not have this error.
     #[error(
         "the request was done before, and its response is no longer kept: read what is there now"
     )]

@@ -36,7 +36,7 @@ impl<'a> Keys<'a> {
         }
     }
 
-    /// Whether the whole range is before this key.
+    /// Whether all keys of the range sort before `key`.
     pub(crate) fn end_before(self, key: &[u8]) -> bool {
         match self {
             Keys::One(only) => only < key,

@@ -1,7 +1,8 @@
 //! Leases: if nobody renews a lease, its keys are deleted.
 //!
-//! A lease expires at an agreed time (see [`Clock`](crate::Clock)), which all managers
-//! know. So a new leader does not change how much time a lease has left.
+//! The expiry time of a lease is measured on a clock that all managers agree on (see
+//! [`Clock`](crate::Clock)). So a change of the leader does not change how much time a
+//! lease has left.
 
 use prost::Message;
 
@@ -104,9 +105,9 @@ impl Leases {
         self.ends.insert(self.place_of_end(end), end);
     }
 
-    /// Resets a lease to its full time to live. This also works if the lease has expired
-    /// but was not removed yet, because its keys still exist. The renewal may be late only
-    /// because the disks were slow.
+    /// Resets a lease to its full time to live. This also works for an expired lease that
+    /// was not removed yet. Such a lease still has its keys, and slow disks may be the only
+    /// reason why the renewal is late.
     pub(crate) fn keep_alive(&mut self, id: i64, now_ms: u64) -> LeaseTtl {
         let Some(lease) = self.get(id) else {
             return LeaseTtl { id, ttl: 0 };

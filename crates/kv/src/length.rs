@@ -1,4 +1,5 @@
-//! Length: counts the parts of a transaction before it is decoded.
+//! Length: counts the conditions and operations (*parts*) of a transaction before the
+//! transaction is decoded.
 //!
 //! An encoded operation can be as small as two bytes. The decoded operation needs a hundred
 //! times as much memory. Without this check, a small request could use a lot of memory.
@@ -12,11 +13,12 @@ use crate::request::{Once, TxnRequest};
 /// transactions. Each single list is limited to 128 items, see [`TxnRequest::check`].
 const PARTS_MAX: usize = 1_024;
 
-/// The messages that can contain parts.
+/// The kinds of Protobuf message that can contain conditions or operations.
 #[derive(Clone, Copy)]
 enum Kind {
     Txn,
-    /// An operation, or a change with an id. Both have a transaction in the same field.
+    /// A `RequestOp` or a `Once`. Both messages hold a transaction in field 4, so one kind
+    /// covers both.
     Operation,
 }
 

@@ -4,9 +4,10 @@
 //!   number in its transaction · KeyValue
 //! ```
 //!
-//! `KeyValue` is etcd's message, in Protocol Buffers. So a response only copies
-//! these bytes. All indexes point to the same record, so each version is in
-//! memory only once. The record of a deletion has only the key and the revision.
+//! `KeyValue` is etcd's Protobuf message. So the store builds a response by copying these
+//! bytes, without encoding them again. All indexes point to the same record, so each
+//! version is in memory only once. The record of a deletion has only the key and the
+//! revision.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -41,7 +42,8 @@ pub struct KeyValue<'a> {
     pub create_revision: i64,
     /// The revision that made this version.
     pub mod_revision: i64,
-    /// 1 for a new key. Each change adds 1. 0 for a deletion.
+    /// The version number. It is 1 for a new key, and increases by 1 with each change. It
+    /// is 0 for a deletion.
     pub version: i64,
     /// The value.
     pub value: &'a [u8],
@@ -109,10 +111,10 @@ impl Record {
         self.fields().version == 0
     }
 
-    /// The key and the value that etcd stores in its database for this version. The key
-    /// consists of the revision and the index of the change, followed by `t` for a
-    /// deletion. The value is the message `KeyValue`. For a deletion, this message has only
-    /// the key.
+    /// Returns the key and the value that etcd's database file would contain for this
+    /// version. The database key consists of the revision and the index of the change,
+    /// followed by `t` for a deletion. The database value is the message `KeyValue`. For a
+    /// deletion, this message has only its field `key`.
     pub fn as_stored(&self) -> (Vec<u8>, Cow<'_, [u8]>) {
         let (revision, number) = self.place();
         let mut place = [&revision.to_be_bytes()[..], b"_", &number.to_be_bytes()].concat();
@@ -246,8 +248,8 @@ mod tests {
         }
     }
 
-    /// A version is a single allocation, with its bytes and two reference counts. Each
-    /// index only has a pointer and a length.
+    /// A record is a single allocation, which holds the bytes and the two reference counts
+    /// of an `Arc`. Each index stores only a pointer and a length for each record.
     #[test]
     fn a_version_takes_little_more_than_its_key_and_value() {
         let (key, value) = ([b'k'; 39], [b'v'; 256]);

@@ -1,15 +1,16 @@
 //! Request: the requests of clients, and the commands that a leader writes to the log.
 //!
-//! The messages are those of etcd's API, with the same field numbers. So a request goes to
-//! the log in the form in which the client sent it. A [`Command`] also contains the
-//! leader's timestamp, because managers must not read a clock when they apply it.
+//! The messages are the same as in etcd's API, and have the same field numbers. So the log
+//! stores a request in the same encoding that the client sent. A [`Command`] also contains
+//! the leader's timestamp, because managers must not read a clock when they apply a
+//! command.
 
 use std::fmt;
 use std::str::FromStr;
 
 use prost::{Enumeration, Message, Oneof};
 
-/// The name in logs for a change that only a newer version of dui knows.
+/// The name that log messages use for a change that this version of dui does not know.
 const UNKNOWN: &str = "unknown";
 
 /// A record of the log.
@@ -57,8 +58,8 @@ pub enum Change {
     /// Removes each listed lease if it has expired. See [`Store::due`](crate::Store::due).
     #[prost(message, tag = "9")]
     Expire(LeaseIds),
-    /// Visits this many compacted changes, and frees their memory. See
-    /// [`Store::due`](crate::Store::due).
+    /// Frees the memory of compacted changes. The number is the maximum count of changes to
+    /// visit. See [`Store::due`](crate::Store::due).
     #[prost(uint64, tag = "10")]
     Sweep(u64),
     /// Changes the settings.
@@ -91,7 +92,8 @@ pub struct Once {
 /// As a string, it consists of the series (16 hexadecimal digits), a dash, and the number.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct RequestId {
-    /// A random number. A client sends only one request of a series at a time.
+    /// A random number that identifies a series of requests. A client has at most one
+    /// pending request in each series.
     #[prost(fixed64, tag = "1")]
     pub series: u64,
     /// A number that grows with each request of this series.
@@ -106,8 +108,8 @@ pub struct Settings {
     /// bytes. The default 0 means 2 GiB.
     #[prost(uint64, tag = "1")]
     pub quota_bytes: u64,
-    /// Whether only a client can clear the quota alarm. By default, the alarm is cleared
-    /// when there is space again.
+    /// If this is true, only a client can clear the quota alarm. By default, the store
+    /// clears the alarm when it has free space again.
     #[prost(bool, tag = "2")]
     pub is_alarm_manual: bool,
 }
@@ -143,7 +145,7 @@ pub struct RangeRequest {
     /// The field to sort by.
     #[prost(enumeration = "SortTarget", tag = "6")]
     pub sort_target: i32,
-    /// Whether any manager may answer from its own copy. This copy can be old.
+    /// Whether any manager may answer from its own copy of the store, which can be stale.
     #[prost(bool, tag = "7")]
     pub serializable: bool,
     /// Whether the response has only the keys, without their values.
@@ -152,16 +154,16 @@ pub struct RangeRequest {
     /// Whether the response has only the number of keys.
     #[prost(bool, tag = "9")]
     pub count_only: bool,
-    /// Omits keys whose last change was before this revision. 0 omits none.
+    /// Omits keys whose last change was before this revision. 0 disables this filter.
     #[prost(int64, tag = "10")]
     pub min_mod_revision: i64,
-    /// Omits keys whose last change was after this revision. 0 omits none.
+    /// Omits keys whose last change was after this revision. 0 disables this filter.
     #[prost(int64, tag = "11")]
     pub max_mod_revision: i64,
-    /// Omits keys that were created before this revision. 0 omits none.
+    /// Omits keys that were created before this revision. 0 disables this filter.
     #[prost(int64, tag = "12")]
     pub min_create_revision: i64,
-    /// Omits keys that were created after this revision. 0 omits none.
+    /// Omits keys that were created after this revision. 0 disables this filter.
     #[prost(int64, tag = "13")]
     pub max_create_revision: i64,
 }
@@ -170,7 +172,8 @@ pub struct RangeRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum SortOrder {
-    /// Sorts by key. If `sort_target` is another field, sorts by this field in ascending order.
+    /// The default order, which is ascending. Sorts by key, unless `sort_target` selects
+    /// another field.
     None = 0,
     /// The lowest first.
     Ascend = 1,
@@ -207,7 +210,7 @@ pub struct PutRequest {
     /// means no lease.
     #[prost(int64, tag = "3")]
     pub lease: i64,
-    /// Whether the response has the version before this write.
+    /// Whether the response contains the previous version of the key.
     #[prost(bool, tag = "4")]
     pub prev_kv: bool,
     /// Whether the key keeps its old value.
@@ -291,8 +294,8 @@ pub enum CompareResult {
     NotEqual = 3,
 }
 
-/// The field of a key that a condition compares. If the key does not exist, all
-/// its numbers count as 0.
+/// The field of a key that a condition compares. If the key does not exist, all its numeric
+/// fields count as 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum CompareTarget {
@@ -331,7 +334,8 @@ pub enum Operand {
 /// Several operations in one revision. The conditions decide which operations run.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct TxnRequest {
-    /// The conditions. They always use the state before the outermost transaction.
+    /// The conditions. They are always evaluated on the state before the outermost
+    /// transaction began.
     #[prost(message, repeated, tag = "1")]
     pub compare: Vec<Compare>,
     /// The operations that run if all conditions hold.
@@ -443,7 +447,7 @@ pub struct WatchCreateRequest {
     /// Whether each event also has the version before the change.
     #[prost(bool, tag = "6")]
     pub prev_kv: bool,
-    /// The id that the client has chosen. 0 means that the client has chosen none.
+    /// The watch id that the client requests. 0 means that the node chooses the id.
     #[prost(int64, tag = "7")]
     pub watch_id: i64,
     /// Whether a large revision may be split into several responses.
@@ -487,7 +491,7 @@ impl Change {
     }
 }
 
-/// The text for logs. It has no keys and no values.
+/// Formats a command for log messages. The output contains no keys and no values.
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.change.as_ref().map_or(UNKNOWN, Change::name))

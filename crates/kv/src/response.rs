@@ -24,7 +24,8 @@ pub struct Response {
 /// The result of each kind of request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Body {
-    /// There is only a revision. A lease was revoked, or revisions were compacted.
+    /// The response contains only the revision. This is the result of a lease revocation or
+    /// a compaction.
     #[default]
     Done,
     /// A key was written.
@@ -50,21 +51,21 @@ pub enum Body {
     },
     /// A lease was granted or kept alive.
     Lease(LeaseTtl),
-    /// Several leases were kept alive, in the order of the request. Each client
-    /// then gets one of them as a [`Body::Lease`].
+    /// Several leases were renewed. The results are in the same order as in the request.
+    /// Each waiting client then gets the result for its own lease as a [`Body::Lease`].
     Leases(Vec<LeaseTtl>),
     /// The alarms that are set. If the request has set or cleared an alarm, the result
     /// contains only that alarm.
     Alarms(BTreeSet<AlarmMember>),
-    /// A client has sent the same request again. These are the bytes of the
-    /// first response, without its header.
+    /// The response to a retried request. It contains the bytes of the original response,
+    /// without the header.
     Repeated(Arc<[u8]>),
 }
 
 /// The result of a read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Range {
-    /// The keys. They have their values even if `keys_only` is set.
+    /// The records that were read. They contain their values even if `keys_only` is set.
     pub kvs: Vec<Record>,
     /// Whether the client wants only the keys.
     pub keys_only: bool,

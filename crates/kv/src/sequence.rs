@@ -1,13 +1,13 @@
 //! Sequence: a list that can be copied at no cost, and that finds an item by its index (*place*).
 //!
-//! It is a B+ tree. Each node knows how many items are below it. Copies share
-//! all nodes. A change copies only the nodes on the path to one item, and only
-//! if another copy still uses them. So a snapshot of a million keys is one
-//! pointer, and writes can continue.
+//! The list is a B+ tree. Each node stores the number of items in its subtree. Copies of
+//! the list share all nodes. A change copies only the nodes on the path to one item, and
+//! only if another copy still uses these nodes. So a snapshot of a million keys costs only
+//! one pointer, and writes can continue while the snapshot exists.
 //!
 //! The list does not sort its items. If the caller keeps them sorted, `partition_point`
-//! finds the index of an item. Then the list works as a map. It can also count the items in
-//! a range without reading them.
+//! finds the index of an item. Then the list works as a sorted map. The caller can also
+//! count the items in a range without reading them.
 
 use std::slice;
 use std::sync::Arc;
@@ -15,8 +15,7 @@ use std::sync::Arc;
 /// The largest number of items in a node. A change copies at most this many
 /// items on each level of the tree.
 const WIDTH: usize = 32;
-/// If a node has this many items or fewer, it is merged with a neighbour, if that neighbour
-/// has enough room.
+/// A node with this many items or fewer is merged with a neighbour that has enough room.
 const FEW: usize = WIDTH / 4;
 
 /// A list whose copies share their items.
@@ -169,7 +168,7 @@ impl<T: Clone> Node<T> {
         }
     }
 
-    /// Adds an item. If the node is full, it is split. Then this returns the new right sibling.
+    /// Adds an item. If the node is full, splits the node and returns the new right sibling.
     fn insert(&mut self, place: usize, item: T) -> Option<Node<T>> {
         match self {
             Node::Leaf(items) => add(items, place, item).map(Node::Leaf),
@@ -229,8 +228,8 @@ impl<T: Clone> Node<T> {
     }
 }
 
-/// Each new list gets its full capacity at once. A list that grows step by step would
-/// fragment the heap.
+/// Allocates the vector of the cloned node with its full capacity. A vector that grows step
+/// by step would fragment the heap.
 impl<T: Clone> Clone for Node<T> {
     fn clone(&self) -> Self {
         match self {
@@ -271,8 +270,8 @@ fn roomy<U>(items: impl Iterator<Item = U>) -> Vec<U> {
     list
 }
 
-/// Adds an item to the list of a node. If the list is full, some of its items
-/// move to a new list, which is returned.
+/// Inserts an item into the vector of a node. If the vector is full, splits it and returns
+/// the new vector for the right sibling.
 fn add<U>(list: &mut Vec<U>, place: usize, item: U) -> Option<Vec<U>> {
     if list.len() < WIDTH {
         list.reserve_exact(WIDTH - list.len());
@@ -290,7 +289,8 @@ fn add<U>(list: &mut Vec<U>, place: usize, item: U) -> Option<Vec<U>> {
     Some(right)
 }
 
-/// Merges a child with a neighbour, if the child has few items and one node has room for both.
+/// Merges the child at index `at` with a neighbour, if this child has few items and the
+/// items of both nodes fit into one node.
 fn join<T: Clone>(children: &mut Vec<Child<T>>, at: usize) {
     if children[at].node.width() > FEW {
         return;
@@ -328,7 +328,8 @@ impl<T: Clone> FromIterator<T> for Sequence<T> {
     }
 }
 
-/// Puts these items or nodes into new nodes. All new nodes except the last one are full.
+/// Builds one level of the tree: distributes the elements of `list` over new nodes. All new
+/// nodes except the last node are full.
 fn nodes<T: Clone, U>(
     list: impl IntoIterator<Item = U>,
     node: fn(Vec<U>) -> Node<T>,

@@ -1,10 +1,10 @@
 //! Txn: applies a single operation, or several operations in one revision.
 //!
-//! A transaction has three steps, as in etcd. First, all conditions are
-//! evaluated, also those of nested transactions. They use the state before the
-//! transaction. Second, every operation that will run is checked, so that none
-//! can fail later. Third, the operations run, and each one sees the results of
-//! the earlier ones.
+//! A transaction has three steps, as in etcd. First, all conditions are evaluated on the
+//! state before the transaction. This includes the conditions of nested transactions.
+//! Second, every operation that will run is checked, so that no operation can fail later.
+//! Third, the operations run, and each operation sees the results of the earlier
+//! operations.
 
 use crate::error::Error;
 use crate::keys::Keys;
@@ -17,8 +17,8 @@ use crate::request::{
 use crate::response::{Body, Response};
 use crate::versions::Versions;
 
-/// Refuses a write if its lease does not exist. Also refuses a write that keeps the old
-/// value or lease of a key, if this key does not exist.
+/// Returns an error if the lease of `put` does not exist. Also returns an error if `put`
+/// asks to keep the old value or lease of a key that does not exist.
 pub(crate) fn check_put(
     versions: &Versions,
     leases: &Leases,
@@ -194,7 +194,8 @@ fn holds(versions: &Versions, compare: &Compare) -> bool {
     let keys = Keys::new(&compare.key, &compare.range_end);
     let mut records = versions.read(keys, versions.revision()).peekable();
     if records.peek().is_none() {
-        // An absent key has no value. That differs from an empty value.
+        // A missing key has no value, not even an empty value. So a condition on its value
+        // is false. Its numeric fields count as 0.
         let has_value = compare.target() == CompareTarget::Value;
         return !has_value && meets(&KeyValue::default(), compare);
     }

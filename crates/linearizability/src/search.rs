@@ -64,8 +64,8 @@ impl<'a> Search<'a> {
         let (mut most, mut unexplained) = (0, 0);
         for _ in 0..STEPS_MAX {
             if event == END {
-                // An operation without an answer may never take effect. So it
-                // need not be in the order.
+                // All answered operations are in the order. The remaining operations have
+                // no answer, so they may never take effect, and can be left out.
                 return Verdict::Linearizable;
             }
             let place = place(event);
@@ -85,8 +85,9 @@ impl<'a> Search<'a> {
         Verdict::Undecided
     }
 
-    /// Adds an operation to the order. Returns `false` if that does not explain
-    /// its answer, or if the search has tried this combination before.
+    /// Adds an operation to the order. Returns `false` if the register could not have given
+    /// the answer of this operation now, or if the search has tried the resulting
+    /// combination before.
     fn take(&mut self, place: usize) -> bool {
         let Some(value) = self.operations[place].action.apply(self.value) else {
             return false;
@@ -171,13 +172,14 @@ impl Events {
                 .written()
                 .is_some_and(|it| seen.contains(&it))
             {
-                // No other answer depends on whether this write took effect.
+                // Skip this unanswered operation. No client has seen a value that it wrote,
+                // so no answer depends on whether it took effect.
                 continue;
             }
             all.push((operation.called, call(place)));
         }
-        // If a call and an answer have the same time, the call comes first. So
-        // either operation can be the earlier one.
+        // If a call and an answer have the same timestamp, sort the call first. So the two
+        // operations overlap, and the search can put them in either order.
         all.sort_unstable_by_key(|(time, event)| (*time, event.is_multiple_of(2), *event));
         let mut events = Self {
             next: vec![END; 2 * operations.len() + 1],
@@ -334,7 +336,8 @@ mod tests {
         assert_eq!(check(&history), Verdict::Violated(1_000));
     }
 
-    /// Tries every order.
+    /// A brute-force reference for `check`. Tries every order of the operations in `left`,
+    /// starting with this register value.
     fn has_an_order(left: &[Operation], value: Value) -> bool {
         let Some(first_answer) = left.iter().filter_map(|it| it.answered).min() else {
             return true;

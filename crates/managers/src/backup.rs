@@ -1,4 +1,4 @@
-//! Backup: what the managers agreed on, as a file.
+//! Backup: a file that contains the agreed state of the managers.
 //!
 //! ```text
 //!   magic 8 · version 4 · zeros 4 · length 8 · check 32 (BLAKE3 of all else) · body
@@ -7,10 +7,11 @@
 //! The file contains only the agreed state. A restore creates a new group, which
 //! has its own voters and its own log.
 //!
-//! A state can be gigabytes in size. So the file is written and read in pieces, and
-//! is never in memory as a whole. The header needs the length and the checksum of
-//! the state. So the state is encoded twice to compute them, before the first piece
-//! is returned. The output of these two passes is discarded.
+//! A state can be gigabytes in size. So the file is written and read in pieces, and is
+//! never in memory as a whole. The header contains the length and the checksum of the
+//! state. So before the first piece is returned, the state is encoded twice: once to
+//! compute the length, and once to compute the checksum. The output of both passes is
+//! discarded.
 
 use std::iter;
 
@@ -30,8 +31,8 @@ pub const VERSION: u32 = 1;
 const CHECK: std::ops::Range<usize> = 24..56;
 /// The Protobuf field number of the state. The state is the last field of the body.
 const STATE: u32 = 5;
-/// An empty configuration of voters. The state is encoded as in a snapshot, and a
-/// snapshot needs a configuration.
+/// An encoded Raft configuration without voters. A backup encodes the state in the snapshot
+/// format, and this format requires a configuration.
 const NO_VOTERS: &[u8] = &[0x12, 6, 0x12, 4, 0x12, 0, 0x1a, 0];
 /// The state begins within this many bytes from the start of the file.
 const HEAD_BYTES_MAX: usize = 4 << 10;
@@ -160,7 +161,7 @@ pub struct Loading {
     body: Option<Body>,
 }
 
-/// The part of the state that has been read so far.
+/// The decoded state and the running checksum of the bytes that have been read so far.
 #[derive(Debug)]
 struct Body {
     hasher: blake3::Hasher,
@@ -204,8 +205,8 @@ impl Loading {
         self.body = Some(body);
     }
 
-    /// The name of the cluster, and the revision of its state. `None` until the
-    /// start of the state has been read.
+    /// Returns the cluster name and the revision that the backup contains. Returns `None`
+    /// until the start of the state has been read.
     pub fn title(&self) -> Option<(String, u64)> {
         self.body.as_ref()?;
         let fields = Proto::decode(self.head.get(CHECK.end..)?).ok()?;
@@ -240,7 +241,8 @@ impl Loading {
         if wanted != length {
             return Err(cut(wanted));
         }
-        // Each backup has a state. If it was not found, the bytes before it are damaged.
+        // Every backup has a state field. If `read` did not find this field, the bytes
+        // before the field are damaged.
         let body = body.ok_or(BadBackup::Damaged)?;
         if header[CHECK] != *body.hasher.finalize().as_bytes() {
             return Err(BadBackup::Damaged);
@@ -263,9 +265,9 @@ impl Loading {
     }
 }
 
-/// Returns the offset of the state field, and the offset of the state inside this field.
-/// Returns `None` if `head` ends before the state, or if the file is not a backup. A file
-/// that is not a backup can be large, so it must not be kept in memory.
+/// Returns the offset of the state field, and the offset at which the value of this field
+/// begins. Returns `None` if `head` ends before the state. Also returns `None` if the file
+/// is not a backup, so that the caller does not load such a file into memory.
 fn place_of_state(head: &[u8]) -> Option<(usize, usize)> {
     if !head.starts_with(MAGIC) {
         return None;
@@ -362,7 +364,8 @@ mod tests {
         assert!(large().pieces().all(|piece| piece.len() < 500_000));
     }
 
-    /// The body as one message. Earlier versions encoded it this way.
+    /// The body of a backup as a single Protobuf message. Earlier versions of dui encoded
+    /// the body in this way.
     #[derive(Clone, PartialEq, Message)]
     struct Whole {
         #[prost(string, tag = "1")]
@@ -399,7 +402,8 @@ mod tests {
     #[test]
     fn a_large_file_that_is_no_backup_takes_no_memory() {
         let mut loading = Loading::default();
-        // In a backup, this byte is the key of the state's field.
+        // 0x2a is the Protobuf key of the state field. These bytes must not be read as a
+        // state, because the file does not start with `MAGIC`.
         loading.read(&[0x2a; 100_000]);
         assert!(loading.body.is_none() && loading.head.len() <= HEAD_BYTES_MAX);
         assert_eq!(loading.finish(), Err(BadBackup::Foreign));

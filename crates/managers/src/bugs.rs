@@ -20,7 +20,8 @@ pub(crate) enum Bug {
     NeverContinuesAlone,
 }
 
-/// The mistake that a manager makes; `None` outside of tests.
+/// The deliberate mistake that a test has switched on, if any. Outside of tests, there is
+/// never a mistake.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub(crate) struct Bugs(#[cfg(test)] pub(crate) Option<Bug>);
 

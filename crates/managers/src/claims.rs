@@ -15,8 +15,9 @@ use dui_core::{LeaderNews, NodeId};
 
 use crate::backup::Backup;
 
-/// Returns the managers to ask about a claim, in the order of asking. The result contains
-/// only managers from `here`, and never `me`. `held` is this node's own confirmed news.
+/// Returns the managers to ask about a claim, in the order in which they should be asked.
+/// `here` lists the managers that are alive. The result contains only managers from `here`,
+/// and never `me`. `held` is the news that this node has already confirmed.
 pub fn witnesses(
     claim: &LeaderNews,
     held: Option<&LeaderNews>,
@@ -39,9 +40,9 @@ pub fn witnesses(
     }
 }
 
-/// Whether the answer of another manager confirms the claim. `reported` is the news
-/// that the other manager has confirmed. The claim must be the same as this news,
-/// be older than this news, or follow from it.
+/// Whether the answer of another manager confirms the claim. `reported` is the confirmed
+/// news in this answer. The claim is confirmed if it is not newer than `reported`, or if it
+/// is a plausible successor of `reported` (`LeaderNews::follows`).
 pub fn confirms(reported: &LeaderNews, claim: &LeaderNews, me: NodeId) -> bool {
     let same = reported.cluster_id == claim.cluster_id;
     reported.is_decodable()
@@ -92,7 +93,8 @@ mod tests {
         let here = [1, 2, 3, 7, 8, 9];
         assert_eq!(asked(&claim, Some(&held), &here), [2, 1, 3]);
         assert_eq!(asked(&claim, Some(&held), &[3, 7]), [3]);
-        // All known voters are gone. Other managers may have replaced them.
+        // None of the known voters is alive. Other managers may have replaced these voters,
+        // so the node asks the managers in the claim.
         assert_eq!(asked(&claim, Some(&held), &[7, 9]), [7]);
         assert_eq!(asked(&claim, None, &here), [7, 8]);
         let stranger = news(2, 11, &[8, 9]);

@@ -13,24 +13,24 @@
 //!               0              1                 2                3        syncs
 //! ```
 //!
-//! But a manager can only measure its own disk. Suppose that two of three voters
-//! remain, and one of them has a slow disk. The vote of the slow voter always
-//! arrives too late for the fast voter. Each new campaign of the fast voter also
-//! restarts the timeout of the slow voter. So no manager would be elected.
-//! Therefore each answer of a voter contains its own election timeout. While there
-//! is no leader, [`TimeoutFloor`] raises a manager's timeout to the longest one
-//! that another voter has reported. If that is not enough, or if no answer has
-//! arrived, the timeout doubles.
+//! But a manager can only measure its own disk. Suppose that two of three voters remain,
+//! and one of them has a slow disk. The vote of the slow voter always arrives too late for
+//! the fast voter. Each new campaign of the fast voter also restarts the timeout of the
+//! slow voter. So no manager would be elected. Therefore each voter includes its own
+//! election timeout in its answers. While there is no leader, [`TimeoutFloor`] raises a
+//! manager's timeout to the longest timeout that another voter has reported. If there is
+//! still no leader, or if no answer has arrived, the timeout doubles.
 //!
-//! A voter's timeout starts when it votes. The new leader sends nothing before it
-//! has written to disk that it leads. That takes two more syncs, or three if both
-//! managers were candidates. The timeout allows for a fourth sync, because the
-//! network takes time and some syncs take longer than the measured one.
+//! A voter's timeout starts when it votes. The new leader sends nothing before it has saved
+//! its leadership to disk. So the voter waits for two more syncs, or for three if both
+//! managers were candidates. The timeout allows for a fourth sync, because the network
+//! takes time and some syncs take longer than the measured one.
 //!
-//! A slow disk may become fast again. Suppose that another manager leads, and that
-//! for a long time this manager's disk has needed at most half of the timeout. Then
-//! the group restarts without a floor. If another voter's disk is still slow, the
-//! next election raises the floor again.
+//! A slow disk may become fast again. Suppose that another manager leads, and that for a
+//! long time this manager's disk has needed at most half of the timeout. Then this manager
+//! restarts its Raft instance, and drops the raised lower limit of the timeout (the
+//! *floor*). If another voter's disk is still slow, the next election raises this limit
+//! again.
 
 use std::time::Duration;
 
@@ -69,8 +69,8 @@ impl ElectionTimeout {
         self > Self(MIN)
     }
 
-    /// Whether syncs take too long for this timeout, and a new measurement would
-    /// make it longer.
+    /// Whether this timeout is too short for syncs of the duration `sync`, and a restart
+    /// with this measurement would give a longer timeout.
     pub fn is_outgrown(self, sync: Duration) -> bool {
         !self.suffices(sync) && Self::of(sync) > self
     }
@@ -135,8 +135,8 @@ pub enum Lead {
 
 /// The timeout is raised if there is no leader for this long.
 const LEADERLESS_MAX: Duration = Duration::from_secs(3);
-/// The timeout is raised only after this many election timeouts without a leader.
-/// Both this limit and [`LEADERLESS_MAX`] must be reached.
+/// The timeout is raised only after this many election timeouts without a leader. In
+/// addition, [`LEADERLESS_MAX`] must have passed.
 const CAMPAIGNS: u32 = 3;
 /// A disk counts as fast again after it has been fast for this long.
 const EASED_AFTER: Duration = Duration::from_secs(300);
@@ -147,7 +147,8 @@ const EASED_AFTER: Duration = Duration::from_secs(300);
 pub struct TimeoutFloor {
     floor: Duration,
     leaderless: Option<Duration>,
-    /// The time since which another manager has led and a shorter timeout has been enough.
+    /// The start of the current period in which another manager leads, and this manager's
+    /// disk needs at most half of the timeout.
     eased: Option<Duration>,
 }
 
@@ -157,8 +158,8 @@ impl TimeoutFloor {
         self.floor
     }
 
-    /// Updates the floor. `now` is the time. Returns whether the group must be
-    /// restarted, with the new floor.
+    /// Updates the minimum election timeout. `now` is the current time. Returns `true` if
+    /// the caller must restart the local Raft instance with the new minimum.
     pub fn update(&mut self, now: Duration, lead: Lead, elections: Elections) -> bool {
         if lead != Lead::Wanted {
             let eases = lead == Lead::Another && elections.are_stretched();
@@ -183,8 +184,9 @@ impl TimeoutFloor {
         let reported = reported.min(MAX);
         let floor = match () {
             () if reported > timeout => reported,
-            // The group measures its own disk when it restarts, so the floor need
-            // not rise.
+            // The local disk is too slow for the timeout. When the local Raft instance
+            // restarts, it measures the disk latency again and chooses a longer timeout. So
+            // the minimum election timeout can stay the same.
             () if outpaced => self.floor,
             () => (timeout * 2).min(MAX),
         };
@@ -282,12 +284,13 @@ mod tests {
             needed: MIN,
         };
         for now in 0..60 {
-            // A majority is alive only in two of three seconds.
+            // In every third second, no majority is alive. This restarts the wait, so the
+            // timeout is never raised.
             let lead = [Lead::Other, Lead::Wanted, Lead::Wanted][now as usize % 3];
             assert!(!floor.update(secs(now), lead, running), "{now}");
         }
-        // Only this manager's disk is slow. The restart measures it, so the floor
-        // stays.
+        // Only this manager's disk is slow. The Raft instance restarts and measures the
+        // disk again, so the minimum timeout stays at zero.
         let outpaced = Elections {
             outpaced: true,
             ..running
@@ -325,7 +328,7 @@ mod tests {
             );
             assert!(!update(now, Lead::Other, fast), "this manager leads");
         }
-        // After a slow sync, the five minutes begin again.
+        // One slow sync restarts the five minutes for which the disk must be fast.
         assert!(!update(1_000, Lead::Another, fast));
         assert!(!update(1_299, Lead::Another, fast));
         assert!(!update(1_300, Lead::Another, slow));
@@ -357,7 +360,8 @@ mod tests {
                 "{sync}: a faster disk does no harm"
             );
         }
-        // If a sync takes longer only now and then, the group does not restart.
+        // A sync that takes a little less than twice the measured time still fits into the
+        // timeout. So the group does not restart.
         assert!(!outgrown(2_000, 3_900));
         // The timeout already has its highest value, so a restart would change
         // nothing.

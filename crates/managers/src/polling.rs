@@ -26,7 +26,8 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// The time between two requests is the time since the last change, divided by this
 /// number.
 const PART: u32 = 4;
-/// The answer of a manager is forgotten if this manager is not asked again for this long.
+/// The stored answer of a manager is deleted if that manager is not asked again for this
+/// long.
 const KEPT: Duration = Duration::from_secs(60);
 
 /// The requests of one manager to others, and their answers.
@@ -56,7 +57,8 @@ impl Polling {
                 status: None,
             };
             self.asked.insert(id, asked);
-            // This manager is new, or its answer was not needed before.
+            // The first request to a manager counts as a change, so the next requests
+            // follow quickly.
             self.changed = now;
             return Duration::ZERO;
         };
@@ -69,7 +71,8 @@ impl Polling {
         wait
     }
 
-    /// Handles the status of a manager. `None`: the manager did not answer.
+    /// Stores the status of the manager `id`. `status` is `None` if the manager did not
+    /// answer. A status that differs from the previous one counts as a change.
     pub fn handle(&mut self, now: Duration, id: NodeId, status: Option<&ManagerStatus>) {
         if let Some(asked) = self.asked.get_mut(&id)
             && asked.status.as_ref() != status
@@ -79,8 +82,8 @@ impl Polling {
         }
     }
 
-    /// Handles a change. Other managers may know more about it, so they are asked
-    /// more often for a while.
+    /// Records that something has changed in the cluster. Other managers may know more
+    /// about the change, so they are asked more often for a while.
     pub fn note_change(&mut self, now: Duration) {
         self.changed = now;
     }

@@ -65,8 +65,9 @@ impl Readiness {
         fresh.count() + 1 >= 2 * self.expect as usize && self.expect > 1
     }
 
-    /// What to do at `now`. `answers` has the latest status of each manager that is
-    /// alive, or `None` if it has not answered yet.
+    /// Returns what this manager has to do at the time `now`. `answers` has the latest
+    /// status of each manager that is alive. The status is `None` if the manager has not
+    /// answered yet.
     pub fn advise(
         &mut self,
         now: Duration,
@@ -132,7 +133,8 @@ impl Readiness {
         if fresh.len() < wanted {
             return Advice::Wait(format!("{} of {wanted} managers are here", fresh.len()));
         }
-        // A manager with a lower id may also be fresh, but it has not answered yet.
+        // Wait for all managers with a lower id to answer. If such a manager is fresh, it
+        // must make the proposal.
         if let Some(silent) = answers
             .iter()
             .find(|(id, answer)| **id < self.me && answer.is_none())
@@ -215,12 +217,13 @@ mod tests {
             assert!(why.contains("--data-dir, or all without"), "{why}");
             assert!(why.contains(&CY.to_string()), "{why}");
         }
-        // The manager without a data directory makes no proposal either.
+        // In the opposite case, Ann has no data directory and the other managers have one.
+        // Then Ann makes no proposal either.
         let why =
             reason(Readiness::new(ANN, 3, ManagerKind { ephemeral: true }).advise(at(300), &all()));
         assert!(why.contains("this manager has none"), "{why}");
-        // A fresh manager joins a formed cluster of managers with or without data
-        // directories.
+        // The kinds must be equal only for a bootstrap. A fresh manager can join a formed
+        // cluster of either kind.
         for status in mixed.get_mut(&CY).into_iter().flatten() {
             status.member = Some(ClusterId(7));
         }

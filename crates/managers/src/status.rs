@@ -66,8 +66,9 @@ impl RaftStatus {
         })
     }
 
-    /// Whether this status is so similar to `before` that the manager need not react. New
-    /// records matter only if a learner has now received enough of them to vote.
+    /// Whether this status is so similar to `before` that the manager does not have to
+    /// react. New records count as a difference only if they change whether a learner has
+    /// caught up.
     pub fn is_like(&self, before: &Option<RaftStatus>) -> bool {
         let what = |raft: &RaftStatus| {
             let lead = (raft.leader, raft.leads, raft.term, raft.stopped.clone());

@@ -26,7 +26,8 @@ use crate::ids::ManagerKind;
 /// A learner may vote if it lacks at most this many records.
 const CAUGHT_UP: u64 = 64;
 
-/// The rules for all clusters.
+/// The limits that decide how many managers vote, and when a voter is replaced. They are
+/// the same for all clusters.
 #[derive(Clone, Copy, Debug)]
 pub struct Rules {
     /// The maximum number of voters. Default 5.
@@ -54,8 +55,8 @@ impl Default for Rules {
 pub struct Candidate {
     /// Whether the manager has a data directory.
     pub kind: ManagerKind,
-    /// How long the manager has been gone. Time before the leader's election is not
-    /// counted. `None`: the manager is alive.
+    /// How long the manager has been gone, or `None` if the manager is alive. The time
+    /// before the leader's election is not counted.
     pub gone: Option<Duration>,
     /// Whether the manager has left, or its process is proven dead.
     pub ended: bool,
@@ -68,7 +69,7 @@ pub struct Candidate {
 /// What the leader knows about its group.
 #[derive(Clone, Copy, Debug)]
 pub struct Situation<'a> {
-    /// The rules for all clusters.
+    /// The limits that decide how many managers vote, and when a voter is replaced.
     pub rules: &'a Rules,
     /// The id of the leader.
     pub me: NodeId,
@@ -193,12 +194,13 @@ impl Situation<'_> {
             let manager = self.managers.get(id);
             *id != self.me && manager.is_none_or(|manager| manager.demoted || self.is_lost(manager))
         });
-        // The remaining voters must be able to agree on the change alone.
+        // Replace only a minority of the voters at a time, so that the remaining voters can
+        // agree on the change alone.
         let most = (self.voters.len().saturating_sub(1)) / 2;
         unwanted.take(most.max(1)).collect()
     }
 
-    /// The next set of voters. `None` if the current one is at least as good.
+    /// Returns the next set of voters, or `None` if the current set is at least as good.
     fn next_voters(
         &self,
         target: usize,
@@ -407,8 +409,8 @@ mod tests {
         );
     }
 
-    /// If one of the two voters is killed next, the other voter may have the last
-    /// copy of the data.
+    /// Both remaining voters must keep a copy of the data. If one of them is killed next,
+    /// the other voter has the last copy.
     #[test]
     fn both_remaining_voters_of_three_keep_voting() {
         let mut group = Group::of(3, 3).nobody_has_a_disk();
@@ -416,8 +418,8 @@ mod tests {
         assert_eq!(*group.settle(), ids([1, 2, 3]));
     }
 
-    /// The voters after the old leader has handed over and the next leader has
-    /// carried out its steps.
+    /// Returns the voters after the leader `leaver` has handed over, and the next leader
+    /// has taken its first step.
     fn successor(mut group: Group, leaver: u128) -> BTreeSet<NodeId> {
         group.leaving = false;
         group.change(leaver, |manager| manager.demoted = true);
@@ -483,8 +485,8 @@ mod tests {
 
     #[test]
     fn a_lost_voter_without_a_replacement_keeps_its_vote() {
-        // With two voters, both would always have to agree. With one voter, there
-        // would be only one copy of the data.
+        // Removing the lost voter would not help. With two voters, both would always have
+        // to agree. With one voter, there would be only one copy of the data.
         let mut group = Group::of(3, 3);
         group.gone(3, 3_600);
         assert_eq!(*group.settle(), ids([1, 2, 3]));

@@ -24,7 +24,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         bo.peer_address()
     );
 
-    // Begin with event 0, to include events from before this call.
+    // Subscribe from the first event on, so that the streams also have the events that happened
+    // before this call.
     let mut news_of_ann = ann.handle().subscribe(Some(0)).await?;
     let mut news_of_bo = bo.handle().subscribe(Some(0)).await?;
     timeout(PATIENCE, hear(&mut news_of_ann, "bo is alive")).await?;
@@ -44,8 +45,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Gives the nodes a cluster name of their own, so that they do not join other
-/// nodes on this machine.
+/// Returns the options for a node. The cluster name is unique to this process, so that the two
+/// nodes do not join other nodes on this machine.
 fn options(name: &str) -> Result<Options, Box<dyn Error>> {
     Ok(Options {
         cluster: format!("two-nodes-{}", std::process::id()).parse()?,

@@ -1,21 +1,21 @@
 //! Admission: limits the connections of a port, and decides which one to close at a limit.
 //!
-//! A port has a limit for all connections together, and one for each host. At a limit, a
-//! new connection replaces the connection that has waited longest for its client. Such a
-//! connection is idle, or its request is incomplete, or its client has not read an answer.
-//! A connection is never replaced while the node processes its request. So a client cannot
-//! occupy connections that others need.
+//! A port has a limit for all connections together, and one for each host. At a limit, a new
+//! connection replaces the connection that has waited longest for its client. Such a connection is
+//! idle, or its request is incomplete, or its client has not read an answer. A connection is never
+//! replaced while the node processes its request. So a slow or idle client cannot block the
+//! connections that other clients need.
 //!
-//! A host can replace a connection of another host only if that host has more connections.
-//! So a host that opens many connections only replaces its own.
+//! A new connection from host A can replace a connection of host B only if B has more connections
+//! than A. So a host that opens many connections replaces only its own connections.
 //!
-//! After a client has authenticated, its connections count for its name, and no longer for
-//! its host. The limit for a name depends on the number of free connections, as in
-//! [`shares`](crate::shares): a single client gets three quarters of the port's
-//! connections. A client above its limit can still replace idle connections of a client
-//! that has more. So the first client has no advantage. A small reserve of connections is
-//! kept for new clients that still have to authenticate. An unauthenticated connection can
-//! replace an authenticated one only to fill this reserve.
+//! After a client has authenticated, its connections count towards the limit for its name, and no
+//! longer towards the limit for its host. The limit for a name depends on the number of free
+//! connections, as in [`shares`](crate::shares): a single client gets three quarters of the port's
+//! connections. A client above its limit can still replace idle connections of a client that has
+//! more connections. So the client that connected first has no advantage. A small reserve of
+//! connections is kept for new clients that still have to authenticate. An unauthenticated
+//! connection can replace an authenticated one only to fill this reserve.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -27,9 +27,10 @@ use tokio::time::Instant;
 
 use crate::shares::{Consumer, may_take};
 
-/// The connection limit of an authenticated client, as a multiple of the free connections.
-/// Each event stream needs a connection, and one client may use five eighths of the port's
-/// connections for event streams.
+/// An authenticated client can have at most this many times as many connections as remain free.
+/// With 3, a single client gets three quarters of the port's connections. This is enough for its
+/// event streams: each event stream needs a connection, and one client may use five eighths of the
+/// port's connections for event streams.
 const SHARE: usize = 3;
 
 /// The value of `waits_since` while the node processes a request of the connection.
@@ -74,14 +75,14 @@ struct Table {
 
 #[derive(Debug)]
 struct State {
-    /// When the connection began to wait for its client, in ms. [`WORKING`] while
-    /// it does not wait.
+    /// The time at which the connection began to wait for its client, in ms. The value is
+    /// [`WORKING`] while the node processes a request of this connection.
     waits_since: AtomicU64,
     evicted: Notify,
 }
 
-/// A connection that the port keeps. It is removed from the table when this value
-/// is dropped.
+/// A connection that the port has accepted. When this value is dropped, the connection is removed
+/// from the table.
 #[derive(Debug)]
 pub struct Admitted {
     admission: Admission,
@@ -143,8 +144,8 @@ impl Admission {
         })
     }
 
-    /// Closes the connection that has waited longest, because the system has no
-    /// file descriptor left. Returns `false` if no connection waits.
+    /// Closes the connection that has waited longest for its client. Call this when the system has
+    /// no file descriptor left. Returns `false` if all connections are busy.
     pub fn make_room(&self) -> bool {
         self.lock().evict(|_, _| true).is_some()
     }
@@ -155,7 +156,7 @@ impl Admission {
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
-        // Every change is complete before any code that could panic.
+        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
         self.0.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -165,9 +166,10 @@ impl Table {
         self.connections.get(consumer).map_or(0, BTreeMap::len)
     }
 
-    /// Closes one waiting connection. `may` gets a client and the number of its
-    /// connections, and returns whether this client can lose one. Selects the client with
-    /// the most connections, and then its connection that has waited longest.
+    /// Closes one connection that waits for its client. The callback `may` gets a client and its
+    /// connection count, and returns whether a connection of this client can be closed. Among these
+    /// clients, this function selects the client with the most connections. It closes that client's
+    /// longest-waiting connection.
     fn evict(&mut self, may: impl Fn(&Consumer, usize) -> bool) -> Option<()> {
         let waiting = |of_consumer: &BTreeMap<u64, Arc<State>>| {
             let all = of_consumer.iter();
@@ -226,9 +228,9 @@ impl Admitted {
         }
     }
 
-    /// Counts the connection for the name with which its client has authenticated. Returns
-    /// `false` if the client has reached its limit, and all connections that could be
-    /// replaced are busy.
+    /// Moves the connection to the limit of the client that has authenticated as `name`. Returns
+    /// `false` if this client has reached its limit, and all connections that could be replaced are
+    /// busy.
     pub fn belongs_to(&self, name: &Arc<str>) -> bool {
         let consumer = self.consumer.lock();
         let mut consumer = consumer.unwrap_or_else(PoisonError::into_inner);
@@ -245,7 +247,8 @@ impl Admitted {
         if !may_take(own, 1, free, SHARE) && table.evict(gives_way).is_none() {
             return false;
         }
-        // If this connection was already replaced, it will end soon.
+        // If a new connection has already replaced this one, this connection is no longer in the
+        // table. Do not add it again, because it will be closed soon.
         if table.remove(&consumer, self.number).is_some() {
             table.insert(named.clone(), self.number, self.state.clone());
         }
@@ -264,8 +267,8 @@ impl Drop for Admitted {
     fn drop(&mut self) {
         let consumer = self.consumer.get_mut();
         let consumer = consumer.unwrap_or_else(PoisonError::into_inner);
-        // The connection may already be removed, because another one has replaced
-        // it.
+        // The connection may already be missing from the table, because a new connection has
+        // replaced it. Then `remove` does nothing.
         self.admission.lock().remove(consumer, self.number);
     }
 }
@@ -314,8 +317,8 @@ mod tests {
             all.push(admission.admit(HERE).unwrap());
             later().await;
         }
-        // The node has served a request of the first two connections in the
-        // meantime.
+        // Simulate a request on each of the first two connections. After that, the third connection
+        // is the one that has waited longest.
         for one in &all[..2] {
             one.works();
             one.waits();
@@ -394,8 +397,8 @@ mod tests {
         assert_eq!(admission.count(), 8);
         assert!(!known.iter().any(is_evicted));
         assert_eq!(strangers.iter().filter(|one| is_evicted(one)).count(), 28);
-        // A new client can still authenticate. After that, a connection slot is reserved
-        // for the next new client.
+        // A new client can still authenticate. Then the reserve for unauthenticated clients is too
+        // small, so the next new connection replaces an authenticated one.
         let newcomer = strangers.last().unwrap();
         assert!(newcomer.belongs_to(&names[1]));
         let next = admission.admit(host(50)).unwrap();
@@ -414,7 +417,8 @@ mod tests {
             assert!(all[usize::from(last)].belongs_to(&name));
             later().await;
         }
-        // The last two connection slots are reserved for other clients.
+        // The last two connection slots are reserved for other clients. So a seventh connection of
+        // this client replaces its own oldest connection.
         all.push(admission.admit(host(7)).unwrap());
         assert!(all[6].belongs_to(&name));
         let gone: Vec<_> = all.iter().map(is_evicted).collect();

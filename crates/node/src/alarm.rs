@@ -21,7 +21,8 @@ use crate::{clock, udp};
 #[derive(Debug)]
 pub(crate) struct Alarm {
     timer: AsyncFd<Timer>,
-    /// The deadline of the kernel timer. `None` after [`Self::rings`] has returned.
+    /// The deadline to which the kernel timer is set. It is `None` after [`Self::rings`] has
+    /// returned.
     set_for: Option<Mono>,
 }
 
@@ -65,13 +66,14 @@ impl Alarm {
         }
     }
 
-    /// Waits until the deadline. It may also return early, at a deadline that was set
-    /// before. Safe to cancel.
+    /// Waits until the deadline. This function can also return early, at a deadline from an earlier
+    /// call of `set`. Safe to cancel.
     ///
     /// # Errors
     /// If the runtime stops.
     pub(crate) async fn rings(&mut self) -> io::Result<()> {
-        // The timer needs no read, because each new deadline resets it.
+        // There is no need to read from the timer's descriptor, because setting a new deadline
+        // resets the timer.
         self.timer.readable().await?.clear_ready();
         self.set_for = None;
         Ok(())

@@ -1,13 +1,13 @@
 //! Arrivals: wakes the driver once for many requests.
 //!
-//! The driver is the task that owns the core. Waking a task on another thread takes a
-//! system call, and often two thread switches. A thread that serves many connections
-//! usually has several tasks that are ready to run. So the first request does not wake the
-//! driver at once. The thread first runs all tasks that are ready now. It then looks for
-//! new events, and runs the tasks that have become ready. It repeats this as long as these
-//! tasks send further requests. After that, it wakes the driver, which handles all these
-//! requests together. Meanwhile another event may have woken the driver. In that case, the
-//! driver handles all waiting requests, and needs no further wake-up.
+//! The driver is the task that owns the core. Waking a task on another thread takes a system call,
+//! and often two thread switches. A thread that serves many connections usually has several tasks
+//! that are ready to run. So the first request does not wake the driver at once. The thread first
+//! runs all tasks that are ready now. Then the thread polls for new I/O events, and runs the tasks
+//! that have become ready. It repeats this step as long as these tasks send further requests. After
+//! that, the thread wakes the driver, which handles all these requests together. Meanwhile another
+//! event may have woken the driver. In that case, the driver handles all waiting requests, and
+//! needs no further wake-up.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -16,11 +16,11 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::coop::cooperative;
 use tokio::task::yield_now;
 
-/// After this many requests, the driver is woken at once. Then it works on them
-/// while further requests arrive.
+/// When this many requests wait, the driver is woken at once. So the driver can handle these
+/// requests while further requests arrive.
 const TOGETHER_MAX: usize = 32;
 
-/// Knows which requests have arrived, and when to wake the driver.
+/// Decides when to wake the driver after requests have arrived.
 #[derive(Debug)]
 pub(crate) struct Arrivals {
     /// The runtime of the driver. Tasks of this runtime can wake the driver without
@@ -51,7 +51,8 @@ impl Arrivals {
         self.arrived.notify_one();
     }
 
-    /// Called after the current task has sent a request on this channel.
+    /// Wakes the driver, at once or after the other ready tasks have run. Call this after the
+    /// current task has sent a request on the channel `requests`.
     pub(crate) fn note<T: Send + 'static>(self: &Arc<Self>, requests: &mpsc::Sender<T>) {
         let unhandled = waiting(requests);
         if unhandled == 0 {
@@ -75,9 +76,10 @@ impl Arrivals {
             requests: requests.clone(),
             id,
         };
-        // Ready tasks run in order, so this task starts after them. After `yield_now`, it
-        // continues after the tasks that new events have made ready. If the runtime shuts
-        // down, it drops the task, and that also wakes the driver.
+        // Tokio runs ready tasks in order, so the new task starts after the tasks that are ready
+        // now. After each `yield_now`, the new task continues after the tasks that new I/O events
+        // have made ready. If the runtime shuts down, it drops the new task and its `plan`.
+        // Dropping the plan also wakes the driver.
         runtime.spawn(async move {
             let mut known = 0;
             while let now = waiting(&plan.requests)
@@ -92,7 +94,7 @@ impl Arrivals {
     }
 
     fn planned(&self) -> MutexGuard<'_, Vec<Id>> {
-        // No code panics while it has the lock.
+        // Ignore poisoning, because no code can panic while it holds this lock.
         self.planned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,12 +1,12 @@
 //! Binding: checks whether a node can use an address.
 //!
-//! Some addresses can never work, so they are refused before any socket is opened.
-//! Wildcard, multicast and broadcast addresses do not identify a single host. A loopback
-//! address leads every other host to itself. A node with such an address would be in all
-//! member lists, and no node could reach it.
+//! Some addresses can never work, so they are refused before any socket is opened. Wildcard,
+//! multicast and broadcast addresses do not identify a single host. If another host sends a packet
+//! to a loopback address, the packet stays on that host. A node that advertised one of these
+//! addresses would be in all member lists, but no node could reach it.
 //!
-//! A node that can be reached from beyond loopback needs a cluster key. An option allows
-//! the node to run without a key.
+//! A node that can be reached at a non-loopback address needs a cluster key. An option allows the
+//! node to run without a key.
 
 use std::net::IpAddr;
 
@@ -90,7 +90,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// Checks these addresses as a machine in the network 10.0.0.0/24 does.
+    /// Checks these addresses as if this machine were in the network 10.0.0.0/24.
     fn checked(bind: &str, advertise: &str, beyond_loopback: bool) -> Result<(), StartError> {
         let for_all = |address| [ip("10.0.0.0"), ip("10.0.0.255")].contains(&address);
         check(ip(bind), ip(advertise), for_all, beyond_loopback)

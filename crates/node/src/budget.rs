@@ -6,9 +6,8 @@
 //! budget as data arrives or is produced. It returns the bytes after the answer was
 //! written. When the budget is used up, a request is refused, and a call waits.
 //!
-//! If only one account holds bytes, it may exceed the budget. So a node that does
-//! nothing else can serve the largest request of any route, and the budget need not
-//! know its size.
+//! If only one account holds bytes, it may exceed the budget. So a node that does nothing else can
+//! serve the largest request of any route, even if this request is larger than the budget.
 //!
 //! Clients can use only a part of the budget, and a single client cannot use all of this
 //! part: see [`shares`](crate::shares).
@@ -31,8 +30,8 @@ struct Shared {
     freed: Notify,
 }
 
-/// Counts the bytes of one request, call or message. They return to the budget when the
-/// last clone is dropped.
+/// Counts the bytes of one request, call or message. The bytes return to the budget when the last
+/// clone of the account is dropped.
 #[derive(Clone, Debug)]
 pub struct Account(Arc<Holding>);
 
@@ -88,10 +87,9 @@ impl Budget {
         }))
     }
 
-    /// An account for a client's request and its answer. Such accounts cannot use
-    /// the last quarter of the budget, which is reserved for calls between
-    /// managers. With a `consumer`, the account counts for the share of this
-    /// client.
+    /// Creates an account for a client's request and its answer. Such accounts cannot use the last
+    /// quarter of the budget, which is reserved for calls between managers. If `consumer` is set,
+    /// the bytes also count towards the limit of this client.
     pub fn request(&self, consumer: Option<Consumer>) -> Account {
         self.account(self.0.bytes_max / 4 * 3, consumer)
     }
@@ -150,8 +148,8 @@ impl Account {
         Ok(())
     }
 
-    /// Creates a new, empty account for the same client. It is for a message that the
-    /// client may still hold after the request has ended.
+    /// Creates a new, empty account for the same client. Use it for a message that can still be in
+    /// memory after the request has ended.
     pub fn another(&self) -> Self {
         let Holding {
             budget,
@@ -167,7 +165,7 @@ impl Account {
         }))
     }
 
-    /// The client that this account belongs to. `None` if it belongs to no client.
+    /// The client that this account belongs to. Returns `None` if it belongs to no client.
     pub fn consumer(&self) -> Option<&Consumer> {
         self.0.consumer.as_ref()
     }
@@ -184,8 +182,8 @@ impl Account {
         while self.take(bytes).is_err() {
             freed.notified().await;
         }
-        // Dropping an account wakes only one waiting task. There may be enough bytes for
-        // the next task, too. So wake it.
+        // Dropping an account wakes only one waiting task. But the freed bytes may be enough for a
+        // second task as well, so wake the next waiting task.
         freed.notify_one();
     }
 }
@@ -200,7 +198,8 @@ impl Drop for Holding {
     }
 }
 
-/// Locks the budget. The numbers are correct even if another task has panicked.
+/// Locks the budget. A poisoned lock is safe to use: the byte counts are correct even if another
+/// task has panicked.
 fn lock(held: &Mutex<Shares>) -> MutexGuard<'_, Shares> {
     held.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -276,7 +275,8 @@ mod tests {
         let of = |name: &str| budget.request(Some(Consumer::Named(name.into())));
         let greedy = [(); 3].map(|()| of("ann"));
         for account in greedy.iter().cycle().take(30) {
-            // The budget refuses some of these bytes.
+            // Ignore errors. The loop asks for more bytes than one client can have, so some calls
+            // fail.
             let _ = account.take(10);
         }
         let full = greedy[1].take(20).unwrap_err();

@@ -1,10 +1,10 @@
 //! Buffer: a byte buffer for a request or an answer. When a large buffer is dropped, its
 //! memory returns to the operating system at once.
 //!
-//! An allocator keeps freed memory until the same thread allocates again. An idle node
-//! rarely allocates. So after many large requests at once, a node kept ten times its usual
-//! memory. Therefore, large data has a memory mapping of its own. The mapping is larger
-//! than almost all messages, so data can grow without being copied. That costs nothing,
+//! An allocator keeps freed memory until the same thread allocates again. An idle node rarely
+//! allocates. So after many large requests at once, a node kept ten times its usual memory.
+//! Therefore, large data has a memory mapping of its own. The mapping is larger than almost all
+//! messages, so data can grow without being copied. The unused part of a mapping costs nothing,
 //! because only written pages take memory.
 
 use std::io;
@@ -12,7 +12,7 @@ use std::ops::Deref;
 
 use memmap2::{Advice, MmapMut, MmapOptions};
 
-/// Data up to this size uses the allocator, which is faster.
+/// Data up to this size is stored on the heap, because the allocator is faster than a mapping.
 const HEAP_BYTES_MAX: usize = 64 << 10;
 
 /// The length of the first mapping. Each further mapping is twice as long.
@@ -37,7 +37,8 @@ impl Buffer {
     /// Appends bytes.
     #[inline]
     pub fn push(&mut self, bytes: &[u8]) {
-        // JSON is written in parts of a few bytes, which almost always fit.
+        // This is the fast path. JSON is written in parts of a few bytes, which almost always fit
+        // into the current heap allocation.
         if self.heap.len() + bytes.len() <= self.heap.capacity().min(HEAP_BYTES_MAX) {
             self.heap.extend_from_slice(bytes);
         } else {
@@ -87,8 +88,8 @@ impl Mapping {
         let mut options = MmapOptions::new();
         let options = options.len(length.max(MAPPING_BYTES)).no_reserve_swap();
         let memory = options.map_anon().ok()?;
-        // With huge pages, the first byte would take 2 MiB. An error does no harm:
-        // then the system has no huge pages, or cannot switch them off.
+        // Switch huge pages off, because with them the first written byte would take 2 MiB. Ignore
+        // errors: an error means that the system has no huge pages, or cannot switch them off.
         let _ = memory.advise(Advice::NoHugePage);
         let mut mapping = Self { memory, length: 0 };
         mapping.push(bytes);

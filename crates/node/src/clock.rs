@@ -1,11 +1,11 @@
 //! Clock: the only place where the node reads the time and random bytes of the
 //! system.
 //!
-//! The core gets both as arguments. Its timers use `CLOCK_BOOTTIME`, which continues while
-//! the machine sleeps. So the core notices that the machine has slept. The timers of tokio
-//! use `CLOCK_MONOTONIC`, which stops while the machine sleeps. So after a sleep, such a
-//! timer may fire too late, but never too early. The [alarm](crate::alarm) of the core uses
-//! the core's clock.
+//! The core gets the time and the random bytes as arguments. The core's timers use
+//! `CLOCK_BOOTTIME`, which continues while the machine sleeps. So the core notices that the machine
+//! has slept. The timers of tokio use `CLOCK_MONOTONIC`, which stops while the machine sleeps. So
+//! after a sleep, such a timer may fire too late, but never too early. The [alarm](crate::alarm) of
+//! the core uses the core's clock.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,7 +13,7 @@ use dui_core::{Mono, Now};
 use nix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
-/// Reads both clocks, in the form that the core needs.
+/// Reads the monotonic clock and the wall clock, and returns both times for the core.
 pub(crate) fn now() -> Now {
     Now {
         mono: mono(),
@@ -28,7 +28,8 @@ pub(crate) fn mono() -> Mono {
         .expect("CLOCK_BOOTTIME exists since Linux 2.6.39")
 }
 
-/// Milliseconds since the Unix epoch. 0 if the clock is set to an earlier time.
+/// Returns the milliseconds since the Unix epoch, or 0 if the clock is set to a time before the
+/// epoch.
 pub(crate) fn wall_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)

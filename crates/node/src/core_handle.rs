@@ -1,8 +1,8 @@
 //! Core handle: how other tasks of a node use its core.
 //!
-//! The driver is the task that owns the core. Other tasks send it closures, which it runs
-//! on the core. So the driver need not know each kind of query. Only operations that take
-//! time have their own variant of `Request`.
+//! The driver is the task that owns the core. Other tasks send closures to the driver, and the
+//! driver runs them on the core. So the driver need not know each kind of query. Only operations
+//! that take time have their own variant of `Request`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -57,13 +57,14 @@ pub(crate) enum Request {
     Ask(Question),
     /// Write entries, and answer after they are written.
     Write(WriteRequest),
-    /// Remove a member permanently, and answer when that is durable.
+    /// Remove a member permanently, and answer when the removal is durable.
     Forget {
         id: NodeId,
         force: bool,
         reply: oneshot::Sender<Result<Option<Member>, HandleError>>,
     },
-    /// Decide which shared entries stay, and answer when that is durable.
+    /// Decide which shared entries are kept after a long partition, and answer when this decision
+    /// is durable.
     RecoverShared {
         choice: SharedChoice,
         reply: oneshot::Sender<Result<usize, HandleError>>,
@@ -139,7 +140,8 @@ impl Requests {
         self.received.try_recv().ok()
     }
 
-    /// Makes [`Self::arrived`] resolve at once, because some requests are left.
+    /// Makes [`Self::arrived`] resolve at once. The driver calls this when it has left some
+    /// requests for its next batch.
     pub(crate) fn look_again(&self) {
         self.arrivals.wake();
     }

@@ -1,16 +1,16 @@
 //! Descriptors: limits the open files and connections of a process, and divides
 //! them among the ports.
 //!
-//! A quarter is reserved for the node itself: for its data directory, its sockets,
-//! and the connections that it opens. So clients, health checks and other nodes
-//! cannot prevent the node from using its disk.
+//! A quarter of the file descriptors is reserved for the node itself: for its data directory, its
+//! sockets, and the connections that it opens. So clients, health checks and other nodes cannot
+//! prevent the node from using its disk.
 
 use std::io;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// The highest number of descriptors that are reserved for the node itself. It
-/// needs fewer.
+/// The highest number of descriptors that are reserved for the node itself. The node needs fewer
+/// than this.
 const OWN_MAX: usize = 1_024;
 const PEERS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 256;

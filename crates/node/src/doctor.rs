@@ -1,10 +1,10 @@
 //! Doctor: finds out why nodes do not find one another.
 //!
-//! The core examines the connections and explains the results. This module adds what only
-//! the shell can see: ports, interfaces and names. The examination needs a node. If no node
-//! runs on this host, this module starts an *examiner*: a node that joins nothing. If a
-//! peer differs only in its cluster name, a second examiner repeats the examination with
-//! that name. If no peer is known, this module searches the network.
+//! The core examines the connections and explains the results. This module adds what only the shell
+//! can see: ports, interfaces and names. The examination needs a node. If no node runs on this
+//! host, this module starts an *examiner*: a node that joins nothing. If a peer differs only in its
+//! cluster name, a second examiner repeats the examination with the peer's cluster name. If no peer
+//! is known, this module searches the network.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
@@ -42,10 +42,11 @@ const LISTEN: Duration = Duration::from_millis(1_200);
 const NAMES: Duration = Duration::from_millis(4_500);
 /// How long to wait for a host to accept a connection at the peer port.
 const KNOCK: Duration = Duration::from_millis(400);
-/// The shortest prefix of a network that is searched. Such a network has at most
+/// The shortest prefix length of a network that is searched for peers. Such a network has at most
 /// 254 hosts.
 const PREFIX_MIN: u32 = 24;
-/// How many clusters with other names are examined again.
+/// Peers can have other cluster names. The examination is repeated for at most this many of these
+/// names.
 const CLUSTERS_MAX: usize = 4;
 
 impl Handle {
@@ -76,8 +77,8 @@ pub async fn examine_here(options: Options, tcp: &[(&'static str, Port)]) -> Dia
     let mut local = Local::default();
     let mut options = options;
     let mut located = options.locate().await;
-    // The data directory cannot be read. It is needed only for the earlier peers,
-    // which help to find the address.
+    // The data directory cannot be read, so try again without it. The directory is needed only for
+    // the addresses of earlier peers, which help to select the node's own address.
     if let Err(StartError::Storage(_)) = located {
         options.data_dir = None;
         located = options.locate().await;
@@ -86,8 +87,8 @@ pub async fn examine_here(options: Options, tcp: &[(&'static str, Port)]) -> Dia
         Ok(location) => location,
         Err(error) => return not_at_all(local, error.to_string()),
     };
-    // Keep all ports open until each was tried. So two ports with the same number
-    // are noticed.
+    // Keep every port open until all ports have been tested. This detects two settings that use the
+    // same port number.
     let mut held = Vec::new();
     let bind = location.bind();
     let home = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -104,7 +105,8 @@ pub async fn examine_here(options: Options, tcp: &[(&'static str, Port)]) -> Dia
         }
     }
     options.data_dir = None;
-    // These addresses were already looked up, so skip the lookup.
+    // Give the examiner the addresses that `locate` has found, so that it does not look them up
+    // again.
     options.bind = location.bind().into();
     options.advertise = Some(Place::Address(location.advertise()));
     let usual_port = options.peer_port.number;
@@ -189,8 +191,8 @@ async fn listen(handle: &Handle) -> Result<(), HandleError> {
             sleep(LOOK).await;
         }
     };
-    // After the timeout, some lookups may still run. The states of the providers
-    // show that.
+    // Ignore the timeout. If some lookups are still running after it, the states of their providers
+    // show this.
     let _ = timeout(NAMES, tried).await;
     Ok(())
 }
@@ -231,7 +233,8 @@ async fn look_closely(
         options.cluster = cluster;
         options.keys = handle.security.keys();
         options.peer_port = any_port();
-        // The examiner must not join these peers, so it only sends beacons.
+        // Keep only the providers that send beacons, because the second examiner must not join
+        // these peers.
         options
             .discovery
             .retain(|provider| matches!(provider, Provider::Multicast | Provider::Broadcast));
@@ -279,8 +282,8 @@ fn other_clusters(seen: &Examination) -> Vec<(String, Vec<SocketAddr>)> {
     clusters.into_iter().take(CLUSTERS_MAX).collect()
 }
 
-/// Replaces the results for these peers, but keeps the reasons why they refused
-/// this node.
+/// Replaces the results in `peers` with those of the second examiner in `closer`. Keeps the reasons
+/// why these peers refused this node.
 fn merge(peers: &mut [PeerSeen], closer: Vec<PeerSeen>) {
     for seen in closer {
         if let Some(peer) = peers.iter_mut().find(|peer| peer.address == seen.address) {
@@ -289,8 +292,8 @@ fn merge(peers: &mut [PeerSeen], closer: Vec<PeerSeen>) {
                 state: peer.state,
                 expected: peer.expected,
                 refusal: peer.refusal.take(),
-                // The examiner and this node use different ports, so this result would be
-                // wrong.
+                // Discard the address at which the peer saw the examiner. The examiner uses another
+                // port than this node, so that address would be wrong.
                 seen: None,
                 ..seen
             };
@@ -358,8 +361,8 @@ async fn look_all_up(places: &[PeerPlace], here: HostIp, local: &mut Local) -> V
     found
 }
 
-/// Finds hosts of this network that accept connections at the peer port. Used only
-/// if no peer is known. Then there is no other sign of peers.
+/// Scans the local network for hosts that accept connections at the peer port. This is used only if
+/// no peer is known, because then there is no other way to find peers.
 async fn knock(own: IpAddr, port: u16) -> Vec<SocketAddr> {
     let network = Interface::of(own.into())
         .ok()

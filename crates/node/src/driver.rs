@@ -1,10 +1,10 @@
 //! Driver: the main task of a node. It waits for the next event and handles it.
 //!
-//! The driver owns the core and receives all of its inputs, so no locks are needed.
-//! It does not wake up regularly, so an idle node uses no CPU time. If many inputs
-//! of one kind arrive at once, the driver handles them in batches. The size of a
-//! batch is limited, so that other inputs do not wait long. If more packets wait
-//! than fit into a batch, the driver handles one other input before the next batch.
+//! The driver owns the core and receives all of its inputs, so no locks are needed. The driver does
+//! not wake up regularly, so an idle node uses no CPU time. If many inputs of one kind arrive at
+//! once, the driver handles them in batches. The size of a batch is limited, so that other inputs
+//! do not wait long. If more packets wait than fit into a batch, the driver handles one other input
+//! before the next batch.
 
 use std::future::pending;
 use std::io;
@@ -42,8 +42,8 @@ pub(crate) struct Driver {
     pub(crate) alarm: Alarm,
     pub(crate) stream_events: mpsc::Receiver<StreamEvent>,
     pub(crate) requests: Requests,
-    /// Reports changes of the network. `None` on loopback, where the network does
-    /// not change.
+    /// Reports changes of the network. The value is `None` on loopback, where the network does not
+    /// change.
     pub(crate) follower: Option<Follower>,
     /// Resolves when the node must stop, or when its owner was dropped.
     pub(crate) stop: oneshot::Receiver<()>,
@@ -87,13 +87,14 @@ impl Driver {
         } = *self;
         let mut buffer = udp::receive_buffer();
         let mut moving = Moving::default();
-        // Whether more packets wait than fitted into the last batch.
+        // Whether the last batch of packets was full, so that more packets may be waiting.
         let mut flooded = false;
 
         shell.carry_out().await;
         while shell.fatal.is_none() {
-            // During a pause, timers are delayed until the pause ends. The answers that
-            // they wait for may already be in the socket.
+            // During a pause, the driver does not read the socket. So it also delays the core's
+            // timers until the pause ends: a timer might wait for an answer that is already in the
+            // socket.
             if !home.udp.is_due() {
                 let next = home.udp.pause_end().or(shell.next_timer());
                 alarm.set(next.unwrap_or(Mono::MAX));
@@ -138,7 +139,7 @@ impl Driver {
                         home.udp.drained(shell.pause());
                     }
                 }
-                // The runtime stops, and closes the sockets.
+                // Stop the driver. An error of the socket means that the runtime is shutting down.
                 Wake::Packets(Err(_)) | Wake::Stop => break,
                 Wake::Found(find) => take_finds(&mut shell, find, &mut buffer).await,
                 Wake::Accepted((socket, from)) => {
@@ -169,8 +170,8 @@ impl Driver {
             if !runs_timers {
                 continue;
             }
-            // Handle packets that have arrived, because they may make the timer
-            // unnecessary.
+            // Before a due timer is handled, first handle the beacons and addresses that discovery
+            // has found. They may make the timer unnecessary.
             if shell.next_timer().is_some_and(|at| at <= clock::mono())
                 && let Some(find) = shell.discovery.try_next(&mut buffer)
             {
@@ -182,7 +183,7 @@ impl Driver {
     }
 }
 
-/// The result of a future; `None` if the future is not ready now.
+/// Polls a future once. Returns its result, or `None` if the future is not ready.
 async fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;
@@ -214,8 +215,8 @@ async fn take_outcomes(shell: &mut Shell, first: Outcome) {
     }
 }
 
-/// Handles the waiting requests in their order, up to the limit. Consecutive writes are
-/// combined.
+/// Handles the waiting requests in their order, up to the limit of a batch. Consecutive writes are
+/// passed to the core together.
 async fn take_requests(shell: &mut Shell, requests: &mut Requests) {
     let mut writes = Vec::new();
     let mut entries = 0;

@@ -48,7 +48,7 @@ pub enum StartError {
     /// The tags are not allowed.
     #[error("{0}: mend them, or leave them out")]
     Tags(TagError),
-    /// No rule decides which address the node uses.
+    /// None of the rules could select an address for the node.
     #[error(
         "bound to {bind}, this node does not know which address to use: {why}; name one with \
          --bind, or with --advertise where others reach it at another"

@@ -28,9 +28,8 @@ use crate::timings::Timings;
 /// The state of a node, for health checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Whether the node can be used. A ready node is not leaving, and has found a
-    /// peer or has searched for long enough. A manager with `--expect` also knows a
-    /// leader.
+    /// Whether the node can be used. A ready node is not leaving, and has found a peer or has
+    /// searched for long enough. A manager with `--expect` is ready only if it also knows a leader.
     pub ready: bool,
     /// Whether the node is leaving or has left.
     pub leaving: bool,
@@ -41,8 +40,8 @@ pub struct Status {
 pub struct SharedEntry {
     /// The entry.
     pub entry: Entry,
-    /// When the entry was read, in ms of the hybrid clock. This clock decides when
-    /// the entry expires.
+    /// The time at which the entry was read, in ms of the hybrid clock. The expiry time of the
+    /// entry refers to the same clock.
     pub at_ms: u64,
 }
 
@@ -79,13 +78,13 @@ pub struct Handle {
     /// Lets only one examination run at a time.
     pub(crate) examining: Arc<Mutex<()>>,
     pub(crate) managers: Arc<ManagersState>,
-    /// Calls managers. `None` if the node is only an examiner.
+    /// Calls managers. The value is `None` if the node is only an examiner.
     pub(crate) rpc: Option<RpcClient>,
     pub(crate) tunnels: Arc<Tunnels>,
     pub(crate) desk: Arc<Desk>,
     pub(crate) security: Arc<Security>,
     pub(crate) budget: Budget,
-    /// How long syncs of shared entries take. `None` without a data directory.
+    /// How long syncs of shared entries take. The value is `None` without a data directory.
     pub(crate) shared_syncs: Option<Timings>,
     pub(crate) leave_timeout: Duration,
 }
@@ -123,7 +122,8 @@ impl Handle {
         self.core.ask(move |peer, _| peer.why(id)).await
     }
 
-    /// What each provider has found, and the lost peers.
+    /// Returns the results of each provider, and the known peer addresses at which no
+    /// live member is now.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -178,8 +178,7 @@ impl Handle {
         self.rpc.as_ref().map_or(0, RpcClient::made)
     }
 
-    /// How long it took to make shared entries durable. `None` without a data
-    /// directory.
+    /// How long it took to make shared entries durable. Returns `None` without a data directory.
     pub fn shared_syncs(&self) -> Option<Histogram> {
         self.shared_syncs.as_ref().map(Timings::read)
     }
@@ -321,9 +320,9 @@ impl Handle {
         outcome.await.map_err(|_| HandleError::Stopped)
     }
 
-    /// Subscribes to all events from now on. If `after` is set, starts with the event after
-    /// this sequence number. If some of them are no longer kept (the node keeps the last
-    /// 16,384), `Reset` comes first.
+    /// Subscribes to all events from now on. If `after` is set, the stream starts with the event
+    /// after this sequence number. The node keeps only the last 16,384 events. If some of the
+    /// requested events are no longer kept, the stream starts with `Reset`.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].

@@ -1,11 +1,11 @@
 //! History: stores the events since the node started, so that readers can begin late or
 //! resume after an interruption.
 //!
-//! All readers share one buffer, which is limited both in events and in bytes. A reader
-//! stores only the number of its last event. It may ask for events that are no longer kept,
-//! or that never existed. Then the node tells it to read the current state again, and the
-//! reader continues from there. A reader that needs only some kinds of events is not woken
-//! for the others.
+//! All readers share one buffer, which is limited both in events and in bytes. A reader stores only
+//! the sequence number of the last event that it has read. A reader may ask for events that are no
+//! longer kept, or that never existed. Then the reader gets a `Reset` event: it must read the
+//! current state again, and then continues with the newer events. If a reader needs only some kinds
+//! of events, other events do not wake it.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{pending, poll_fn};
@@ -21,12 +21,12 @@ use futures_core::Stream;
 
 use crate::clock;
 
-/// An event with its number. Clients of Server-Sent Events use this number to resume after
+/// An event with its sequence number. Clients of Server-Sent Events use this number to resume after
 /// an interruption.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sequenced {
-    /// The number of the event. After each start of the node, the numbers begin at 1 and
-    /// have no gaps. A [`NodeEvent::Reset`] has the number of the newest event that the
+    /// The sequence number of the event. After each start of the node, the numbers begin at 1 and
+    /// have no gaps. A [`NodeEvent::Reset`] has the sequence number of the newest event that the
     /// current state includes.
     pub sequence: u64,
     /// When the event happened, by this node's wall clock, in ms since the Unix
@@ -51,8 +51,8 @@ pub enum NodeEvent {
     Reset,
 }
 
-/// How many events are kept. A busy writer causes that many in a few seconds. Readers need
-/// them to continue after a broken connection.
+/// How many events are kept. A busy writer causes this many events in a few seconds. Readers need
+/// the kept events to continue after a broken connection.
 const EVENTS_MAX: usize = 16_384;
 
 /// How many bytes of user events and entries are kept. A user event has up to 8
@@ -71,7 +71,7 @@ pub(crate) struct History {
 #[derive(Debug, Default)]
 struct Ring {
     events: VecDeque<Sequenced>,
-    /// The number of the newest event; 0 if there is none.
+    /// The sequence number of the newest event, or 0 if there is no event yet.
     newest: u64,
     payload_bytes: usize,
     /// Whether there will be no more events.
@@ -105,7 +105,7 @@ impl History {
         self.close();
     }
 
-    /// Ends each stream after its remaining events.
+    /// Closes the history. Each stream ends after its reader has read the remaining events.
     pub(crate) fn close(&self) {
         let mut ring = self.lock();
         ring.closed = true;
@@ -114,7 +114,7 @@ impl History {
         }
     }
 
-    /// The number of the newest event; 0 if there is none.
+    /// Returns the sequence number of the newest event, or 0 if there is no event yet.
     pub(crate) fn newest(&self) -> u64 {
         self.lock().newest
     }
@@ -162,14 +162,14 @@ impl History {
     }
 
     fn lock(&self) -> MutexGuard<'_, Ring> {
-        // Every change is complete before any code that could panic.
+        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
         self.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Ring {
-    /// Wakes the waiting readers that need the newest event. For the others, the
-    /// event counts as read.
+    /// Wakes the waiting readers that need `event`, which is the newest event. All other waiting
+    /// readers skip this event: their position is advanced without a wake-up.
     fn tell(&mut self, event: &NodeEvent) {
         let newest = self.newest;
         self.waiting.retain(|_, waiting| {
@@ -218,13 +218,13 @@ pub struct EventStream {
     history: Arc<History>,
     reader: u64,
     wants: Wants,
-    /// The number of the last event that was read. It changes only while the
-    /// history is locked.
+    /// The sequence number of the last event that was read. It changes only while the history is
+    /// locked.
     position: Arc<AtomicU64>,
 }
 
 impl EventStream {
-    /// The number of the last event that was read. The next event has a higher
+    /// Returns the sequence number of the last event that was read. The next event has a higher
     /// number.
     pub fn position(&self) -> u64 {
         self.position.load(Relaxed)

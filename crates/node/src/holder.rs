@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 /// The process that uses a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holder {
-    /// This process uses the port twice.
+    /// This process itself already uses the port for another socket.
     Ourselves,
     /// Another process, such as `python3 (pid 42)`.
     Process(String),
@@ -42,7 +42,8 @@ impl Holder {
         }
     }
 
-    /// What to do, as the end of a sentence that begins with "port 7777 is taken".
+    /// Returns the holder and a remedy, as the end of a sentence that begins with "port 7777 is
+    /// taken".
     pub(crate) fn remedy(&self, port: u16) -> String {
         match self {
             Self::Ourselves => {

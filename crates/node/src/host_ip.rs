@@ -14,7 +14,7 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 #[derive(Clone, Copy, Debug)]
 pub struct HostIp {
     ip: IpAddr,
-    /// The index of the interface. 0 if it is unknown and not needed.
+    /// The index of the interface. It is 0 if the index is unknown and not needed.
     interface: u32,
 }
 
@@ -37,7 +37,8 @@ impl HostIp {
         self.toward(SocketAddr::new(self.ip, port))
     }
 
-    /// The address that a socket of this machine needs to reach a peer.
+    /// Returns the address of `peer` in the form that a local socket needs: a link-local address
+    /// gets the index of our interface.
     pub(crate) fn toward(self, peer: SocketAddr) -> SocketAddr {
         match peer {
             SocketAddr::V6(to) if to.ip().is_unicast_link_local() => {
@@ -48,8 +49,8 @@ impl HostIp {
     }
 }
 
-/// The sender of a packet or a connection, without the index of the interface. Member lists
-/// have such addresses.
+/// Removes the interface index from the sender address of a packet or a connection. Member lists
+/// store addresses without this index.
 pub(crate) fn without_zone(from: SocketAddr) -> SocketAddr {
     SocketAddr::new(from.ip(), from.port())
 }

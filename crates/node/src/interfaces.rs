@@ -25,7 +25,7 @@ const GROUPS: u32 = 0x1 | 0x10 | 0x100;
 pub(crate) struct Interface {
     /// The kernel's index for the interface.
     pub(crate) index: u32,
-    /// The broadcast address of the interface's IPv4 network. `None` on loopback.
+    /// The broadcast address of the interface's IPv4 network. The value is `None` on loopback.
     pub(crate) broadcast: Option<Ipv4Addr>,
     /// The length of the network's prefix in bits.
     prefix: Option<u32>,
@@ -121,12 +121,13 @@ impl Watch {
         })
     }
 
-    /// Resolves when an interface or an address has changed since the last call. It
-    /// does not say which one. Safe to cancel.
+    /// Resolves when an interface or an address has changed since the last call. The result does
+    /// not say what has changed. Safe to cancel.
     pub(crate) async fn changed(&self) {
         loop {
             let Ok(mut ready) = self.netlink.readable().await else {
-                // The runtime is stopping.
+                // This error means that the runtime is shutting down, so there will be no more
+                // notifications.
                 return std::future::pending().await;
             };
             let mut any = false;

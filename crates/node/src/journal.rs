@@ -1,8 +1,8 @@
 //! Journal: writes the events of the core to the log, with the fields that tools
 //! rely on.
 //!
-//! The log has fields and no sentences. A program that shows the events to people
-//! makes sentences from the fields.
+//! Each log line consists of structured fields, and has no message text. A program that shows the
+//! events to people makes sentences from the fields.
 
 use dui_core::{Event, Member, UNREACHABLE_REMEDY, Version};
 
@@ -71,7 +71,7 @@ pub(crate) fn tell(event: &Event) {
             target: "dui", event = "address_mismatch", %advertised, %seen,
             remedy = "pass --advertise with the address that peers see",
         ),
-        // The managers' task logs a new leader.
+        // Use the debug level here, because the managers' task already logs each new leader.
         Event::LeaderNews(news) => tracing::debug!(
             target: "dui", event = "leader_news", leader = %news.leader, term = news.term,
             revision = news.revision, view = news.view, voters = news.voters.len(),

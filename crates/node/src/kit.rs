@@ -29,7 +29,8 @@ impl Kit {
         }
     }
 
-    /// Whether the examiner may search for unknown peers.
+    /// Whether the examiner may search the network for unknown peers. This is allowed if multicast
+    /// or broadcast is among the providers.
     pub(crate) fn looks_around(&self) -> bool {
         let link =
             |provider: &Provider| matches!(provider, Provider::Multicast | Provider::Broadcast);

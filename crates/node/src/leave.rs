@@ -30,8 +30,8 @@ pub(crate) enum Leave {
 }
 
 impl Leave {
-    /// Adds a caller. Returns `true` for the first one: then the node must begin to
-    /// leave.
+    /// Registers a caller that waits for the result. Returns `true` for the first caller. Then the
+    /// node must begin to leave.
     pub(crate) fn ask(&mut self, reply: oneshot::Sender<LeaveOutcome>, give_up_at: Mono) -> bool {
         match self {
             Leave::No => {
@@ -47,14 +47,14 @@ impl Leave {
                 false
             }
             Leave::Done(outcome) => {
-                // The caller may have stopped waiting.
+                // Ignore a send error. It only means that the caller has stopped waiting.
                 let _ = reply.send(*outcome);
                 false
             }
         }
     }
 
-    /// Sends this result to all waiting callers. Only the first result counts.
+    /// Stores this result, and sends it to all waiting callers. Later calls do nothing.
     pub(crate) fn finish(&mut self, outcome: LeaveOutcome) {
         if matches!(self, Leave::Done(_)) {
             return;
@@ -66,7 +66,7 @@ impl Leave {
         }
     }
 
-    /// When the node stops waiting for its peers. `None` if it does not wait.
+    /// When the node stops waiting for its peers. Returns `None` if it does not wait.
     pub(crate) fn give_up_at(&self) -> Option<Mono> {
         match self {
             Leave::Going { give_up_at, .. } => Some(*give_up_at),

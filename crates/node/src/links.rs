@@ -66,7 +66,8 @@ pub(crate) fn empty_bridges(links: &[Link]) -> BTreeSet<u32> {
     indices.filter(|index| !masters.contains(index)).collect()
 }
 
-/// The size of the buffer. The kernel never sends larger parts.
+/// The size of the receive buffer. The kernel sends its answer in parts that are never larger than
+/// this.
 const BUFFER_BYTES: usize = 1 << 16;
 
 // Constants from `linux/netlink.h`, `linux/rtnetlink.h` and `linux/if_link.h`.
@@ -104,7 +105,8 @@ fn read_answer(mut bytes: &[u8], links: &mut Vec<Link>) -> bool {
         else {
             return false;
         };
-        // Any other message ends the answer, or reports an error.
+        // A message of any other type marks the end of the answer, or reports an error. So stop
+        // reading.
         if u16_at(bytes, 4) != Some(NEW_LINK) {
             return false;
         }
@@ -200,8 +202,8 @@ mod tests {
         for length in 0..message.len() {
             assert!(!read_answer(&message[..length], &mut links), "{length}");
         }
-        // One attribute claims to be longer than the message, and one has no
-        // length.
+        // Test an attribute whose length is larger than the message, and an attribute with the
+        // length 0.
         for claimed in [200_u16, 0] {
             let mut message = message.clone();
             message.extend(claimed.to_ne_bytes());

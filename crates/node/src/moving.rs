@@ -36,7 +36,7 @@ pub(crate) struct Home {
     pub(crate) udp: Readiness,
     pub(crate) listener: Listener,
     location: Location,
-    /// The address to which the sockets are bound, for other parts of the program.
+    /// Publishes the bound address of the sockets to other parts of the program.
     bound: watch::Sender<SocketAddr>,
 }
 
@@ -75,7 +75,7 @@ impl Home {
     ) -> Result<(), StartError> {
         let from = self.advertised();
         if to.bind() != self.location.bind() {
-            // Other nodes know the port number, so it must not change.
+            // Use the same port number at the new address, because other nodes know this number.
             let port = Port {
                 number: from.port(),
                 asked: true,
@@ -154,7 +154,7 @@ impl Moving {
         }
     }
 
-    /// Moves the node if that is due. Returns whether it has moved.
+    /// Moves the node to its new address, if a move is due. Returns whether the node has moved.
     pub(crate) async fn go(
         &mut self,
         home: &mut Home,
@@ -166,7 +166,8 @@ impl Moving {
             return false;
         };
         if open.to.is(&home.location) {
-            // The node has its old address again, so it need not move.
+            // The target is the address that the node already uses: the network has changed back.
+            // So no move is needed.
             return false;
         }
         let Err(error) = home.move_to(&open.to, shell, buffer).await else {

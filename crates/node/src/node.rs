@@ -201,7 +201,7 @@ impl Node {
         );
         shell.know(&state.known);
         let driver = Box::new(Driver {
-            // On loopback, the address never changes.
+            // On loopback, the address never changes, so the node needs no `Follower`.
             follower: (!interface.ip().is_loopback())
                 .then(|| Follower::start(rules, location, watch_network(), shell.known())),
             shell,
@@ -283,17 +283,17 @@ impl Node {
         without_zone(*self.bound.borrow())
     }
 
-    /// The same as [`Node::peer_address`]. The receiver is notified after each
-    /// change. The address can change if the node is bound to an interface, or by
-    /// [`Place::Auto`](crate::Place::Auto). Then other sockets of the program may
-    /// have to move as well.
+    /// Returns a receiver with the same address as [`Node::peer_address`]. The receiver is notified
+    /// after each change. The address can change if the node is bound to an interface, or with
+    /// [`Place::Auto`](crate::Place::Auto). After a change, the program may have to bind its own
+    /// sockets to the new address as well.
     pub fn bound(&self) -> watch::Receiver<SocketAddr> {
         self.bound.clone()
     }
 
-    /// Resolves when the driver has stopped by itself. `Some`: the core has
-    /// reported an error after which the node cannot continue (exit code 78). Safe
-    /// to cancel. Further calls return the same result.
+    /// Waits until the driver has stopped by itself. Returns `Some` if the core has reported an
+    /// error after which the node cannot continue (exit code 78). Safe to cancel. Further calls
+    /// return the same result.
     pub async fn stopped(&mut self) -> Option<Fatal> {
         if self.outcome.is_none() {
             let joined = (&mut self.driver).await;
@@ -382,8 +382,8 @@ fn remember(
     Ok((state, store, written))
 }
 
-/// Writes the state. If the disk is full, the cause may be a large temporary file that a
-/// killed process left behind. So this function then removes such files, and tries again.
+/// Writes the state. If the disk is full, the cause may be a large temporary file that a killed
+/// process left behind. In that case, this function removes such files and tries again.
 fn save(store: &Store, state: &State, written: &Written) -> Result<(), StorageError> {
     let saved = store.save_at_start(state);
     let Err(StorageError::Full { .. }) = saved else {
@@ -404,8 +404,8 @@ fn fresh_id() -> Result<NodeId, StartError> {
     Ok(NodeId(clock::fresh_u128().map_err(StartError::Entropy)?))
 }
 
-/// Reads what this manager has promised. If a part of the directory is missing or belongs
-/// to another node, the promises are unknown. Then the node gets a new id.
+/// Reads what this manager has promised in the bootstrap. If a part of the directory is missing or
+/// belongs to another node, the promises are unknown. Then the node gets a new id.
 fn promises(store: &Store, state: &mut State) -> Result<Written, StartError> {
     let dir = store.dir();
     let failed = |source| StorageError::of(dir, source);
@@ -431,8 +431,8 @@ fn promises(store: &Store, state: &mut State) -> Result<Written, StartError> {
     }
     record_file::put_aside(dir, clock::wall_ms()).map_err(failed)?;
     let written = Written::default();
-    // Write this file before the state. The state will say that the file must
-    // exist.
+    // Write the record file before the caller saves the state. The saved state has `founding` set,
+    // which means that the record file must exist.
     record_file::write(store, state.id, &written).map_err(failed)?;
     state.founding = true;
     Ok(written)

@@ -34,9 +34,9 @@ pub enum Provider {
     /// Tries fixed addresses, at the start and then periodically. If a name is given, it is
     /// looked up again each time.
     Static(Vec<PeerPlace>),
-    /// Uses all addresses that a DNS name resolves to. The name is looked up every second
-    /// while the node knows no other nodes, and every ten seconds after that. The time to
-    /// live of the answers is ignored.
+    /// Uses all addresses that a DNS name resolves to. The name is looked up every second while the
+    /// node knows no other nodes, and every ten seconds otherwise. The time to live of the answers
+    /// is ignored.
     Dns(PeerPlace),
     /// Reads addresses from a file, one in each line. A `#` starts a comment. The file is
     /// read again when it changes. It may have at most 1 MiB and 1,024 addresses.
@@ -106,8 +106,8 @@ impl std::str::FromStr for PeerPlace {
     }
 }
 
-/// Splits off the port after the host. `None` if the text after the host cannot be
-/// a port.
+/// Splits `HOST[:PORT]` into the host and the port. Returns `None` if the text after the host is
+/// not a valid port.
 fn split_port(text: &str) -> Option<(&str, u16)> {
     let (host, port) = match text.strip_prefix('[') {
         Some(rest) => {
@@ -129,7 +129,8 @@ fn split_port(text: &str) -> Option<(&str, u16)> {
 /// Whether name servers accept this name (RFC 1035, section 2.3.4). `_` is allowed
 /// as well, because Docker uses it in the names of its services.
 pub(crate) fn is_host_name(name: &str) -> bool {
-    // With a dot at the end, no search domain is added.
+    // A name can end with a dot, which means that no search domain is added. Ignore this dot for
+    // the check.
     let name = name.strip_suffix('.').unwrap_or(name);
     let label = |label: &str| {
         (1..=LABEL_BYTES_MAX).contains(&label.len())
@@ -140,7 +141,8 @@ pub(crate) fn is_host_name(name: &str) -> bool {
     };
     name.len() <= NAME_BYTES_MAX
         && name.split('.').all(label)
-        // A name of digits and dots is probably an address with a typing error.
+        // Refuse a name that has only digits and dots, because it is probably a mistyped IP
+        // address.
         && !name.bytes().all(|b| b.is_ascii_digit() || b == b'.')
 }
 
@@ -185,9 +187,9 @@ pub struct Options {
     /// The address that is advertised to other nodes, in place of the bound one. The node
     /// follows changes of this address in the same way as for `bind`.
     pub advertise: Option<Place>,
-    /// The address of this node according to an orchestrator. In Kubernetes, this
-    /// is status.podIP. It is used if `bind` and `advertise` do not decide, and if
-    /// this machine has the address.
+    /// The address of this node according to an orchestrator. In Kubernetes, this is status.podIP.
+    /// The node uses this address if `bind` and `advertise` do not specify one, and if this machine
+    /// has the address.
     pub pod_ip: Option<IpAddr>,
     /// The peer port, for UDP and TCP. Default 7781.
     pub peer_port: Port,
@@ -195,10 +197,10 @@ pub struct Options {
     pub discovery_port: Port,
     /// The discovery methods. Default: multicast and broadcast.
     pub discovery: Vec<Provider>,
-    /// The directory for the id, the incarnation, the known peers, the shared
-    /// entries, and the managers' log. `None`: keep these data only in memory.
+    /// The directory for the id, the incarnation, the known peers, the shared entries, and the
+    /// managers' log. If this is `None`, the node keeps these data only in memory.
     pub data_dir: Option<PathBuf>,
-    /// The cluster keys. Default: none, so the node can only use loopback.
+    /// The cluster keys. By default there are no keys, so the node can only use loopback.
     pub keys: Keyring,
     /// Allows a non-loopback address without a key.
     pub insecure: bool,
@@ -227,13 +229,12 @@ pub struct Options {
     /// nodes, in bytes. Default 64 MiB. Above this limit, requests are refused, and
     /// calls between nodes wait. A single request is always accepted.
     pub request_bytes_max: u64,
-    /// How many managers create the cluster together, including this manager: 1 to 15,
-    /// preferably an odd number. Default `None`. Then, on loopback, the first manager
-    /// creates the cluster alone. On other addresses, no manager creates a cluster.
+    /// How many managers create the cluster together, including this manager: 1 to 15, preferably
+    /// an odd number. The default is `None`. With `None`, the first manager on loopback creates the
+    /// cluster alone, and a manager on any other address never creates a cluster.
     pub expect: Option<u32>,
-    /// Allows managers without a data directory to create a cluster together on
-    /// non-loopback addresses. If all of them fail at once, everything that they have
-    /// agreed on is lost.
+    /// Allows managers without a data directory to create a cluster together on non-loopback
+    /// addresses. If all these managers fail at once, everything that they have agreed on is lost.
     pub ephemeral: bool,
     /// The highest number of managers that vote. The others stand by. Default 5.
     pub voters_max: usize,

@@ -1,9 +1,9 @@
 //! Own entry: a shared entry in which a node publishes data about itself.
 //!
-//! The key of the entry ends with the node's id. As for every shared entry, the value
-//! spreads to all nodes, is durable, and may be larger than a packet. The entry expires
-//! after a day, and the node renews it while it runs. So if a node never comes back with
-//! the same id, its entry disappears by itself.
+//! The key of the entry ends with the node's id. Like every shared entry, this entry spreads to all
+//! nodes, is durable, and may be larger than a packet. The entry expires after a day, and the node
+//! renews it while it runs. So if a node never comes back with the same id, its entry disappears by
+//! itself.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use crate::handle::Handle;
 use crate::shared::{SharedWrite, WriteFailure};
 
 const LIFE: Duration = Duration::from_secs(24 * 3_600);
-/// The entry is renewed when it has less than this time left. If a machine was suspended
-/// for longer than that, the node writes the entry again soon after it wakes up.
+/// The entry is renewed when it has less than this time left. If a machine was suspended for longer
+/// than this time, the node writes the entry again soon after it wakes up.
 const RENEW_BELOW: Duration = Duration::from_secs(16 * 3_600);
 /// Time between two checks whether the entry must be renewed.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(60);
@@ -29,7 +29,7 @@ pub(crate) struct Kind {
     pub(crate) prefix: &'static str,
     /// The name of the event that is logged if the entry cannot be written.
     pub(crate) not_stored: &'static str,
-    /// The consequence of that event, and what to do.
+    /// The text for that log event. It explains the consequence of the failure, and what to do.
     pub(crate) remedy: &'static str,
 }
 
@@ -61,7 +61,7 @@ impl Present {
 }
 
 impl<'a> OwnEntry<'a> {
-    /// Access to the entry of this node.
+    /// Creates the accessor for this node's entry of the given kind.
     pub(crate) async fn of(handle: &'a Handle, kind: &'static Kind) -> Result<Self, HandleError> {
         let id = handle.this().await?.member.id;
         let key = EntryKey::new(&kind.key_of(id)).expect("prefix and id are a key");
@@ -97,8 +97,8 @@ impl<'a> OwnEntry<'a> {
         self.store(SharedWrite::Delete { key }).await
     }
 
-    /// Writes the entry, and repeats that until the write is accepted. A clock may
-    /// be wrong for a while, or a disk may be full.
+    /// Carries out the write, and repeats it until it is accepted. A write can be refused for a
+    /// while, for example because a clock is wrong or a disk is full.
     async fn store(&self, write: SharedWrite) -> Result<(), HandleError> {
         let mut told = false;
         loop {

@@ -1,13 +1,13 @@
 //! Own keys: replaces the cluster keys of a running node, and publishes their
 //! fingerprints.
 //!
-//! Nothing is published while all members have a single key that never changes. They must
-//! all have the same key then, because a node with another key could not reach them. After
-//! a node gets several keys, or a new one, every node publishes the fingerprints of its
-//! keys. For this, each node has an [own entry](crate::own_entry) with the key
-//! `dui/keys/ID`. Its value is a JSON object, such as `{"keys":["41aa07c2","9f2c11d0"]}`.
-//! The first key is the one that encrypts. So each node knows which step of a key rotation
-//! is safe: see [`dui_core::rotation`]. The keys themselves are never sent.
+//! Nothing is published while all members have a single key that never changes. In that case, all
+//! members must have the same key, because a node with another key could not reach them. After a
+//! node gets several keys, or a new one, every node publishes the fingerprints of its keys. For
+//! this, each node has an [own entry](crate::own_entry) with the key `dui/keys/ID`. Its value is a
+//! JSON object, such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is the one that encrypts.
+//! So each node knows which step of a key rotation is safe: see [`dui_core::rotation`]. The keys
+//! themselves are never sent.
 
 use std::time::Duration;
 
@@ -27,7 +27,8 @@ const KEYS: Kind = Kind {
     remedy: "\"dui keys\" shows no keys of this node until its shared entries can be written; it keeps trying",
 };
 
-/// When a node publishes its keys, the others do the same within this time.
+/// After one node has published the fingerprints of its keys, the other nodes publish theirs within
+/// this time.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// The value of the entry.
@@ -77,15 +78,17 @@ impl Handle {
         Ok(lost.map(|(member, _)| member).collect())
     }
 
-    /// The fingerprints of these members' keys, in the order of `ids`. They are
-    /// unknown if a member has just started, or runs an older version.
+    /// The fingerprints of these members' keys, in the order of `ids`. The fingerprints of a member
+    /// are unknown if it has just started, or runs an older version.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
     pub async fn member_keys(&self, ids: &[NodeId]) -> Result<Vec<MemberKeys>, HandleError> {
         let ours = self.security.keys().fingerprints();
         let me = self.this().await?.member.id;
-        // A node without a key has contact only with nodes that have no key either.
+        // In two cases, all members have the same keys as this node. (1) This node has no key, so
+        // it has contact only with nodes that have no key either. (2) This node has one key, and no
+        // member has published fingerprints.
         let all_alike = ours.is_empty() || ours.len() == 1 && !self.keys_are_told().await?;
         let entries = self.entries(ids.iter().map(|id| KEYS.key_of(*id)).collect());
         let told = ids.iter().zip(entries.await?).map(|(id, entry)| {
@@ -129,7 +132,7 @@ async fn tend(handle: &Handle) -> Result<(), HandleError> {
         }
         tokio::select! {
             () = sleep(ANSWER_WITHIN) => {}
-            // This cannot fail, because the handle has the sender.
+            // The channel cannot be closed here, because the handle owns its sender.
             _ = keys.changed() => have_changed = true,
         }
     }

@@ -44,8 +44,8 @@ pub(crate) async fn keep(handle: Handle, tags: Tags) {
 async fn tend(handle: &Handle, tags: Tags) -> Result<(), HandleError> {
     let entry = OwnEntry::of(handle, &TAGS).await?;
     if tags.is_empty() {
-        // Delete the entry if there is one. An earlier process of this node has
-        // written it.
+        // This node has no tags now. If an entry exists, it is left from an earlier run of this
+        // node, so delete it.
         if entry.read().await?.is_some() {
             entry.delete().await?;
         }

@@ -56,15 +56,15 @@ impl FromStr for Place {
             .strip_prefix('[')
             .and_then(|rest| rest.strip_suffix(']'));
         if let Ok(address) = bare.unwrap_or(text).parse::<IpAddr>() {
-            // An IPv4 address can be written as an IPv6 address. It counts as an
-            // IPv4 address.
+            // `to_canonical` converts an IPv4-mapped IPv6 address to the plain IPv4 address.
             return Ok(Self::Address(address.to_canonical()));
         }
         if let Some((address, interface)) = link_local(bare.unwrap_or(text)) {
             return Ok(Self::LinkLocal { address, interface });
         }
         let strange = |c: char| "/:%[]".contains(c) || c.is_whitespace() || c.is_control();
-        // A name of digits and dots is probably an address with a typing error.
+        // Refuse a name that has only digits and dots, because it is probably a mistyped IP
+        // address.
         let digits = text.bytes().all(|b| b.is_ascii_digit() || b == b'.');
         let name = (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.contains(strange) && !digits;
         match text {

@@ -1,9 +1,9 @@
 //! Ports: opens the sockets of a node, and chooses another port if one is in use.
 //!
-//! The node changes a port only on loopback, and only if no operator has set the port. Then
-//! it takes the next free port, so several nodes can run on one host without flags. In all
-//! other cases, a port that is in use is an error, because other nodes and clients expect
-//! the node at its port.
+//! The node changes a port only on loopback, and only if no operator has set the port. In that
+//! case, the node takes the next free port, so several nodes can run on one host without flags. In
+//! all other cases, a port that is in use is an error, because other nodes and clients expect the
+//! node at its port.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -54,8 +54,8 @@ pub(crate) fn bind_peer(ip: HostIp, port: Port) -> Result<(UdpSocket, TcpListene
     })
 }
 
-/// Calls `bind` with the port. If that port is in use and may be replaced, tries
-/// the ports after it.
+/// Calls `bind` with the port. If that port is in use, and the node is allowed to choose another
+/// port, tries the following port numbers.
 fn bind_moving<T>(
     ip: HostIp,
     port: Port,
@@ -94,9 +94,9 @@ fn bind_moving<T>(
 fn listen(address: SocketAddr, spare: &mut Option<Socket>) -> io::Result<TcpListener> {
     let socket = bound(address, spare, || {
         let socket = socket(address, Type::STREAM, Protocol::TCP)?;
-        // Without this option, a restarted node could not use its port while old
-        // connections are in the state TIME_WAIT. A port with another listener
-        // stays blocked.
+        // Without this option, a restarted node could not use its port while old connections are in
+        // the state TIME_WAIT. Even with this option, a port cannot be bound while another socket
+        // listens on it.
         socket.set_reuse_address(true)?;
         Ok(socket)
     })?;
@@ -107,17 +107,17 @@ fn listen(address: SocketAddr, spare: &mut Option<Socket>) -> io::Result<TcpList
 fn bind_udp(address: SocketAddr, spare: &mut Option<Socket>) -> io::Result<UdpSocket> {
     let socket = bound(address, spare, || {
         let socket = socket(address, Type::DGRAM, Protocol::UDP)?;
-        // The kernel may use a smaller buffer without an error. The node then works with
-        // the smaller buffer.
+        // Ignore errors. The kernel can also choose a smaller buffer without an error. The node
+        // works with a smaller buffer as well.
         let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
         Ok(socket)
     })?;
     Ok(socket.into())
 }
 
-/// Creates a socket that is bound to this address. If the port is in use, the
-/// socket is used again for the next attempt. If one host has hundreds of nodes,
-/// there can be hundreds of attempts.
+/// Returns a socket that is bound to this address. If `bind` fails, the socket is stored in
+/// `spare`, and the next attempt uses it again. This saves time on a host with hundreds of nodes,
+/// where there can be hundreds of attempts.
 fn bound(
     address: SocketAddr,
     spare: &mut Option<Socket>,
@@ -137,8 +137,7 @@ fn socket(address: SocketAddr, kind: Type, protocol: Protocol) -> io::Result<Soc
     let socket = Socket::new(Domain::for_address(address), kind, Some(protocol))?;
     socket.set_nonblocking(true)?;
     if address.is_ipv6() {
-        // IPv4 and IPv6 are separate. With this option, no peer appears with an IPv4-mapped
-        // IPv6 address.
+        // Restrict the socket to IPv6. So no IPv4 peer can appear with an IPv4-mapped IPv6 address.
         socket.set_only_v6(true)?;
     }
     Ok(socket)

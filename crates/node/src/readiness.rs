@@ -1,7 +1,7 @@
 //! Readiness: waits until the node has to read its peer socket.
 //!
 //! Normally, each packet wakes the node. While many nodes start, the core allows
-//! [pauses](dui_core::Peer::pause). Then the runtime does not watch the socket, and the
+//! [pauses](dui_core::Peer::pause). During a pause, the runtime does not watch the socket, and the
 //! node reads the socket at the end of each pause.
 
 use std::future::pending;
@@ -20,7 +20,7 @@ const QUEUES: Interest = Interest::READABLE.add(Interest::ERROR);
 /// If the runtime cannot watch the socket, the node reads it after this time.
 const RETRY: Duration = Duration::from_millis(10);
 
-/// The peer socket, and the next reason to read it.
+/// The peer socket, and the event that the node waits for before it reads the socket again.
 #[derive(Debug)]
 pub(crate) struct Readiness {
     socket: Arc<PeerSocket>,
@@ -64,13 +64,15 @@ impl Readiness {
         }
     }
 
-    /// Whether the node has to read the socket without a further packet.
+    /// Whether the node must read the socket now, even if no new packet arrives. This is the case
+    /// if the socket was not read completely, or if a pause has ended.
     pub(crate) fn is_due(&self) -> bool {
         !self.is_drained || self.pause_end().is_some_and(|end| end <= clock::mono())
     }
 
-    /// Waits until the node has to read the socket, and returns the queues to read. After
-    /// that, this does not wait again until [`Self::drained`] is called. Safe to cancel.
+    /// Waits until the node has to read the socket. Returns which kernel queues to read: the
+    /// packets, the error reports, or both. Further calls return at once, until [`Self::drained`]
+    /// is called. Safe to cancel.
     pub(crate) async fn wait(&mut self) -> io::Result<Ready> {
         let mut queues = Ready::READABLE | Ready::ERROR;
         match &self.wakes {
@@ -86,8 +88,8 @@ impl Readiness {
         Ok(queues)
     }
 
-    /// Called when the node has read all packets and error reports. If `pause_end` is set,
-    /// new ones may wait in the socket until that time.
+    /// Records that the node has read all packets and error reports. If `pause_end` is set, a pause
+    /// begins: new packets and reports do not wake the node until that time.
     pub(crate) fn drained(&mut self, pause_end: Option<Mono>) {
         self.is_drained = true;
         if let Some(end) = pause_end {

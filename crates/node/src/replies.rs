@@ -1,8 +1,8 @@
 //! Replies: sends results to the tasks that wait for them.
 //!
-//! Waking a task on another thread takes a system call. But many results are ready at the
-//! same time. So all results for one runtime are sent to a single task there. That task
-//! passes them on without further system calls.
+//! Waking a task on another thread takes a system call. Often, many results are ready at the same
+//! time. So all results for one runtime are sent to a single task on that runtime. This task
+//! delivers the results to the waiting tasks without further system calls.
 //!
 //! It is slow to free memory that another thread has allocated, or to update a reference
 //! count that another thread also updates. So the task that waits allocates a slot for its
@@ -21,8 +21,7 @@ pub(crate) struct ReplyTo<T>(Box<Slot<T>>);
 struct Slot<T> {
     result: Option<T>,
     sender: oneshot::Sender<T>,
-    /// The runtime of the task that waits. `None` if the task does not run on
-    /// tokio.
+    /// The runtime of the task that waits. The value is `None` if the task does not run on tokio.
     runtime: Option<Handle>,
 }
 
@@ -44,8 +43,8 @@ pub(crate) struct Replies {
 }
 
 impl<T: Send + 'static> ReplyTo<T> {
-    /// Creates a sender for the task that calls this function, and the receiver for
-    /// the result. Only this task may wait for the receiver.
+    /// Creates a sender for the task that calls this function, and the receiver for the result.
+    /// Only the calling task may await the receiver.
     pub(crate) fn this_task() -> (Self, oneshot::Receiver<T>) {
         let (sender, received) = oneshot::channel();
         let slot = Slot {
@@ -72,7 +71,7 @@ impl<T: Send> Deliver for Slot<T> {
     fn deliver(self: Box<Self>) {
         let Self { result, sender, .. } = *self;
         if let Some(result) = result {
-            // The task may have stopped waiting.
+            // Ignore a send error. It only means that the task has stopped waiting.
             let _ = sender.send(result);
         }
     }
@@ -103,7 +102,8 @@ impl Replies {
         for (runtime, replies) in self.by_runtime.drain(..) {
             let at_once = here == Some(runtime.id()) || replies.len() == 1;
             let send = move || replies.into_iter().for_each(|reply| reply.deliver());
-            // If there is only one result, a separate task would save no system call.
+            // Deliver the results directly if the waiting tasks run on the current runtime, or if
+            // there is only one result. In these cases, a separate task would save no system call.
             if at_once {
                 send();
             } else {

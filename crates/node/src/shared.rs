@@ -26,7 +26,7 @@ pub enum SharedWrite {
         value: Vec<u8>,
         /// The content type. It has up to 254 bytes, and is returned unchanged.
         content_type: Option<Vec<u8>>,
-        /// How long the entry exists. `None`: until it is deleted.
+        /// How long the entry exists. If this is `None`, the entry exists until it is deleted.
         ttl: Option<Duration>,
     },
     /// Deletes the value of a key.
@@ -67,8 +67,8 @@ pub enum WriteFailure {
     /// The write is lost: see [`Lost`]. Nothing was changed.
     #[error(transparent)]
     Lost(#[from] Lost),
-    /// Not enough members have stored the write in time. The write stays, and may
-    /// still reach them.
+    /// Not enough members have stored the write in time. The write is not undone, and may still
+    /// reach the other members.
     #[error("too few members have stored the write durably in time, only {acked}")]
     Timeout {
         /// How many members have stored the write, including this node. 0 if even
@@ -88,9 +88,9 @@ pub(crate) struct WriteRequest {
     pub(crate) reply: ReplyTo<Answer>,
 }
 
-/// The results of a request, and its writes. The caller has allocated the writes, and
-/// another thread would take longer to free them. So they go back to the caller. If the
-/// request waits for other members, the list of writes is empty.
+/// The results of a request, and its original writes. The writes go back to the caller so that the
+/// caller's thread frees them: that thread has allocated them, and another thread would take longer
+/// to free them. If the request waits for other members, the list of writes is empty.
 type Answer = (Vec<WriteResult>, Vec<SharedWrite>);
 
 /// Requests that wait for results of the core. The key is the ticket of a request's
@@ -106,18 +106,19 @@ pub(crate) struct Writes {
 #[derive(Debug)]
 struct Waiting {
     writes: Vec<SharedWrite>,
-    /// The results of all writes. `None` if a write has no result yet.
+    /// The results of all writes. The value is `None` if a write has no result yet.
     results: Vec<Option<WriteResult>>,
-    /// The positions of the accepted writes. Their tickets are consecutive.
+    /// The indices in `results` of the writes that the core has accepted. The tickets of these
+    /// writes are consecutive.
     accepted: Vec<usize>,
     open: usize,
     reply: ReplyTo<Answer>,
 }
 
 impl Writes {
-    /// Passes the writes of several requests to the core together, in their order.
-    /// This takes little more time than the writes of one request. If all writes of
-    /// a request were refused, its reply is returned.
+    /// Passes the writes of several requests to the core together, in their order. This takes
+    /// little more time than the writes of one request. Returns the replies for those requests in
+    /// which the core has accepted no write.
     pub(crate) fn begin(
         &mut self,
         peer: &mut Peer,
@@ -153,8 +154,9 @@ impl Writes {
                 });
             }
             if acks != Acks::Here {
-                // Free the writes now. Other members may take a minute, and the caller may
-                // stop waiting. After that, no budget would count the memory of the writes.
+                // Free the writes now, and do not keep them for the reply. The acks of other
+                // members may take a minute, and the caller may stop waiting before that. Then no
+                // budget would count the memory of the writes.
                 writes = Vec::new();
             }
             let waiting = Waiting {
@@ -186,8 +188,8 @@ impl Writes {
         self.settle(ticket, result.map_err(WriteFailure::Lost))
     }
 
-    /// Called when a write has timed out. Returns the reply if all writes of the request
-    /// have a result now.
+    /// Records that a write has timed out after `acked` members stored it. Returns the reply if all
+    /// writes of the request have a result now.
     pub(crate) fn over(&mut self, ticket: Ticket, acked: usize) -> Option<Reply> {
         self.settle(ticket, Err(WriteFailure::Timeout { acked }))
     }

@@ -1,9 +1,9 @@
 //! Shares: limits how much of a resource one client can use.
 //!
-//! A fixed limit would be too low for a single client, and too high if there are
-//! many. So the limit depends on what is still free: a client can use at most 15
-//! times as much as remains free. A single client gets 15/16 of the resource. Two
-//! clients get 15/31 each. So there is always something left for another client.
+//! A fixed limit would be too low for a single client, and too high if there are many. So the limit
+//! depends on what is still free: the amount that a client uses can be at most 15 times the amount
+//! that remains free. A single client gets 15/16 of the resource. Two clients get 15/31 each. So
+//! there is always something left for another client.
 //!
 //! Source: Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory
 //! Packet Switches", IEEE/ACM Transactions on Networking 6(2), 1998.
@@ -37,9 +37,9 @@ impl Consumer {
     }
 }
 
-/// Whether a client can take `more` units. The client already has `own` units, and `free`
-/// units are unused. It can have at most `share` times as much as remains free. A client
-/// that has nothing yet can take any amount that is free.
+/// Whether a client can take `more` units. The client already has `own` units, and `free` units are
+/// unused. After taking them, the client can have at most `share` times the amount that remains
+/// free. A client that has nothing yet can take any amount that is free.
 pub(crate) fn may_take(own: usize, more: usize, free: usize, share: usize) -> bool {
     let rest = free.checked_sub(more);
     rest.is_some_and(|rest| own == 0 || own + more <= rest.saturating_mul(share))

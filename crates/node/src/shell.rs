@@ -1,7 +1,7 @@
 //! Shell: passes inputs to the core, and carries out the outputs of the core.
 //!
-//! The order of the outputs matters. If a record is urgent, it must be durable
-//! before any later output leaves the node.
+//! The order of the outputs matters. If the core asks to persist an urgent record, this record must
+//! be durable before any later output leaves the node.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -41,13 +41,14 @@ pub(crate) struct DataDir {
 /// The core, and everything that carries out its outputs.
 #[derive(Debug)]
 pub(crate) struct Shell {
-    /// The size of the core is 7 KiB. Without the box, each move of the shell would copy
-    /// the core.
+    /// The core. It is boxed because its size is 7 KiB. Without the box, each move of the shell
+    /// would copy the core.
     peer: Box<Peer>,
     udp: Arc<PeerSocket>,
     pub(crate) streams: Streams,
     pub(crate) discovery: Discovery,
-    /// `None`: everything is lost when the process ends.
+    /// The writers of the data directory. If this is `None`, all data is lost when the process
+    /// ends.
     pub(crate) data_dir: Option<DataDir>,
     copying: Option<Copying>,
     writes: Writes,
@@ -59,18 +60,19 @@ pub(crate) struct Shell {
     known: watch::Sender<Vec<SocketAddr>>,
     leave_timeout: Duration,
     leave: Leave,
-    /// When the core must be called next. `None` if the core was already called.
+    /// The time at which the core wants its next `Input::Timeout`. It is `None` after this input
+    /// was delivered.
     wake_at: Option<Mono>,
     /// The error after which the node cannot continue.
     pub(crate) fatal: Option<Fatal>,
-    /// Streams that have ended while an output was carried out. The core is told
-    /// afterwards.
+    /// Streams that have ended while an output was carried out. `carry_out` reports them to the
+    /// core after the remaining outputs.
     ended: Vec<(StreamId, EndOfStream)>,
-    /// The last batch of entries that counts as stored because there is no data directory.
-    /// The core is told afterwards.
+    /// Without a data directory, each batch of entries counts as stored at once. This is the last
+    /// such batch. `carry_out` reports it to the core after the remaining outputs.
     stored: Option<u64>,
-    /// Addresses to which the firewall of this host blocks packets. The core is
-    /// told afterwards.
+    /// Addresses to which the firewall of this host has blocked a packet. `carry_out` reports them
+    /// to the core after the remaining outputs.
     denied: Vec<SocketAddr>,
 }
 
@@ -129,8 +131,9 @@ impl Shell {
         self.wake_at.into_iter().chain(give_up_at).min()
     }
 
-    /// Called when the peer socket is empty. Returns the time until which packets and
-    /// timers may be delayed, or `None` if there is no pause.
+    /// Asks the core whether the node may pause, after the driver has emptied the peer socket.
+    /// Returns the time until which packets and timers may be delayed, or `None` if there is no
+    /// pause.
     pub(crate) fn pause(&mut self) -> Option<Mono> {
         let now = clock::mono();
         self.peer.pause(now).map(|pause| now + pause)
@@ -154,10 +157,11 @@ impl Shell {
             Request::Ask(question) => self.replies.add([question(&mut self.peer, now)]),
             Request::Write(request) => self.write(vec![request]),
             Request::Forget { id, force, reply } => {
-                // The disk may be slow, so first answer the earlier requests.
+                // `forget` waits for the disk, which may be slow. So first answer the earlier
+                // requests.
                 self.carry_out().await;
                 let forgotten = self.forget(id, force).await;
-                // The caller may have stopped waiting. The removal counts anyway.
+                // The caller may have stopped waiting. The member is removed even in that case.
                 let _ = reply.send(forgotten);
             }
             Request::RecoverShared { choice, reply } => {
@@ -192,16 +196,16 @@ impl Shell {
         if let Some(dir) = &mut self.data_dir
             && let Err(reason) = dir.state.write(record).await
         {
-            // The writer retries a failed record later. So replace the record with one that
-            // does not contain the removal.
+            // The writer would retry the failed record later, and so store the removal after all.
+            // To prevent that, replace the record with one that does not contain the removal.
             let _ = dir.state.write(self.peer.to_keep(false)).await;
             return Err(HandleError::NotKept { reason });
         }
         Ok(self.peer.forget(clock::now(), id, force)?)
     }
 
-    /// Decides which shared entries stay. The decision is durable on return. If the
-    /// disk cannot write it, nothing is decided.
+    /// Decides which shared entries are kept after a long partition. The decision is durable when
+    /// this function returns. If the decision cannot be written to disk, nothing changes.
     async fn recover_shared(&mut self, choice: SharedChoice) -> Result<usize, HandleError> {
         if let Some(dir) = &mut self.data_dir {
             let written = dir.state.write(self.peer.to_keep(true)).await;
@@ -293,9 +297,10 @@ impl Shell {
         self.fatal.take()
     }
 
-    /// Returns the current time, to pass to the core with the next input. If the process
-    /// was suspended, the core is told first. `None` if the system returns no random bytes.
-    /// Without them, the node might use a nonce twice, so it must not send anything.
+    /// Returns the current time, which the caller passes to the core with the next input. If the
+    /// process was suspended, this function first reports that to the core, with a new random seed.
+    /// Returns `None` if the system has no random bytes for the seed. Without a new seed, the node
+    /// might use a nonce twice, so it must not send anything.
     fn wake_up(&mut self) -> Option<Now> {
         let now = clock::now();
         if self.peer.slept(now) {
@@ -327,9 +332,10 @@ impl Shell {
             Output::Persist(record) => {
                 self.know(&record.known);
                 if let Some(dir) = &mut self.data_dir {
-                    // This sync takes time, so first send the earlier replies.
+                    // The write below may wait for a sync. So first send the replies that are
+                    // ready.
                     self.replies.send();
-                    // The writer reports an error itself, and tries again.
+                    // Ignore errors. The writer logs a failed write itself, and repeats it.
                     let _ = dir.state.write(record).await;
                 }
             }

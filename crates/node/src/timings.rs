@@ -21,7 +21,7 @@ impl Timings {
     }
 
     fn lock(&self) -> MutexGuard<'_, Histogram> {
-        // No code panics while it has the lock.
+        // Ignore poisoning, because no code can panic while it holds this lock.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

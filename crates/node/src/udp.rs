@@ -1,15 +1,15 @@
 //! Peer socket: sends and receives packets, and reads error reports about them.
 //!
-//! If the send buffer is full, the packet is dropped. The protocol tolerates the loss of
-//! any packet. A node that waited until the socket is writable would wake up after each
-//! sent packet.
+//! If the send buffer is full, the packet is dropped. The protocol tolerates the loss of any
+//! packet. The node does not wait until the socket is writable, because then it would wake up after
+//! each sent packet.
 //!
-//! With `IP_RECVERR`, the kernel stores the ICMP errors for a socket. The error *port
-//! unreachable* can show that no process uses the port any more. It counts only if it comes
-//! from the host to which we sent the packet. All other errors are ignored, because they
-//! concern the route: for example, a router or a firewall reports them. The sender address
-//! of an ICMP message may be forged. But the message quotes a part of our packet, and this
-//! part is passed to the core. So the core can check whether it has sent this packet.
+//! With `IP_RECVERR`, the kernel stores the ICMP errors for a socket. The error *port unreachable*
+//! can show that no process uses the port any more. The node uses this error only if it comes from
+//! the host to which we sent the packet. All other errors are ignored, because they concern the
+//! route: for example, a router or a firewall reports them. The sender address of an ICMP message
+//! may be forged. But the message quotes a part of our packet, and this part is passed to the core.
+//! So the core can check whether it has sent this packet.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -30,8 +30,8 @@ pub(crate) const PACKET_BYTES_MAX: usize = 1_500;
 /// 24 bytes.
 const QUOTED_BYTES_MAX: usize = 64;
 
-/// The maximum number of attempts to send a packet. A send can report the error of an
-/// earlier packet, and then the packet itself was not sent.
+/// The maximum number of attempts to send a packet. Several attempts can be needed, because a send
+/// call can fail with the error of an earlier packet. In that case, the new packet was not sent.
 const SENDS_MAX: usize = 8;
 
 /// A buffer for [`PeerSocket::receive`]. It has one byte more than the longest
@@ -119,9 +119,9 @@ impl PeerSocket {
             match error.kind() {
                 io::ErrorKind::WouldBlock | io::ErrorKind::InvalidInput => return true,
                 io::ErrorKind::PermissionDenied => return false,
-                // Most likely, this error belongs to an earlier packet to any peer.
-                // The kernel reports each error once, so there may be several in a
-                // row.
+                // Most likely, this error belongs to an earlier packet, perhaps one to another
+                // peer. So try again. The kernel reports each error once, so several attempts in a
+                // row can fail.
                 _ => {}
             }
         }
@@ -141,7 +141,8 @@ impl PeerSocket {
         }
     }
 
-    /// The next report that a port is unreachable, if it can be used as evidence.
+    /// Returns the next ICMP *port unreachable* report. Returns `Useless` for a report that is no
+    /// evidence that the port is closed.
     pub(crate) fn refusal(&self) -> Look<PortUnreachable> {
         match self.next_error() {
             Ok(Some(refusal)) => Look::Found(refusal),
@@ -150,8 +151,8 @@ impl PeerSocket {
         }
     }
 
-    /// Reads one report from the error queue. `None` if it cannot be used as
-    /// evidence.
+    /// Reads one report from the error queue. Returns `None` unless the report is a *port
+    /// unreachable* error from the host to which the packet was sent.
     fn next_error(&self) -> nix::Result<Option<PortUnreachable>> {
         let mut quoted = [0; QUOTED_BYTES_MAX];
         let mut iov = [IoSliceMut::new(&mut quoted)];

@@ -8,7 +8,8 @@ use std::cell::Cell;
 
 #[cfg(feature = "simulation")]
 thread_local! {
-    /// A simulation has one thread.
+    /// The active mistake. A thread-local value is enough, because a simulation runs on one
+    /// thread.
     static MADE: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
@@ -31,7 +32,7 @@ impl Bug {
         MADE.set(bug);
     }
 
-    /// Whether this mistake is made.
+    /// Whether this mistake is switched on.
     pub(crate) fn is_made(self) -> bool {
         #[cfg(feature = "simulation")]
         let made = MADE.get();

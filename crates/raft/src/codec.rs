@@ -41,7 +41,7 @@ pub(crate) mod proto {
         pub(crate) index: u64,
     }
 
-    /// The field numbers between 2 and 15 (exclusive) are reserved for commands.
+    /// A record of the log. The field numbers 3 to 14 are reserved for commands.
     #[derive(Clone, PartialEq, Message)]
     pub(crate) struct Entry {
         #[prost(message, optional, tag = "1")]

@@ -82,8 +82,8 @@ async fn write_to(
     let mut log = opened.log.clone();
     log.purge(id).await.map_err(failed)?;
     log.save_committed(Some(id)).await.map_err(failed)?;
-    // The log is written in order: if the last change is synced, all changes
-    // before it are synced.
+    // `save_vote` waits for its sync. The log is written in order, so the purge and the
+    // commit above are then durable too.
     let vote = Vote::new_committed(TERM, RaftId(me));
     log.save_vote(&vote).await.map_err(failed)
 }
@@ -211,7 +211,8 @@ mod tests {
             last = token;
             group.stop().await;
         }
-        // Without the snapshot, the records before the start of the log are unknown.
+        // Without the snapshot, the records before the start of the log are lost. So the
+        // group must refuse to start.
         std::fs::remove_file(dir.path().join("snapshot")).unwrap();
         let place = Some(Directory::new(dir.path()));
         let transport = Arc::new(NoPeers);

@@ -2,7 +2,8 @@
 //!
 //! In simulations, the module `simulation` replaces this module.
 
-// This name is deprecated, but its replacement is in a crate that is not used here.
+// `TokioRuntime` is deprecated at this path. Its new path is in a crate that is not a
+// direct dependency of this crate.
 #[allow(deprecated)]
 pub(crate) use openraft::impls::TokioRuntime as Runtime;
 pub(crate) use tokio::task::spawn_blocking;

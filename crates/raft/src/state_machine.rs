@@ -127,8 +127,8 @@ impl Effect {
     }
 }
 
-/// The type that the library uses for snapshots. `None` if the library only needs to know
-/// the last record in the snapshot.
+/// The snapshot data that is passed to openraft. It is `None` if openraft needs only the
+/// metadata of the snapshot, such as its last record.
 pub(crate) type Snapshot = Option<Agreed>;
 
 /// The result of reading the state. `None` while the state is still being read.
@@ -188,7 +188,7 @@ impl Loading {
             agreed.send_replace(state);
             begin();
         });
-        // This fails only if the group has stopped.
+        // `send` fails only if the group has stopped. Then no task waits for the result.
         let _ = loaded.send(Some(read.map_err(|error| error.to_string())));
     }
 
@@ -297,7 +297,7 @@ impl RaftStateMachine<Types> for StateMachine {
             + Send,
     {
         self.loaded.wait().await?;
-        // Watchers see a batch as one change.
+        // Collect the whole batch first, so that watchers see the batch as one change.
         let mut answers = Vec::new();
         let mut batch = Vec::new();
         while let Some(next) = entries.next().await {
@@ -353,9 +353,10 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(())
     }
 
-    /// While the state is still being read, the library only needs the last record and the
-    /// voters of the snapshot on the disk. Later, the library needs a snapshot that it can
-    /// send to another manager. Then this method returns the newest state.
+    /// Returns the snapshot that openraft asks for. While the state is still being loaded,
+    /// openraft needs only the last record and the voters of the snapshot on disk. Later,
+    /// openraft needs a snapshot that it can send to another manager. Then this method
+    /// returns the newest state.
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<Types, Snapshot>>, io::Error> {
@@ -385,8 +386,9 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         off_the_runtime(move || {
             let meta = match snapshots.save(agreed.index(), pieces(&agreed)) {
                 Ok(()) => meta_of(&agreed),
-                // An error would stop the group. But the log still has all records, so the
-                // group can continue. The library ignores a snapshot without any record.
+                // Returning an error would stop the group. But the log still has all
+                // records, so the group can continue. So return a snapshot without any
+                // record, which openraft ignores.
                 Err(_) => {
                     snapshots.attempts().refuse();
                     SnapshotMeta::default()
@@ -424,7 +426,7 @@ async fn off_the_runtime<T: Send + 'static>(
 /// Drops a state on another thread. If this is the last copy, it takes time to free the
 /// entries.
 pub(crate) async fn free(state: Agreed) {
-    // This cannot fail.
+    // Ignore the result, because dropping the state cannot fail.
     let _ = off_the_runtime(|| {
         drop(state);
         Ok(())

@@ -35,7 +35,7 @@ impl From<u64> for RaftId {
 }
 
 openraft::declare_raft_types!(
-    /// The Raft library, as we use it.
+    /// The type configuration that dui passes to openraft.
     pub Types:
         D = Command,
         R = Outcome,

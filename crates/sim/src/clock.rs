@@ -1,8 +1,8 @@
 //! Clock: the time that a host measures.
 //!
-//! Monotonic time runs at the rate of the host's oscillator. The wall clock
-//! runs at the same rate, and can also be set to any time. Neither shows the
-//! true time. Only the simulation knows the true time.
+//! Monotonic time runs at the rate of the host's oscillator. The wall clock runs at the
+//! same rate, and can also be set to any time. Neither clock has to show the true time.
+//! Only the simulation knows the true time.
 
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ pub struct Clock {
     wall_ahead_ms: i64,
     /// How much faster than the true time both clocks run, in parts per million.
     drift_ppm: i32,
-    /// The true time at which this rate began. `mono` is the monotonic time at that moment.
+    /// The true time at which `drift_ppm` was last set. `mono` is the monotonic time at
+    /// that moment.
     since: Ns,
     mono: Ns,
 }
@@ -45,10 +46,11 @@ impl Clock {
         self.drift_ppm = ppm;
     }
 
-    /// What both clocks show at this true time.
+    /// Returns the readings of both clocks at the true time `at`.
     pub(crate) fn now(&self, at: Ns) -> Now {
         let mono = self.mono_ns(at);
-        // The wall clock drifts with the oscillator. Nothing corrects it here.
+        // The wall clock has the same drift as the monotonic clock. The simulator does not
+        // correct this drift.
         let drifted_ms = (i128::from(mono) - i128::from(at)) / MILLION;
         let true_ms = i128::from(EPOCH_MS) + i128::from(at / 1_000_000);
         let wall_ms = true_ms + drifted_ms + i128::from(self.wall_ahead_ms);
@@ -66,7 +68,8 @@ impl Clock {
         }
         let ahead = i128::from(mono) - i128::from(self.mono);
         let span = (ahead * MILLION).div_euclid(MILLION + i128::from(self.drift_ppm));
-        // Both conversions round their results. So start a little too early, and search forward.
+        // `span` and `mono_ns` are both rounded. So start 2 ns too early, and search
+        // forward for the exact time.
         let mut at = (i128::from(self.since) + span - 2).max(0) as Ns;
         while self.mono_ns(at) < mono {
             at += 1;

@@ -4,17 +4,17 @@
 
 use std::f64::consts::TAU;
 
-/// A sequence of numbers that only depends on its seed.
+/// A generator of pseudo-random numbers. The numbers depend only on the seed.
 #[derive(Clone, Debug)]
 pub struct Dice(u64);
 
 impl Dice {
-    /// The sequence of this seed.
+    /// Creates a generator with this seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// Creates an independent generator. Later draws from `self` do not affect it.
+    /// Creates an independent generator. Later draws from `self` do not affect the new generator.
     pub fn fork(&mut self) -> Self {
         Self(self.draw())
     }
@@ -28,7 +28,7 @@ impl Dice {
         z ^ (z >> 31)
     }
 
-    /// A random number from 0 to `bound` - 1. For a bound of 0 it is 0.
+    /// A random number from 0 to `bound` - 1. Returns 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         if bound == 0 { 0 } else { self.draw() % bound }
     }

@@ -1,9 +1,9 @@
 //! Disk: the simulated data directory of a host. Its data survives a restart of the process.
 //!
-//! The simulator writes records by the same rules as the shell of a real node.
-//! An urgent record is durable before the core decides anything else. Other
-//! records are written at most once in five seconds. After a failed write, the
-//! node continues, and tries again after ten seconds.
+//! The simulator writes records by the same rules as the shell of a real node. An urgent
+//! record is written at once, before the core continues. Other records are written at most
+//! once in five seconds. After a failed write, the node continues, and tries again after
+//! ten seconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,7 +38,8 @@ impl Disk {
         self.durable.as_ref()
     }
 
-    /// Stores a record. If the record has to wait, returns when to call [`Disk::retry`].
+    /// Writes a record now, or keeps it as the pending record. If the record is still
+    /// pending, returns the time at which to call [`Disk::retry`].
     pub(crate) fn write(&mut self, now: Ns, record: Record) -> Option<Ns> {
         if !self.kept {
             return None;
@@ -52,7 +53,7 @@ impl Disk {
         }
     }
 
-    /// Writes a waiting record. If that fails, returns when to call this again.
+    /// Writes the pending record. If the write fails, returns the time of the next attempt.
     pub(crate) fn retry(&mut self, now: Ns) -> Option<Ns> {
         self.pending.as_ref()?;
         self.failing = self.full;
@@ -66,7 +67,7 @@ impl Disk {
         self.full.then_some(self.not_before)
     }
 
-    /// Whether a waiting record is due.
+    /// Whether a record is pending, and the time to write it has come.
     pub(crate) fn is_due(&self, now: Ns) -> bool {
         self.pending.is_some() && now >= self.not_before
     }

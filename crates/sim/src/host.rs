@@ -1,9 +1,9 @@
 //! Host: one simulated machine. It has an address, clocks, a disk, and at most one process.
 //!
-//! While a process is stopped or busy, its packets wait in its sockets, until
-//! the sockets are full. A process reads its input before it checks its timer.
-//! After each batch of input, it checks the timer again. The driver of a real
-//! node works in the same order.
+//! While a process is stopped or busy, incoming packets wait in its sockets. If the sockets
+//! are full, further packets are dropped. A process reads its input before it checks its
+//! timer. After each batch of input, it checks the timer again. The driver of a real node
+//! works in the same order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -46,8 +46,9 @@ pub struct Host {
     pub id: NodeId,
     /// The address that the node advertises.
     pub address: SocketAddr,
-    /// The address of the host on the network. It differs from `address` behind
-    /// a NAT, or after a move that the node does not know of.
+    /// The address at which other hosts see this host. It differs from `address` if the
+    /// host is behind a NAT, or if the host's address has changed and the node was not
+    /// informed.
     pub outer: SocketAddr,
     /// The cluster that the node belongs to.
     pub cluster: String,
@@ -59,8 +60,8 @@ pub struct Host {
     pub disk: Disk,
     /// Addresses through which the node joins the cluster at each start.
     pub joins: Vec<SocketAddr>,
-    /// Whether the next process only diagnoses the cluster (as in
-    /// `dui doctor`), and does not become a member.
+    /// If `true`, the next process on this host only diagnoses the cluster, like
+    /// `dui doctor`. It does not become a member.
     pub examiner: bool,
     /// The node's settings for shared entries.
     pub shared: SharedConfig,
@@ -81,7 +82,7 @@ impl Host {
         self.process.as_ref().map(|process| &*process.peer)
     }
 
-    /// What the host's clocks show at a true time.
+    /// Returns the readings of the host's clocks at the true time `at`.
     pub fn now(&self, at: Mono) -> Now {
         self.clock.now(at.as_nanos() as Ns)
     }
@@ -152,7 +153,8 @@ pub(crate) enum Arrival {
 }
 
 impl Arrival {
-    /// Bytes that this input needs in a socket. Streams have their own buffers, so they count as 0.
+    /// The bytes that this input occupies in the UDP socket buffer. Only datagrams and
+    /// beacons count, because streams have their own buffers.
     fn socket_bytes(&self) -> usize {
         match self {
             Arrival::Datagram { bytes, .. } => bytes.len() + PACKET_OVERHEAD,
@@ -168,10 +170,11 @@ pub(crate) struct Process {
     pub(crate) peer: Box<Peer>,
     pub(crate) pause: Pause,
     pub(crate) leaving: bool,
-    /// When the core wants to be called next, and why. The time is on the host's own clock.
+    /// The time at which the core (`Peer`) wants to be called next, and the timer that is
+    /// then due. The time is on the host's own clock.
     pub(crate) wake: Option<(Mono, Timer)>,
-    /// The time of the scheduled wake-up. The queue can also hold outdated
-    /// wake-ups, which do nothing.
+    /// The true time of the valid `Wake` event in the event queue. The queue can also hold
+    /// outdated `Wake` events, which are ignored.
     pub(crate) armed: Option<Ns>,
     /// The process is busy until this time.
     pub(crate) busy_until: Ns,
@@ -181,7 +184,8 @@ pub(crate) struct Process {
     pub(crate) goes_on: bool,
     pub(crate) inbox: VecDeque<Arrival>,
     inbox_bytes: usize,
-    /// The open streams. Each value has the id of the wire, and the index of this process's end.
+    /// The open streams. Each value has the id of the `Wire`, and the index of this
+    /// process's side in `Wire::ends`.
     pub(crate) streams: BTreeMap<StreamId, (u64, usize)>,
     pub(crate) next_accepted: u64,
 }

@@ -15,7 +15,7 @@ use dui_sim::Trace;
 use dui_sim::chaos::{Case, Stage, Tally, shrink};
 use dui_sim::trials::{Minute, Outcome, Trial};
 
-/// The node uses the same allocator.
+/// The real node uses the same allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -203,7 +203,7 @@ impl Progress {
             _ => format!(", {:.0} s left", took / done as f64 * (all - done) as f64),
         };
         let hours = tally.virtual_time.as_secs_f64() / 3_600.0;
-        // If the terminal is gone, nobody needs the progress.
+        // Ignore write errors: if the terminal is closed, nobody reads the progress.
         let _ = write!(
             std::io::stderr(),
             "\r\x1b[K{done} of {all} seeds, {hours:.1} virtual hours{left}"

@@ -35,7 +35,8 @@ pub enum Latency {
     LogNormal {
         /// Median.
         median: Duration,
-        /// The spread. With 0.5, 1 in 40 packets takes at least 2.7 times the median.
+        /// The spread of the delays. If `sigma` is 0.5, one packet in 40 takes at least 2.7
+        /// times the median.
         sigma: f64,
     },
 }
@@ -73,9 +74,9 @@ pub struct Link {
     pub udp_cut: bool,
     /// Additional packet loss, per million.
     pub loss_ppm: u32,
-    /// Replaces the latency of the network.
+    /// If set, overrides `Network::latency` for this direction.
     pub latency: Option<Latency>,
-    /// Largest packet in bytes. Replaces the limit of the network.
+    /// The maximum packet size in bytes. If set, overrides `Network::packet_bytes_max`.
     pub packet_bytes_max: Option<usize>,
 }
 
@@ -111,7 +112,7 @@ const PLAIN: Nic = Nic {
 /// The network between all hosts.
 #[derive(Clone, Debug)]
 pub struct Network {
-    /// One-way delay. A link can replace it.
+    /// The default one-way delay. `Link::latency` can override it.
     pub latency: Latency,
     /// Packets lost, per million.
     pub loss_ppm: u32,
@@ -119,7 +120,7 @@ pub struct Network {
     pub duplication_ppm: u32,
     /// How many packets per million are delayed, so that later packets overtake them.
     pub reorder_ppm: u32,
-    /// The longest additional delay of such packets.
+    /// The longest additional delay of a packet that is delayed because of `reorder_ppm`.
     pub reorder_by: Duration,
     /// Largest packet in bytes. Larger packets are lost.
     pub packet_bytes_max: usize,
@@ -175,7 +176,8 @@ impl Network {
         self.links.get(&(from, to))
     }
 
-    /// Ends every cut, loss and partition. Latencies and domains stay.
+    /// Ends every cut, loss and partition. The latency of the network and the delay and
+    /// domain of each `Nic` do not change.
     pub fn heal(&mut self) {
         self.loss_ppm = 0;
         self.duplication_ppm = 0;
@@ -237,13 +239,15 @@ impl Network {
         delay
     }
 
-    /// Whether a segment and its answer both arrive at the first attempt. If
-    /// one of them is lost, TCP's retransmission comes after the connection timeout.
+    /// Whether a TCP segment and its answer both arrive at the first attempt. Only the
+    /// first attempt matters for a new connection, because the connection times out before
+    /// TCP retransmits.
     pub(crate) fn both_ways(&self, from: Place, to: Place, dice: &mut Dice) -> bool {
         !self.is_lost(from, to, dice) && !self.is_lost(to, from, dice)
     }
 
-    /// The delay of a reset or an ICMP message. The simulator never loses them.
+    /// Draws a one-way delay, without packet loss. Resets and ICMP messages use this delay
+    /// directly, so the simulator never loses them.
     pub(crate) fn latency(&self, from: Place, to: Place, dice: &mut Dice) -> Ns {
         let special = self.link(from, to).and_then(|link| link.latency);
         let delay = self.nic(from).delay + self.nic(to).delay;

@@ -16,7 +16,7 @@ use crate::world::{Habitat, World};
 /// A few hosts with names.
 #[derive(Debug)]
 pub struct Town {
-    /// The world of these hosts. Use it for everything that has no method here.
+    /// The underlying world. Use it directly if `Town` has no method for an operation.
     pub world: World,
     told: Vec<(u32, Vec<(Mono, Event)>)>,
     seed: u64,
@@ -84,7 +84,7 @@ impl Town {
 
     // --- starts and stops ---
 
-    /// Starts a node of the cluster `town`. It has no key.
+    /// Starts a node of the cluster `town`, without a cluster key.
     pub fn move_in(&mut self, name: &str) -> &mut Self {
         self.move_in_with(name, "town", Keyring::default())
     }
@@ -125,7 +125,7 @@ impl Town {
         self.start(name)
     }
 
-    /// Gives `name` the id of `original`. Both keep their addresses.
+    /// Gives the node `name` the node id of `original`. Both nodes keep their addresses.
     pub fn copy_identity(&mut self, original: &str, name: &str) -> &mut Self {
         let (id, place) = (self.id(original), self.place(name));
         self.world.host_mut(place).id = id;
@@ -139,19 +139,19 @@ impl Town {
         self.start(name)
     }
 
-    /// SIGKILL.
+    /// Kills the process of this node, like SIGKILL.
     pub fn kill(&mut self, name: &str) -> &mut Self {
         self.world.kill(self.place(name));
         self
     }
 
-    /// SIGSTOP.
+    /// Suspends the process of this node, like SIGSTOP.
     pub fn stop(&mut self, name: &str) -> &mut Self {
         self.world.pause(self.place(name), Pause::Stopped);
         self
     }
 
-    /// SIGCONT.
+    /// Resumes the process of this node, like SIGCONT.
     pub fn resume(&mut self, name: &str) -> &mut Self {
         self.world.pause(self.place(name), Pause::No);
         self
@@ -228,7 +228,7 @@ impl Town {
         self
     }
 
-    /// Loses this percentage of all packets.
+    /// Makes the network drop this percentage of all packets.
     pub fn lose_percent(&mut self, percent: u32) -> &mut Self {
         self.world.network.loss_ppm = percent * 10_000;
         self
@@ -256,8 +256,8 @@ impl Town {
         self
     }
 
-    /// Removes a node from the town, and returns it with the current time of
-    /// its clocks. From then on, the test calls the node directly.
+    /// Removes a node from the town, and returns its `Peer` and the current time on its
+    /// clocks. From then on, the test calls the node directly.
     pub fn take_out(&mut self, name: &str) -> (Peer, Now) {
         let place = self.place(name);
         let taken = self.world.take_out(place);
@@ -306,7 +306,8 @@ impl Town {
         self.peer(viewer).member(id).map(|member| member.address)
     }
 
-    /// The state of `member` according to `viewer`. `None` if `viewer` does not list it.
+    /// The state of `member` according to `viewer`. Returns `None` if `viewer` does not
+    /// list `member`.
     pub fn belief(&self, viewer: &str, member: &str) -> Option<MemberState> {
         let id = self.id(member);
         self.peer(viewer).member(id).map(|member| member.state)
@@ -322,8 +323,8 @@ impl Town {
         &self.told[self.place(viewer)].1
     }
 
-    /// Finds a node that reported a member as failed since its last start.
-    /// Returns the names of the node and of the member.
+    /// Searches the `events` of all nodes for a `MemberFailed` event. Returns the name of
+    /// the node that reported the event, and the name of the failed member.
     pub fn anybody_failed(&self) -> Option<(String, String)> {
         for (host, (_, events)) in self.world.hosts().iter().zip(&self.told) {
             for (_, event) in events {
@@ -340,7 +341,7 @@ impl Town {
         self.world.streams(self.place(holder), self.place(other))
     }
 
-    /// Peers in the record on the node's disk.
+    /// The peers that the node has saved on its disk.
     pub fn known(&self, name: &str) -> Vec<Known> {
         let durable = self.resident(name).disk.durable();
         durable
@@ -393,7 +394,8 @@ impl Town {
         place.unwrap_or_else(|| panic!("nobody is called {name}"))
     }
 
-    /// Stores each event for the node that reported it.
+    /// Moves new events from `world.news` to the event list of the node that reported them.
+    /// If a new process reports an event, the list of its host is cleared first.
     fn listen(&mut self) {
         for news in self.world.news.drain(..) {
             let (life, events) = &mut self.told[news.place];

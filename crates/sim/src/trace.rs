@@ -1,14 +1,14 @@
 //! Trace: records everything that happens in a world, as a fingerprint or as text.
 //!
-//! The fingerprint covers the time, host, kind and bytes of every input and
-//! output. Two runs with the same seed have the same fingerprint, in every
-//! build. The text also has the reason of each timer.
+//! The fingerprint covers the time, host, kind and bytes of every input and output. Two
+//! runs with the same seed have the same fingerprint, in every build. The text also shows
+//! the reason for each timer.
 
 use std::fmt::{self, Write};
 
 use crate::queue::Ns;
 
-/// A function that receives the lines of the text.
+/// A function that receives each line of the text trace.
 type Sink = Box<dyn FnMut(&str) + Send>;
 
 /// Selects what is recorded, and records it.
@@ -35,8 +35,9 @@ impl Trace {
         }
     }
 
-    /// Records a fingerprint of the inputs only. This takes half the time. The
-    /// inputs determine the outputs, so two different runs still have different fingerprints.
+    /// Records a fingerprint of the inputs only. This takes half as much time as `hashed`.
+    /// The inputs determine the outputs, so two different runs still have different
+    /// fingerprints.
     pub fn inputs() -> Self {
         Self {
             outputs: false,

@@ -1,8 +1,8 @@
 //! Trials: simulations of a large cluster in which one fault lasts for hours.
 //!
-//! Examples are a partition, links that only work in one direction, and a host
-//! that loses most of its packets. During the fault, the views must stop
-//! changing. After it, all nodes must agree again.
+//! Examples are a partition, links that only work in one direction, and a host that loses
+//! most of its packets. During the fault, the views must stop changing. After the fault,
+//! all nodes must agree again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 pub enum Trial {
     /// One half of the nodes cannot reach the other half.
     Partition,
-    /// One host reaches only half of the others. Another host is reached by only half of them.
+    /// Links that work in only one direction. One host can send to only half of the other
+    /// hosts. A second host can receive from only half of the other hosts.
     OneWay,
     /// One host loses 80 % of the packets sent to it.
     Loss,
@@ -35,7 +36,8 @@ pub struct Minute {
     pub suspected: u64,
     /// Number of reports that a member failed.
     pub failed: u64,
-    /// Like `failed`, but without the reports from or about the first host, which has the fault.
+    /// Like `failed`, but does not count reports that the first host made, or reports about
+    /// the first host. (The fault affects the first host.)
     pub wronged: u64,
     /// Number of reports that a member is alive.
     pub alive: u64,

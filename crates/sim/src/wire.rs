@@ -1,8 +1,8 @@
 //! Wire: a simulated TCP connection, which carries one stream between two processes.
 //!
-//! Frames arrive complete and in order. During a cut they wait. The kernel
-//! sends them again at growing intervals, until it gives up. So a frame that
-//! was sent just before a cut arrives after the cut. If one side closes the
+//! Frames arrive complete and in order. While the network is cut, frames wait at the
+//! sender. The kernel retransmits them at growing intervals, until it gives up. So a frame
+//! that is sent during a cut arrives only after the cut has ended. If one side closes the
 //! stream, the other side sees the close only after the last frame.
 
 use std::collections::VecDeque;
@@ -25,7 +25,8 @@ const RETRY_FIRST: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(120);
 /// Time until the kernel gives up (Linux: tcp_retries2 = 15).
 const RETRY_FOR: Duration = Duration::from_secs(924);
-/// The largest number of frames that can wait. One more frame breaks the stream.
+/// The maximum number of frames that can wait for retransmission. If the process sends one
+/// more frame, the stream breaks.
 const BACKLOG_MAX: usize = 128;
 
 /// One item that a wire transports.
@@ -51,7 +52,8 @@ pub(crate) struct End {
     pub(crate) backlog: VecDeque<Segment>,
     blocked_since: Ns,
     wait: Duration,
-    /// When the last segment arrives. The next segment cannot arrive earlier.
+    /// The arrival time of the segment that this side sent last. The next segment cannot
+    /// arrive earlier.
     last_at: Ns,
 }
 
@@ -71,14 +73,16 @@ impl End {
         }
     }
 
-    /// When a segment arrives, if it is sent at `at` and takes `delay`. Segments keep their order.
+    /// Returns the arrival time of a segment that is sent at `at` and takes `delay`. A
+    /// segment never arrives before the previous segment.
     pub(crate) fn in_order(&mut self, at: Ns, delay: Ns) -> Ns {
         self.last_at = self.last_at.max(at + delay);
         self.last_at
     }
 
-    /// Stores a segment that cannot pass now. If no other segment waits,
-    /// returns when to try again. Returns `Err` if too many segments wait.
+    /// Adds a segment to the backlog, because the network cannot deliver it now. If the
+    /// backlog was empty, returns the time of the first retransmission. Returns `Err` if
+    /// too many segments wait.
     pub(crate) fn hold(&mut self, now: Ns, segment: Segment) -> Result<Option<Ns>, ()> {
         let first = self.backlog.is_empty();
         if self.backlog.len() >= BACKLOG_MAX && matches!(segment, Segment::Frame(_)) {
@@ -93,7 +97,8 @@ impl End {
         Ok(Some(now + RETRY_FIRST.as_nanos() as Ns))
     }
 
-    /// Called when a segment has failed again. Returns when to try next, or `None` to give up.
+    /// Doubles the wait after a failed retransmission. Returns the time of the next
+    /// attempt, or `None` if the kernel gives up.
     pub(crate) fn try_later(&mut self, now: Ns) -> Option<Ns> {
         if now - self.blocked_since > RETRY_FOR.as_nanos() as Ns {
             return None;
@@ -112,7 +117,8 @@ pub(crate) struct Wire {
     pub(crate) opened_at: Ns,
     /// When the opener can send its first frame. `None` while the stream is not connected.
     pub(crate) ready_at: Option<Ns>,
-    /// Whether the acceptor's kernel has answered, although its process has not.
+    /// Whether the acceptor's kernel has accepted the connection, while the acceptor's
+    /// process has not yet answered the handshake.
     pub(crate) connected: bool,
     /// Frames that the opener sent before the stream was connected.
     pub(crate) early: Vec<Segment>,

@@ -11,8 +11,8 @@ use dui_sim::{Habitat, Pause, Place, Town, World, ms, secs};
 
 /// CPU time for each input on a fast machine.
 const QUICK: Duration = Duration::from_micros(10);
-/// CPU time for each input on a slow machine. There, all nodes together need
-/// more CPU time than the machine has.
+/// CPU time for each input on a slow machine. With this cost, all nodes together need more
+/// CPU time than the machine has.
 const SLOW: Duration = Duration::from_micros(50);
 
 #[test]
@@ -24,7 +24,8 @@ fn an_arrival_costs_each_node_the_same_at_every_size() {
     }
 }
 
-/// While so many nodes join, the views always differ. Reconciliations would not change that.
+/// While so many nodes join, the views always differ. Reconciliations cannot make the views
+/// equal during this time, so they would only add packets.
 #[test]
 fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     let (packets, complete) = arrive(World::new(1), 400, ms(20), QUICK);
@@ -49,8 +50,8 @@ fn all_see(world: &World, members: usize) -> bool {
     peers.all(|peer| peer.live() == members)
 }
 
-/// The first contacts are a fixed cost for each node. So their share of the
-/// packets is largest in a small cluster.
+/// Each new node needs a fixed number of packets for its first contacts with other nodes.
+/// The share of these packets in the total is largest in a small cluster.
 #[test]
 fn fifty_nodes_that_start_within_a_tenth_of_a_second_need_few_packets() {
     let runs = (1..=8).map(|seed| arrive(World::new(seed), 50, ms(2), QUICK));
@@ -68,8 +69,8 @@ fn nodes_pause_only_while_many_nodes_start() {
         world.run(secs(2));
         let before = world.traffic().pauses;
         assert_eq!(before > 0, pauses, "{gap} ms between two starts");
-        // One more node causes an equally large burst of packets. But it starts
-        // alone, so no node pauses.
+        // A single late node also causes a burst of packets, like each earlier node. But no
+        // other node starts at the same time, so no node pauses.
         world.build(Habitat::named("late"));
         world.start(30);
         world.run(secs(5));
@@ -97,7 +98,8 @@ fn pauses_hide_no_crash_and_cause_no_suspicion_of_a_live_node() {
         };
         let took = world.until_every(ms(10), secs(10), old_ones_know);
         assert!(took.is_some_and(|took| took < ms(500)), "{seed}: {took:?}");
-        // A newcomer may have missed the rumor. Then it must wait until its suspicion times out.
+        // A newcomer may have missed the rumor about the crash. Such a newcomer learns of
+        // the failure only when its own suspicion times out, so wait for that.
         world.run(secs(8));
         assert!(all_see(&world, 49), "seed {seed}");
         for peer in world.hosts().iter().filter_map(|host| host.peer()) {
@@ -122,7 +124,8 @@ fn a_silent_newcomer_of_a_wave_is_suspected_only_after_some_seconds() {
     assert!(after.is_some_and(|after| after > ms(2_500)), "{after:?}");
 }
 
-/// More packets would make a slow machine even slower, and it would never catch up.
+/// Overloaded nodes must not send additional packets. These packets would make a slow
+/// machine even slower, and the machine would never catch up.
 #[test]
 fn nodes_that_run_late_send_no_more_than_others() {
     for nodes in [50, 100, 150] {
@@ -132,15 +135,16 @@ fn nodes_that_run_late_send_no_more_than_others() {
     }
 }
 
-/// If both nodes started a reconciliation, they would send each other the same members.
+/// When two nodes meet, only one of them should start a reconciliation. If both started
+/// one, the same member records would be sent twice.
 #[test]
 fn a_node_that_knows_far_more_members_lets_the_newcomer_that_it_greets_compare() {
     for (members, compares) in [(6, 1), (7, 0), (40, 0)] {
         let mut town = Town::of_size(1, members);
         let (newcomer, from) = (town.id("n1"), town.address("n1"));
         let (mut peer, now) = town.take_out("n0");
-        // After `Thawed`, a node compares its view with other members until
-        // three of them agree. A node that has just started does the same.
+        // `Thawed` makes the node behave like a node that has just started: it compares its
+        // view with the views of other members, until three of them agree.
         peer.handle(now, Input::Thawed { seed: [7; 32] });
         let before = peer.counters().reconciliations;
         let mut welcome = Packet::new(newcomer);

@@ -1,8 +1,8 @@
-//! Bugs: proves that each checker finds a deliberately injected bug, and that
-//! the chaos test needs few seeds to trigger it.
+//! Bugs: proves that each checker finds a deliberately injected bug, and that the chaos
+//! test needs few seeds to trigger the bug.
 //!
-//! These tests need `--features bugs`. In each test, all nodes have the same
-//! bug. The checker of the broken rule must notice it.
+//! These tests need `--features bugs`. In each test, all nodes have the same bug. The bug
+//! breaks a rule, and the checker of this rule must report a violation.
 
 #![allow(clippy::unwrap_used)]
 
@@ -54,8 +54,8 @@ fn a_duplicate_window_without_the_run_swallows_news() {
 
 #[test]
 fn a_suspicion_that_outlives_its_refutation_never_rests() {
-    // The member was declared failed but still runs, so it refutes the failure.
-    // Then it is wrongly declared failed again.
+    // With this bug, a member is declared failed although it still runs. The member refutes
+    // the failure, and is then wrongly declared failed again.
     is_caught_by(Bug::StaleSuspicion, &["answering", "agreement", "bounds"]);
 }
 
@@ -109,10 +109,10 @@ fn older_leader_news_that_replace_newer_ones_are_noticed() {
     is_caught_by(Bug::ForgetfulLeader, &["leading"]);
 }
 
-/// Runs four nodes. One of them advertises the address of a host that refuses
-/// packets. Returns how many events `ann` reported about this node in a minute.
-/// Also returns whether `ann` accepted a forged ICMP error, which quotes no
-/// packet that `ann` has sent.
+/// Runs four nodes. One of them advertises the address of a host that refuses packets.
+/// Returns how many events `ann` reported in the minute after the start of this node. Also
+/// returns whether `ann` accepted a forged ICMP error. The bytes that this error quotes are
+/// not from any packet of `ann`.
 fn refused(bug: Option<Bug>) -> (usize, bool) {
     let mut town = Town::new(1);
     town.world.bug = bug;
@@ -128,8 +128,8 @@ fn refused(bug: Option<Bug>) -> (usize, bool) {
         });
         town.run(Duration::from_micros(100));
     }
-    // "cy" answers, so it never fails. Its history (`story`) shows whether
-    // "ann" accepted an ICMP error.
+    // "cy" answers probes, so it is never declared failed. But the history that "ann" keeps
+    // about "cy" (`story`) shows whether "ann" accepted an ICMP error.
     let why = town.peer("ann").why(town.id("cy")).unwrap();
     let forged = why.story.iter().any(|line| line.what == "refused");
     town.reserve("nobody", "town", Keyring::default());
@@ -158,7 +158,7 @@ fn a_refusal_that_stands_alone_beyond_loopback_is_noticed() {
     for bug in [None, Some(Bug::LoneRefusal)] {
         let mut town = Town::of(1, ["ann", "bo", "cy"]);
         town.world.bug = bug;
-        // Only nodes that start later have the bug.
+        // `world.bug` applies only to nodes that start later, so restart "ann".
         town.kill("ann").start("ann").run(secs(5));
         town.kill("bo").kill("cy").run(Duration::from_millis(1_500));
         let proven = town.peer("ann").member(town.id("bo")).unwrap().crashed;
@@ -215,7 +215,7 @@ fn a_case_is_shrunk_to_what_it_takes_and_its_line_repeats_it() {
     );
 }
 
-/// The nodes need more CPU time than the machine has.
+/// In this test, the nodes together need more CPU time than the simulated machine has.
 #[test]
 fn newcomers_that_do_not_wait_for_answers_make_a_slow_machine_slower() {
     let slow = Duration::from_micros(50);

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use dui_sim::Trace;
 use dui_sim::chaos::{Case, Stage};
 
-/// Four tests share the seeds, so that they run in parallel.
+/// The seeds are divided among this many tests, so that the seeds run in parallel.
 const SHARES: u64 = 4;
 const SEEDS: std::ops::Range<u64> = 0..48;
 
@@ -45,8 +45,8 @@ fn play_share(share: u64) {
     }
 }
 
-/// Each of these seeds has revealed a bug in a node or in a checker. It can
-/// reveal the same bug again only as long as the simulator draws the same random numbers.
+/// Each of these seeds has revealed a bug in a node or in a checker. A seed can reproduce
+/// its bug only as long as the simulator draws the same random numbers.
 #[test]
 fn what_was_found_once_is_not_there_again() {
     for seed in [44, 107, 775, 2768, 2850, 3857] {

@@ -26,8 +26,8 @@ fn nobody_is_flooded_by_packets_in_its_name() {
         let (ratio, what) = forger::drawn(&mut town, name, (NodeId(7), nobody()));
         assert!(ratio <= 3.0, "{ratio} by {what}");
         town.start(name).run(secs(2));
-        // Every host can know the id of a member. So the id does not prove that
-        // a packet comes from the member.
+        // Repeat the attack with the id of a real member. Any host can learn this id, so
+        // the id does not prove that a packet comes from the member.
         let (ratio, what) = forger::drawn(&mut town, name, (member, nobody()));
         assert!(ratio <= 3.0, "{ratio} by {what}");
         town.start(name).run(secs(2));

@@ -110,8 +110,9 @@ fn named_by(town: &Town, on: &str, whom: NodeId) -> usize {
 
 // --- which clocks count ---
 
-/// Nodes that never answered a probe send a wrong time: in a bare packet, in an
-/// ack and in a hello. They also use the ids of members, but send from other addresses.
+/// Unknown nodes, which have never answered a probe, send a wrong time to the members. They
+/// send it in an otherwise empty packet, in an ack and in a hello. They also send it with
+/// the ids of real members, but from their own addresses.
 #[test]
 fn the_clocks_of_strangers_do_not_count() {
     for (seed, told_ms) in [
@@ -138,7 +139,7 @@ fn the_clocks_of_strangers_do_not_count() {
                 }
             }
         }
-        // One of these nodes also sends an entry. Its timestamp has the same wrong time.
+        // One of the unknown nodes also sends an entry whose timestamp is the wrong time `told_ms`.
         let (id, from) = stranger(0);
         let version = Version {
             timestamp: Timestamp::from_ms(told_ms),
@@ -209,7 +210,8 @@ fn a_clock_that_jumps_back_and_forth_takes_no_entry_away() {
             30_000,
         ] {
             town.set_clock_ahead("ann", ahead);
-            // A read between two inputs must also find the entry.
+            // The node has handled no input since its clock jumped. A read must find the
+            // entry even then.
             assert_eq!(read(&town, "ann", "day").as_deref(), Some("v"), "{ahead}");
             town.run(secs(10));
             for name in names {
@@ -219,7 +221,7 @@ fn a_clock_that_jumps_back_and_forth_takes_no_entry_away() {
                 assert_eq!(is.as_deref(), Some("v"), "{seed} {name} {ahead}");
             }
         }
-        // The entry must still expire, whatever the clocks show.
+        // The entry "minute" must still expire after its ttl, in spite of the clock jumps.
         town.run(secs(200));
         for name in names {
             assert_eq!(get(&mut town, "minute", name), None, "{seed} {name}");
@@ -228,7 +230,8 @@ fn a_clock_that_jumps_back_and_forth_takes_no_entry_away() {
     }
 }
 
-/// All nodes run on one host, so all have the same wrong clock. A median does not show that error.
+/// Simulates nodes that run on one host, and so have the same wrong clock. The median of
+/// all clocks is then wrong too, and cannot reveal the error.
 #[test]
 fn clocks_that_jump_together_take_no_entry_away() {
     let mut town = Town::of(8, ["ann", "bo", "cy"]);
@@ -270,7 +273,8 @@ fn a_restart_while_the_clock_is_ahead_takes_no_entry_away() {
         town.run(before);
         put_for(&mut town, "hours", "ann", DAY / 4);
         town.run(secs(1));
-        // The other nodes refuse a clock that is more than a day ahead.
+        // If the clock is more than a day ahead (480 hours here), the other nodes refuse
+        // the new incarnation of "ann".
         for ahead in [20 * HOUR_MS, 0, 480 * HOUR_MS, 23 * HOUR_MS] {
             town.kill("ann").set_clock_ahead("ann", ahead).start("ann");
             for _ in 0..30 {
@@ -353,7 +357,8 @@ fn an_event_from_the_future_names_its_node_and_is_told_once_the_clock_is_right()
         assert_eq!(town.peer(name).events(), [], "{name}");
         assert_eq!(named_by(&town, name, cy), 1, "{name}: once a minute");
     }
-    // The event does not change the clock of any node.
+    // The rejected event of "cy" must not advance the clocks of the other nodes. So a new
+    // event of "ann" must have the correct time.
     let event = town
         .with("ann", |peer, now| peer.publish(now, "deploy", b""))
         .unwrap();

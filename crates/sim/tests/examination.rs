@@ -212,9 +212,9 @@ fn an_examiner_finds_everybody_and_nobody_lists_it() {
     }
 }
 
-/// A node also tries to reach a lost peer by stream. The source port of this
-/// stream is temporary. So the examiner must test the address in the hello, and
-/// not the source address of the stream.
+/// A hello can arrive on a stream, because a node also uses streams to look for lost peers.
+/// The source port of such a stream is ephemeral. So the examiner must test the address in
+/// the hello, and not the source address of the stream.
 #[test]
 fn who_greets_an_examiner_by_stream_is_examined_where_it_listens() {
     let mut town = town(11, &["ann"], &Keyring::default());
@@ -256,7 +256,8 @@ fn an_examiner_is_no_node_to_another_one_and_no_stranger_to_other_clusters() {
             listens(&mut town, name);
             town.with(name, |peer, now| peer.call_out(now));
         }
-        // "dan" gets a request to send beacons. All hosts receive these beacons.
+        // During the examination, "doc" asks "dan" to send beacons. "dot" and "ann" receive
+        // these beacons too, and must ignore them.
         let (seen, _) = examine_also(&mut town, "doc", &["dan"]);
         assert!(seen.peers[0].answered(), "{seen:?}");
         assert!(!town.peer("dot").overheard(), "nobody lives there");
@@ -281,7 +282,8 @@ fn strangers_by_key_are_named_and_hide_only_their_own_ways() {
     );
 }
 
-/// Only "ann" has another key. So "bo" and "cy" refuse "ann" on every path.
+/// Starts "bo" and "cy" with one key, and "ann" with a different key. So "bo" and "cy"
+/// refuse all messages from "ann".
 fn town_and_an_outsider(seed: u64, cluster: &str) -> Town {
     let mut town = town(seed, &["bo", "cy"], &key(7));
     town.move_in_with("ann", cluster, key(9));
@@ -331,7 +333,8 @@ fn behind_a_wrong_key_of_ones_own_every_other_trouble_shows() {
     );
 }
 
-/// The clock of a node with another key is used only if no member reports its time.
+/// The diagnosis uses the clocks of nodes with a different key only if no member has
+/// reported its time.
 #[test]
 fn a_strangers_wrong_clock_makes_nobody_elses_wrong() {
     let mut town = town(24, &["ann", "bo"], &key(7));
@@ -388,8 +391,8 @@ fn of_a_large_cluster_a_sample_is_examined_and_lost_ones_come_first() {
     assert!(answers.detail.contains("35 others left out"), "{answers:?}");
 }
 
-/// A node with the key can request any number of examinations. The cost for the
-/// others must stay limited.
+/// A node with the key can request any number of examinations. The number of packets that
+/// the examined node sends must stay limited.
 #[test]
 fn what_is_done_for_one_examination_is_bounded() {
     let mut town = town(10, &["ann", "bo"], &Keyring::default());

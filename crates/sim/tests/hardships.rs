@@ -17,7 +17,8 @@ use dui_sim::{Town, key, ms, secs};
 fn two_sides_that_hold_each_other_failed_make_up_in_a_few_packets() {
     for seed in 0..10 {
         let mut town = Town::of(seed, ["ann", "bo"]);
-        // With multicast, one beacon would be enough. So switch multicast off.
+        // With multicast, one beacon would be enough to reunite the two nodes. So switch
+        // multicast off.
         town.world.network.multicast = false;
         town.partition(&["ann"]).run(secs(30));
         assert_eq!(town.belief("ann", "bo"), Some(MemberState::Failed));
@@ -302,9 +303,9 @@ fn who_asks_for_a_thousand_relays_blinds_nobody() {
     assert!(doubted(&town), "ann does not see that bo is silent");
 }
 
-/// An ICMP error proves that "bo" is dead while a probe of "bo" is still
-/// pending. When this probe fails, it must not change the awareness score of
-/// "ann" or the reported reason.
+/// An ICMP error proves that "bo" is dead while a probe of "bo" is still pending. When this
+/// probe later fails, "ann" must change neither its awareness score nor the reason that it
+/// reports for the failure of "bo".
 #[test]
 fn a_death_that_is_settled_is_the_end_of_the_story() {
     for seed in 0..20 {
@@ -336,8 +337,8 @@ fn most_of_a_town_dies_in_silence_and_the_rest_agrees() {
     assert!(agreed.is_some(), "the survivors do not agree");
 }
 
-/// The network delay is longer than the probe timeout. So only late acks can
-/// show the round-trip time.
+/// The network delay is longer than the probe timeout. So nodes can measure the round-trip
+/// time only from acks that arrive after the timeout.
 #[test]
 fn members_far_apart_learn_how_far_and_stop_doubting_each_other() {
     for one_way in [80, 300, 600] {

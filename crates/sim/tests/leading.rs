@@ -5,7 +5,7 @@ use std::time::Duration;
 use dui_core::{Event, LeaderNews, NodeId};
 use dui_sim::{Town, key, ms, secs};
 
-/// Leader news with this revision and the largest number of voters.
+/// Builds leader news with this revision and the maximum number of voters (16).
 fn news(revision: u64) -> LeaderNews {
     of_cluster(1, revision)
 }
@@ -28,7 +28,7 @@ fn all_hold(town: &Town, news: &LeaderNews) -> bool {
     peers.all(|peer| peer.leader_news() == Some(news))
 }
 
-/// The time until all nodes have this news.
+/// Runs the town until all nodes have this news, and returns the elapsed time.
 fn until_all_hold(town: &mut Town, news: &LeaderNews, limit: Duration) -> Option<Duration> {
     town.until(limit, |town| all_hold(town, news))
 }
@@ -204,7 +204,7 @@ fn one_comparison_makes_both_equal_whoever_begins_and_whoever_knows_more() {
     ] {
         let mut town = Town::of(seed, ["ann", "bo"]);
         town.run(secs(5)).cut("ann", "bo");
-        // Neither side has noticed the cut yet.
+        // Give each node its news before either node has noticed the cut.
         for (name, news) in [("ann", ann), ("bo", bo)] {
             if let Some(news) = news {
                 town.tell_leader(name, news);
@@ -233,8 +233,9 @@ fn beside_the_longest_names_there_may_be_they_fit_their_packets() {
         }
         town.run(secs(3));
     };
-    // Names and views have every size up to the limit. So the news sometimes
-    // needs one packet, and sometimes two.
+    // The names have the maximum length, and the member list grows by one in each round. So
+    // the news sometimes fits into the same packet as the other data, and sometimes needs a
+    // second packet.
     move_in(&mut town, 0..20);
     for place in 20..40 {
         let largest = LeaderNews {
@@ -275,16 +276,17 @@ fn a_late_rumor_of_older_news_ends_with_whoever_knows_better() {
             let peers = town.world.hosts().iter().filter_map(|host| host.peer());
             peers.map(|peer| peer.counters().rumors_sent).sum()
         };
-        // The cut is shorter than a suspicion. It ends between two repair
-        // messages for the rumor that "n0" missed.
+        // "n0" misses the rumor with revision 2 because of a partition. The partition is
+        // shorter than the suspicion timeout, and ends between two repair messages for this
+        // rumor.
         town.partition(&["n0"])
             .tell_leader("n1", news(2))
             .run(ms(340));
         let before = sent(&town);
         town.heal().tell_leader("n0", news(1)).run(ms(50));
         let sent = sent(&town) - before;
-        // The old news reaches six neighbours. It also reaches each node that
-        // pulls it after a repair message.
+        // "n0" sends the old news to its six neighbours. It also sends the old news to each
+        // node that requests it after a repair message.
         assert!((6..=10).contains(&sent), "{sent}, seed {seed}");
         let took = until_all_hold(&mut town, &news(2), secs(3));
         assert!(took.is_some(), "seed {seed}");

@@ -26,7 +26,7 @@ fn clear(packet: &Packet) -> Vec<u8> {
     bytes
 }
 
-/// Sends a rumor to a node. `by` seems to be the sender.
+/// Sends a forged rumor to the node `to`. The packet has the id and the address of `by`.
 fn whisper(town: &mut Town, to: &str, by: &str, counter: u64, body: Body) {
     let origin = town.id(by);
     let mut packet = Packet::new(origin);
@@ -242,9 +242,9 @@ fn a_flood_of_lies_takes_no_room_and_keeps_no_truth_away() {
 fn a_rumor_in_anothers_name_with_a_counter_out_of_reach_silences_nobody() {
     let mut town = Town::of_size(10, 6);
     let (origin, run) = (town.id("n1"), town.peer("n1").record().info.run);
-    // No origin ever reaches the two large counters, so nodes drop the rumor.
-    // The last counter is only a little too high. In this case, the origin
-    // continues with a higher counter.
+    // The first two counters are so high that no real origin ever reaches them, so nodes
+    // drop these rumors. The third counter is only a little too high. In this case, the
+    // real origin ("n1") raises its own counter above the forged counter.
     for counter in [u64::MAX, 1 << 62, 1 << 20] {
         let mut packet = Packet::new(town.id("n4"));
         let counter = MessageCounter(counter);
@@ -298,7 +298,8 @@ fn a_packet_that_says_that_a_node_is_forgotten_ends_nobody() {
             town.inject("n1", from, &clear(&packet));
             town.run(ms(300));
         }
-        // Now the forged message is a rumor. It reaches only the victim.
+        // Now send the forged "you are forgotten" message as a rumor. The partition ensures
+        // that the rumor reaches only the victim "n1".
         town.partition(&["n1"]);
         let incarnation = town.peer("n1").this().member.incarnation;
         let subject = Subject {

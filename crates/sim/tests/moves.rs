@@ -70,7 +70,8 @@ fn a_node_that_moves_stays_who_it_is_and_all_see_it_there_at_once() {
             let seen = town.peer(viewer).member(before.id).unwrap();
             assert_eq!(seen.incarnation, after.incarnation, "{viewer}");
         }
-        // If nodes still probed the old address, the member would fail within this time.
+        // If the other nodes still probed the old address, they would declare "ann" failed
+        // within these 20 s.
         town.run(secs(20));
         nobody_was_missed(&town);
         let doubts = |(_, event): &&(_, Event)| matches!(event, Event::MemberSuspect(_));
@@ -111,7 +112,8 @@ fn round_trips_and_idle_streams_to_a_node_that_moved_start_anew() {
     agreed(&mut town, &["ann", "bo", "cy"], secs(1));
     assert_eq!(town.peer("bo").member(ann).unwrap().rtt, None);
     assert_eq!(town.streams("bo", "ann"), 0);
-    // The ring has a stream to the node again, so the others notice its crash at once.
+    // The ring neighbours open new idle streams to "ann". So they must notice a crash of
+    // "ann" at once.
     town.run(secs(2));
     assert!(town.streams("bo", "ann") > 0);
     town.kill("ann");
@@ -230,8 +232,8 @@ fn who_takes_over_the_address_of_a_failed_member_leaves_no_ghost() {
             });
             assert!(superseded, "{viewer}");
         }
-        // "eve" starts again at another address. The other nodes accept it,
-        // because they had only marked "eve" as superseded, and not as permanently forgotten.
+        // "eve" starts again at another address. The other nodes accept "eve" again,
+        // because they had only marked it as superseded, and not as permanently forgotten.
         town.start("eve");
         town.world.network.multicast = true;
         agreed(&mut town, &NAMES, secs(5));
@@ -313,8 +315,9 @@ fn who_is_met_by_stream_is_not_seen_at_the_streams_own_port() {
     assert_eq!(mismatches(&town, "ann"), 0);
 }
 
-/// "new" now has the address of "cy", and answers with its own id. It may also
-/// send packets to look for "cy". Neither kind of packet proves that "cy" is alive.
+/// "new" now has the address of "cy", and answers with its own id. "new" may also send
+/// packets to look for "cy". Neither these packets nor the answers prove that "cy" is
+/// alive.
 #[test]
 fn who_is_gone_is_not_kept_alive_by_who_lives_at_its_address_now() {
     for seed in 0..10 {

@@ -16,7 +16,8 @@ use dui_sim::{Town, ms, secs};
 
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// Starts a town in which a dead member is only silent. It gives no other sign of its death.
+/// Starts a town without crash evidence: a dead member only stops answering. Its host sends
+/// no ICMP errors and closes no streams.
 fn silent_town(seed: u64, members: usize) -> Town {
     let mut town = Town::of_size(seed, members);
     town.world.network.evidence = false;
@@ -29,7 +30,7 @@ fn clear(packet: &Packet) -> Vec<u8> {
     bytes
 }
 
-/// When `viewer` first reported this state of `member`, after `since`.
+/// Returns the first time after `since` at which `viewer` reported that `member` is in `state`.
 fn told(
     town: &Town,
     viewer: &str,
@@ -98,10 +99,11 @@ fn swim_who_answers_others_is_not_doubted_by_one() {
     }
 }
 
-/// Section 4.2: "Alive overrides Suspect of a lower incarnation, Suspect
-/// overrides Alive of its own or a lower one, Confirm overrides both". Each
-/// line of the table has the known state, the news, and the new state. In dui,
-/// Confirm applies to only one incarnation. So a member can return with a higher one.
+/// Section 4.2: "Alive overrides Suspect of a lower incarnation, Suspect overrides Alive of
+/// its own or a lower one, Confirm overrides both". Each row of `table` has the stored
+/// state of a member, the state in a rumor, and the expected result. In dui, Confirm
+/// (`Failed`) applies to only one incarnation. So a failed member can return with a higher
+/// incarnation.
 #[test]
 fn swim_incarnations_decide_which_news_win() {
     use MemberState::{Alive, Failed, Left, Suspect};
@@ -150,7 +152,7 @@ fn swim_incarnations_decide_which_news_win() {
     }
 }
 
-/// A packet from "bo" with news about `whom`.
+/// Builds a packet from "bo". Its rumor says that the member `whom` has this state and incarnation.
 fn rumor_of(
     town: &Town,
     whom: &str,
@@ -220,7 +222,7 @@ fn swim_a_suspicion_is_refuted_by_a_higher_incarnation_and_by_nobody_else() {
     );
 }
 
-/// Sends a rumor from `from` to `to`. It says that `accuser` suspects `whom`.
+/// Sends a rumor from `from` to `to`. The rumor says that `accuser` suspects `whom`.
 fn accuse(town: &mut Town, accuser: NodeId, whom: &str, from: &str, to: &str) {
     let mut packet = Packet::new(town.id(from));
     let id = RumorId {
@@ -273,9 +275,9 @@ fn swim_nobody_is_left_unprobed_by_anybody_for_2n_minus_1_periods() {
     assert!(open <= PERIOD * (2 * MEMBERS as u32 - 1), "{open:?}");
 }
 
-/// Sections 3.2 and 5: the time until the first node detects a crash does not
-/// depend on the size of the group. SWIM expects e/(e-1) periods. If the probes
-/// are evenly distributed, it is one period.
+/// Sections 3.2 and 5: the time until the first node detects a crash does not depend on the
+/// size of the group. SWIM expects e/(e-1) periods. If the probes are evenly distributed,
+/// the expected time is one period.
 #[test]
 fn swim_the_first_detection_takes_as_long_in_a_large_group_as_in_a_small_one() {
     for members in [5, 20, 60] {
@@ -288,8 +290,7 @@ fn swim_the_first_detection_takes_as_long_in_a_large_group_as_in_a_small_one() {
                     town.peer(&format!("n{n}")).member(n3).unwrap().state == MemberState::Suspect
                 })
             });
-            // Some node probes "n3" within two periods. After half a period
-            // more, the probe has failed.
+            // Some node probes "n3" within two periods. The probe fails half a period later.
             assert!(
                 noticed.is_some_and(|took| took <= ms(2_600)),
                 "{members}, seed {seed}: {noticed:?}"
@@ -300,8 +301,8 @@ fn swim_the_first_detection_takes_as_long_in_a_large_group_as_in_a_small_one() {
 
 // --- Lifeguard ---
 
-/// Section IV-A, LHA-Probe: if a node misses acks and nacks, it doubts its own
-/// health and waits longer. Answers reduce its doubt again.
+/// Section IV-A, LHA-Probe: if a node misses acks and nacks, it raises its awareness score
+/// (it assumes that it is unhealthy) and waits longer. Each answer lowers the score again.
 #[test]
 fn lifeguard_who_hears_nobody_doubts_itself_and_gives_others_more_time() {
     let mut town = silent_town(1, 8);
@@ -326,13 +327,14 @@ fn lifeguard_who_hears_nobody_doubts_itself_and_gives_others_more_time() {
     }
 }
 
-/// Section IV-A: with score s, a node waits 1 + s times as long before it considers a probe failed.
+/// Section IV-A: with the awareness score s, a node waits 1 + s times as long before it
+/// considers a probe failed.
 #[test]
 fn lifeguard_a_sick_observer_accuses_later_than_a_well_one() {
     let verdict = |sick: bool| -> Duration {
         let mut town = silent_town(7, 3);
         if sick {
-            // "n0" must refute three suspicions. So it assumes that it was slow.
+            // Make "n0" refute three suspicions. Each refutation raises its awareness score by one.
             for accuser in 0..3 {
                 accuse(&mut town, NodeId(50 + accuser), "n0", "n1", "n0");
             }
@@ -359,8 +361,8 @@ fn lifeguard_a_sick_observer_accuses_later_than_a_well_one() {
 }
 
 /// Section IV-B, LHA-Suspicion: "the timeout starts at its maximum and falls,
-/// logarithmically, with each independent suspicion". Three additional
-/// suspicions reduce it to its minimum.
+/// logarithmically, with each independent suspicion". Three additional suspicions reduce
+/// the timeout to its minimum.
 #[test]
 fn lifeguard_each_independent_accuser_shortens_a_suspicion() {
     let waits: Vec<Duration> = (1..=5).map(wait_with_accusers).collect();
@@ -378,15 +380,16 @@ fn lifeguard_each_independent_accuser_shortens_a_suspicion() {
     assert_eq!(waits[4], waits[3], "more add nothing");
 }
 
-/// How long a node suspects a silent member, with this number of accusers.
+/// Measures how long "n0" suspects a silent member before it declares the member failed, if
+/// the member has this number of accusers.
 fn wait_with_accusers(accusers: u128) -> Duration {
     let mut town = silent_town(9, 6);
     for name in ["n1", "n2", "n3", "n4", "n5"] {
         town.stop(name);
     }
     let (n0, n5, since) = (town.id("n0"), town.id("n5"), town.now());
-    // The first accuser is "n0" itself. "n0" would also accuse "n5" after its
-    // own probe, but it counts only once.
+    // The first accuser is "n0" itself. Each accuser counts only once. So "n0" adds no
+    // further accuser when its own probe of "n5" fails.
     for accuser in 0..accusers {
         let accuser = if accuser == 0 {
             n0
@@ -403,8 +406,8 @@ fn wait_with_accusers(accusers: u128) -> Duration {
     town.now() - doubted
 }
 
-/// Section IV-C, buddy system: a ping to a suspect tells it of the suspicion.
-/// So the suspect can refute even if it missed every rumor.
+/// Section IV-C, buddy system: a ping to a suspect informs the suspect of the suspicion. So
+/// the suspect can refute even if it missed every rumor.
 #[test]
 fn lifeguard_a_suspect_learns_of_it_from_the_next_ping() {
     for seed in 0..5 {

@@ -26,8 +26,9 @@ fn told(town: &Town, viewer: &str) -> Vec<&'static str> {
     events.filter_map(|(_, event)| name(event)).collect()
 }
 
-/// Starts nodes. The last one advertises a wrong address. It is the address of
-/// a host that refuses packets, or an unused address.
+/// Starts nodes. The last node advertises a wrong address. If `refuses` is set, this
+/// address belongs to a host that answers with ICMP errors. Otherwise no host has this
+/// address.
 fn with_a_wrong_address(seed: u64, names: &[&str], refuses: bool, keys: &Keyring) -> Town {
     let mut town = Town::new(seed);
     let (wrong, right) = names.split_last().unwrap();
@@ -48,9 +49,9 @@ fn with_a_wrong_address(seed: u64, names: &[&str], refuses: bool, keys: &Keyring
     town
 }
 
-/// Checks that all other nodes agree that the last node is alive, and that they
-/// report few events until then. Returns how many of them learned that its
-/// address is wrong.
+/// Checks that all other nodes agree that the last node is alive, and that they report few
+/// events until then. Returns how many of these nodes learned that the address of the last
+/// node is wrong.
 fn settles(mut town: Town, names: &[&str], label: &str) -> usize {
     let (wrong, right) = names.split_last().unwrap();
     let count =
@@ -114,8 +115,8 @@ fn nor_is_it_failed_again_and_again_where_its_address_is_silent() {
     }
 }
 
-/// Each node rarely gets packets from the last member. So it cannot know by
-/// itself that this member is alive.
+/// In a large cluster, a node rarely gets packets from the member with the wrong address.
+/// So the node has no direct proof that this member is alive.
 #[test]
 fn among_many_a_wrong_address_is_seldom_news() {
     let names: Vec<String> = (0..64).map(|number| format!("n{number}")).collect();
@@ -157,8 +158,8 @@ fn a_member_that_gets_its_right_address_crashes_as_soon_as_any() {
     assert!(known.is_some());
 }
 
-/// Sends forged refusals to these nodes. They say that a living member refuses
-/// packets. `quoted` has the bytes of the refused packet.
+/// Sends forged refusals to these nodes. The refusals claim that the port of `victim`, a
+/// live member, is closed. `quoted` has the bytes of the refused packet.
 fn forge(town: &mut Town, victim: &str, names: &[&str], quoted: &[u8]) {
     let peer = town.address(victim);
     for name in names {
@@ -216,7 +217,8 @@ fn in_clear_an_answer_overrules_what_anybody_can_make_up() {
         assert_eq!(town.anybody_failed(), None, "{} nodes", names.len());
         let sent = (town.sent() - before) as usize;
         assert!(sent < names.len() * 1_000, "{sent} packets: it amplifies");
-        // The other nodes still notice a crash. The suspicion needs no refusal.
+        // The other nodes must still detect a real crash. Even if they ignore all refusals,
+        // their suspicion of "ann" times out.
         town.kill("ann");
         let known = town.until(secs(15), |town| {
             town.belief("bo", "ann") == Some(MemberState::Failed)
@@ -251,9 +253,9 @@ fn what_was_quoted_once_is_no_evidence_again() {
     assert_eq!(town.anybody_failed(), None);
 }
 
-/// Stops a member for 18 ms, the length of a read pause, and forges refusals in
-/// this time. Returns whether any node reported a failure. `after` is the delay
-/// between the start of many nodes and this stop.
+/// Stops "ann" for 18 ms, and forges refusals about "ann" during this time. (While many
+/// nodes start, a real node pauses reading for 18 ms.) Returns whether any node reported a
+/// failure. `after` is the delay between the start of many nodes and this stop.
 fn fails_by_a_pause(seed: u64, after: Duration) -> bool {
     let mut town = Town::new(seed);
     for name in NAMES {

@@ -7,7 +7,7 @@ use dui_sim::{Dice, Town, key, keys, ms, secs};
 const NAMES: [&str; 5] = ["ann", "bo", "cy", "dee", "eve"];
 const LAST_STEP: usize = 3;
 
-/// The keys of a node after this number of steps from key 1 to key 2.
+/// Returns the keyring of a node that has made `steps` steps of the rotation from key 1 to key 2.
 fn after(steps: usize) -> Keyring {
     let bytes: [&[u8]; LAST_STEP + 1] = [&[1], &[1, 2], &[2, 1], &[2]];
     keys(bytes[steps])
@@ -23,7 +23,8 @@ fn town(seed: u64) -> Town {
     town
 }
 
-/// Whether the rules allow a node to take its next step.
+/// Whether the rules of key rotation allow `node` to take its next step. `steps` has the
+/// number of steps that each node has made.
 fn is_safe(steps: &[usize], node: usize) -> bool {
     let members = steps.iter().zip(1_u128..).map(|(steps, id)| MemberKeys {
         id: NodeId(id),
@@ -39,7 +40,8 @@ fn is_safe(steps: &[usize], node: usize) -> bool {
     }
 }
 
-/// The nodes that suspected a member or declared it failed, each with the event.
+/// Returns all `MemberSuspect` and `MemberFailed` events, each with the name of the node
+/// that reported it.
 fn doubts(town: &Town) -> Vec<(&str, &Event)> {
     let doubts_of = |name: &'static str| {
         let events = town
@@ -68,8 +70,8 @@ fn nodes_change_their_key_in_any_safe_order_and_doubt_no_member() {
         }
         town.run(secs(10));
         assert_eq!(doubts(&town), [], "seed {seed}");
-        // The neighbours have streams to "cy" again. So they detect the crash
-        // when these streams close.
+        // After the rotation, the neighbours of "cy" must have idle streams to "cy" again.
+        // These streams close when "cy" is killed, so the crash is detected quickly.
         town.kill("cy");
         let failed = |town: &Town| town.belief("ann", "cy") == Some(MemberState::Failed);
         let took = town.until(secs(2), failed);

@@ -147,7 +147,7 @@ fn a_full_store_refuses_puts_and_takes_deletes() {
         "{refused:?}"
     );
     town.run(ms(5));
-    // The large value fits if it replaces the old one.
+    // A second large value fits if it replaces the first value, under the same key.
     put(&mut town, "a", "ann", &large);
     town.run(ms(5));
     town.with("ann", |peer, now| {

@@ -31,7 +31,8 @@ struct Deed {
     acked: usize,
 }
 
-/// The final entries of all nodes. Each has a version, and a value if it is not deleted.
+/// The entries that all nodes have at the end, by key. Each entry has a version. It also
+/// has a value, unless it was deleted.
 type Held = BTreeMap<String, (Version, Option<Vec<u8>>)>;
 
 #[test]
@@ -61,7 +62,8 @@ fn nor_with_next_to_no_room_for_tombstones() {
             })
             .count();
     }
-    // If no delete was refused, the budgets were too large for this test.
+    // Check that the test has reached the tombstone limits. If no delete was refused, the
+    // limits were too high.
     assert!(
         refused > 0 && beyond > 0,
         "{refused} refused, {beyond} beyond"
@@ -149,7 +151,7 @@ impl Story {
                 self.town.kill(&one);
             }
             (3..=5, _, Some(gone)) => {
-                // The node would not start with a full disk.
+                // Free the disk first, because a node does not start with a full disk.
                 host(&mut self.town, &gone).disk.full = false;
                 self.town.start(&gone);
             }
@@ -271,7 +273,7 @@ impl Story {
         self.note_answers();
     }
 
-    /// The entries that all nodes have. Also checks that their disks have the same entries.
+    /// Asserts that the disks of all nodes have the same entries, and returns these entries.
     fn held(&mut self) -> Held {
         let name = self.names[0].clone();
         for other in &self.names {
@@ -303,7 +305,7 @@ fn check(held: &Held, deeds: &[Deed], wiped: Option<Place>) -> Result<(), String
     no_acknowledged_write_is_lost(held, deeds, wiped)
 }
 
-/// Every stored version must come from a write. It must also have the value of this write.
+/// Checks that each stored entry has the version and the value of one of the writes in `deeds`.
 fn nothing_is_held_that_nobody_wrote(held: &Held, deeds: &[Deed]) -> Result<(), String> {
     let written: BTreeMap<(&str, Version), &Option<Vec<u8>>> = deeds
         .iter()
@@ -317,9 +319,9 @@ fn nothing_is_held_that_nobody_wrote(held: &Held, deeds: &[Deed]) -> Result<(), 
     Ok(())
 }
 
-/// The stored version of a key must be at least as new as each acknowledged
-/// write or delete. There is one exception: the only node that stored the write
-/// has lost its disk.
+/// The stored version of a key must be at least as new as each acknowledged write or
+/// delete. There is one exception: a write may be lost if only one node had stored it, and
+/// this node has lost its disk.
 fn no_acknowledged_write_is_lost(
     held: &Held,
     deeds: &[Deed],

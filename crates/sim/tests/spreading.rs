@@ -148,8 +148,8 @@ fn an_acknowledgement_says_how_many_hold_it() {
     assert_eq!(written(&town, "bo", all), Some(Ok((true, 4))));
     assert!(host(&mut town, "dee").disk.entries.contains_key("all"));
 
-    // The write wants more acks than there are members. The answer has the
-    // number of acks that arrived.
+    // This write requires more acks than there are members. So it times out, and `overdue`
+    // has the number of acks that arrived.
     let wanted = Wanted {
         acks: Acks::Count(5),
         within: secs(1),
@@ -217,8 +217,8 @@ fn what_a_wrong_clock_stamped_alone_is_stamped_anew_once_it_is_right() {
     town.move_in("ann").move_in("bo").run(secs(5));
     put(&mut town, "colour", "ann", "blue");
     town.run(secs(5));
-    // The other nodes reject the writes of "cy", and report "cy" as their
-    // origin. They do not change their clocks.
+    // "ann" and "bo" reject the writes of "cy", and report that these writes came from
+    // "cy". The rejected writes do not advance the clocks of "ann" and "bo".
     assert_eq!(get(&mut town, "colour", "bo").as_deref(), Some("blue"));
     assert_eq!(get(&mut town, "only", "bo"), None);
     let (told, cy) = (town.events("ann").iter(), town.id("cy"));
@@ -258,7 +258,8 @@ fn two_sides_out_of_contact_for_longer_than_tombstones_live_exchange_nothing() {
         put(&mut town, "here", "ann", "v");
         put(&mut town, "there", "cy", "v");
         town.run(secs(200));
-        // "eve" joins the side of "cy" and "dee", and learns which members this side has lost.
+        // "eve" joins the side of "cy" and "dee", and learns from them that they have lost
+        // contact with "ann" and "bo".
         town.reserve("eve", "town", dui_core::Keyring::default());
         host(&mut town, "eve").shared.tombstone_life = secs(120);
         for name in ["ann", "bo"] {
@@ -352,7 +353,7 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
             }
         }
     }
-    // After the rumors are repaired, nodes only send probes.
+    // After the last repair messages for the rumors, the nodes must send only probes.
     town.run(secs(3));
     let bytes = town.world.traffic();
     town.run(secs(10));
@@ -360,8 +361,9 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
     assert!(spent / 10 < 1_000, "{spent} bytes");
 }
 
-/// With seed 2, the new node has the lowest id. Regression test: this node
-/// mistook every complete answer for a concurrent request from its peer. So it waited forever.
+/// Regression test. With seed 2, the new node has the lowest id. Because of a bug, this
+/// node treated every complete answer as a concurrent request from its peer. So the node
+/// waited forever for the entries.
 #[test]
 fn a_newcomer_that_heard_a_few_rumors_gets_the_rest() {
     for seed in 0..4 {

@@ -67,8 +67,8 @@ fn islands_that_come_within_reach_become_one_cluster() {
     assert!(took.is_some_and(|took| took < secs(6)), "{took:?}");
 }
 
-/// One node of each cluster receives a beacon. The other nodes must learn of it
-/// without waiting for probes.
+/// After the partition, one node of each group receives a beacon from the other group. The
+/// remaining nodes must learn of the other group without waiting for probes.
 #[test]
 fn two_clusters_that_find_each_other_are_one_soon_after() {
     let names: Vec<String> = (0..10).map(|place| format!("n{place}")).collect();
@@ -148,7 +148,8 @@ fn is_proven_dead(town: &Town, viewer: &str, member: &str) -> bool {
     member.is_some_and(|member| member.crashed)
 }
 
-/// Whether the first `MemberFailed` event of `viewer` is marked as a proven crash.
+/// Whether the first `MemberFailed` event of `viewer` is marked as a proven crash. Returns
+/// `None` if there is no such event.
 fn is_told_of_a_crash(town: &Town, viewer: &str) -> Option<bool> {
     let mut events = town.events(viewer).iter();
     events.find_map(|(_, event)| match event {
@@ -172,8 +173,8 @@ fn a_crash_is_told_apart_from_silence() {
         assert!(took.is_some(), "all know that it is dead, seed {seed}");
         assert_eq!(is_told_of_a_crash(&town, "n0"), Some(true), "seed {seed}");
 
-        // At first the dead node is only silent. The next attempt to reach it
-        // proves that it is dead.
+        // Second case: at first there is no crash evidence, and "n3" is only silent. When
+        // evidence is switched on, the next attempt to reach "n3" proves the crash.
         let mut town = Town::of_size(seed, 8);
         town.world.network.evidence = false;
         town.kill("n3").run(secs(20));
@@ -193,7 +194,7 @@ fn a_refusal_that_nobody_can_confirm_is_proof_on_loopback_alone() {
         let names = ["ann", "bo", "cy"];
         for mut town in [Town::on_loopback(seed, names), Town::of(seed, names)] {
             let loopback = town.address("ann").ip().is_loopback();
-            // In this short time, no suspicion can time out.
+            // No suspicion can time out within 1.5 s. So only a refusal can cause a failure here.
             town.kill("bo").kill("cy").run(ms(1_500));
             for dead in ["bo", "cy"] {
                 let proven = is_proven_dead(&town, "ann", dead);
@@ -425,7 +426,7 @@ fn who_passes_on_news_of_a_forgotten_node_is_not_taken_for_it() {
         let cy = town.id("cy");
         town.with("ann", |peer, now| peer.forget(now, cy, true))
             .unwrap();
-        // "cy" continues, and announces a higher incarnation before it reads its packets.
+        // When "cy" resumes, it announces a higher incarnation before it reads its packets.
         town.stop("cy").run(secs(2)).resume("cy").run(secs(5));
         for name in ["ann", "bo", "dee"] {
             let fatal = town

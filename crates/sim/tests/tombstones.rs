@@ -11,8 +11,8 @@ use dui_core::{Acks, EntryKey, Event, Keyring, SharedInfo, Write, WriteError};
 use dui_sim::{Dice, Town, ms, secs};
 use shelf::{delete, equal, get, host, key, put, shared};
 
-/// Size of a tombstone with a key of four bytes. Each node that has written
-/// tombstones adds `ORIGIN` bytes.
+/// The memory for a tombstone with a key of four bytes. In addition, a node needs `ORIGIN`
+/// bytes for each node that has written tombstones.
 const TOMBSTONE: u64 = 84;
 const ORIGIN: u64 = 96;
 
@@ -118,7 +118,8 @@ fn what_has_a_ttl_has_room_for_its_tombstone_before_it_runs_out() {
         matches!(more, Err(WriteError::TombstonesFull { .. })),
         "{more:?}"
     );
-    // This entry already has room for its tombstone. So it can be written and deleted again.
+    // An entry with a ttl has already reserved memory for its tombstone. So a client can
+    // overwrite or delete such an entry, although the tombstone memory is full.
     assert_eq!(put_for(&mut town, "ann", &key("0001"), 2), Ok(()));
     assert!(delete(&mut town, "0002", "ann").is_some());
     put(&mut town, "more", "ann", "for ever");
@@ -169,16 +170,16 @@ fn two_sides_that_have_filled_their_budgets_meet_and_hold_the_same() {
             assert!(get(&mut town, "0000", name).is_none());
             assert!(get(&mut town, "0030", name).is_none());
         }
-        // There are more tombstones than each limit allows. So each node reports
-        // `TombstonesFull`.
+        // Each node now stores more tombstones than its limit allows. So each node must
+        // report `TombstonesFull`.
         let told = names.map(|name| told_full(&town, name));
         assert!(told.iter().all(|told| *told > 0), "{told:?}, seed {seed}");
     }
 }
 
-/// The other nodes have far more room. This node stores as many tombstones as
-/// fit, and reports its limit. It still accepts every delete of a value that it
-/// has. When it gets more room, it catches up with the other nodes.
+/// "cy" has much lower memory limits than the other nodes. It stores as many tombstones as
+/// fit, and reports that it has reached its limit. It still accepts every delete of a value
+/// that it stores. When its limit is raised, "cy" catches up with the other nodes.
 #[test]
 fn a_node_with_too_little_room_shows_no_deleted_value_and_catches_up() {
     for seed in 0..20 {

@@ -16,7 +16,8 @@ fn failed(outcome: &Outcome) -> u64 {
     outcome.minutes.iter().map(|minute| minute.failed).sum()
 }
 
-/// The host loses four of five refutations. So it must ask the suspect again.
+/// One host loses 80 % of its incoming packets, so it misses most refutations of its
+/// suspicions. It must probe each suspect again, instead of declaring the suspect failed.
 #[test]
 fn a_host_that_hears_a_fifth_calls_nobody_failed() {
     for seed in [1, 2] {

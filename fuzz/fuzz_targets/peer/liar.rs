@@ -19,8 +19,8 @@ use rand_core::SeedableRng;
 use crate::sharer::Share;
 use crate::story::{OWN, WALL_MS, cluster};
 
-/// One part of a packet. There are few ids, runs and addresses, so that the
-/// parts often refer to the same ones.
+/// One part of a forged packet. The fuzzer chooses from only a few node ids, run ids and
+/// addresses, so that different parts often refer to the same node.
 #[derive(Arbitrary, Debug)]
 pub(crate) enum Part {
     Ping(u32),
@@ -101,7 +101,7 @@ pub(crate) struct Id(u8);
 #[derive(Arbitrary, Clone, Copy, Debug)]
 pub(crate) struct Place(pub(crate) u8);
 
-/// A number near the wall clock, a small number, or any number.
+/// A fuzzed number. It is close to the wall clock time, or small, or arbitrary.
 #[derive(Arbitrary, Clone, Copy, Debug)]
 pub(crate) enum Number {
     Now(i8),
@@ -149,7 +149,8 @@ pub(crate) struct Stretch {
     keys: Vec<Life>,
 }
 
-/// What the liar has learned from the packets of the tested node.
+/// The malicious host. It stores the values that it has learned from the packets of the
+/// tested node.
 pub(crate) struct Liar {
     seal: Seal,
     rng: ChaCha12Rng,
@@ -201,8 +202,8 @@ impl Liar {
         }
     }
 
-    /// Encrypts a packet. The bytes of a stream stay as they are, because
-    /// streams have their own encryption.
+    /// Encrypts a packet. If `channel` is `None`, `body` is a stream frame. A frame is
+    /// returned unchanged, because streams have their own encryption.
     pub(crate) fn seal(&mut self, channel: Option<Channel>, body: &[u8]) -> Vec<u8> {
         match channel {
             Some(channel) => self.seal.seal(channel, body, &mut self.rng),

@@ -12,8 +12,8 @@ use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use crate::liar::{Id, Number, rumor};
 use crate::story::WALL_MS;
 
-/// One part of a packet about shared entries. There are few keys, so that the
-/// parts often refer to the same ones.
+/// One part of a forged packet about shared entries. The fuzzer chooses from only a few
+/// keys, so that different parts often refer to the same entry.
 #[derive(Arbitrary, Debug)]
 pub(crate) enum Share {
     News {
@@ -35,7 +35,8 @@ pub(crate) enum Share {
         name: Name,
         offset: u32,
     },
-    /// One part of an entry. The entry can have any number of parts.
+    /// One chunk of an encoded entry. The fuzzer chooses the chunk's byte range, and can
+    /// also forge the total length of the entry.
     Part {
         of: Item,
         start: u16,
@@ -61,7 +62,8 @@ pub(crate) struct Item {
     ttl_ms: u16,
 }
 
-/// The name of an entry, or a name that no entry has.
+/// The name that identifies an entry in reconciliation. It is computed from an `Item`, or
+/// is an arbitrary name that no entry has.
 #[derive(Arbitrary, Clone, Copy, Debug)]
 pub(crate) enum Name {
     Of(Item),
@@ -70,7 +72,7 @@ pub(crate) enum Name {
 
 #[derive(Arbitrary, Debug)]
 pub(crate) struct Stretch {
-    /// The ends of the range. `None` means all entries.
+    /// The lower and the upper bound of the range. If this is `None`, the range covers all entries.
     ends: Option<(Name, Name)>,
     print: Option<(u32, u64)>,
     names: Vec<Name>,

@@ -19,8 +19,8 @@ use crate::liar::{Id, Info, Liar, Part, Place};
 pub(crate) const OWN: NodeId = NodeId(0x4f57_4e00_0000_0000_0000_0000_0000_0000);
 pub(crate) const WALL_MS: u64 = 1_700_000_000_000;
 
-/// The largest number of outputs in one step. A frame of 64 KiB can request a
-/// lot, but not more than this.
+/// The largest number of outputs that the node may produce in one step. A frame of 64 KiB
+/// can cause many outputs, but must not cause more than this.
 const OUTPUTS_MAX: usize = 8_192;
 /// The largest number of wake-ups in one second of the node's time.
 const WAKES_MAX: usize = 5_000;
@@ -81,7 +81,7 @@ enum Step {
         value_bytes: u32,
         acks: u8,
     },
-    /// From now on, writes to the disk succeed or fail.
+    /// Sets whether the disk is full. While the disk is full, writes to it fail.
     Disk {
         full: bool,
     },
@@ -116,7 +116,8 @@ struct Stage {
     now: Now,
     wake: Option<Duration>,
     streams: Vec<StreamId>,
-    /// The last batch of entries that the node wanted to store.
+    /// The id of the last batch of entries that the node has asked to store, until the test
+    /// reports the result to the node.
     stored: Option<u64>,
     /// The last packet to each address.
     sent: BTreeMap<SocketAddr, Vec<u8>>,
@@ -125,7 +126,8 @@ struct Stage {
     over: bool,
 }
 
-/// A long cluster name. Even with this name, the node's packets must stay within the size limit.
+/// Returns a long cluster name. The node's packets must stay within the size limit even
+/// with such a name.
 pub(crate) fn cluster() -> ClusterName {
     "green".repeat(12).parse().expect("60 letters are a name")
 }
@@ -289,7 +291,8 @@ impl Stage {
                     true => SharedChoice::Keep,
                     false => SharedChoice::Discard,
                 };
-                // Ignore the error. There may be no decision to make.
+                // Ignore the error. It only means that the node is not parted, so that there is
+                // nothing to recover.
                 let _ = self.peer.recover_shared(self.now, choice);
                 self.drain();
                 self.store();
@@ -355,7 +358,8 @@ impl Stage {
         }
     }
 
-    /// Lets time pass. Calls the node at each time that it has requested.
+    /// Advances the simulated clock by `time`. Wakes the node at each wake-up time that the
+    /// node has requested.
     fn wait(&mut self, time: Duration) {
         let end = self.now.mono + time;
         let wakes_max = WAKES_MAX * (1 + time.as_secs() as usize);
@@ -435,7 +439,7 @@ impl Stage {
         );
         self.incarnation = this.member.incarnation;
         let shared = self.peer.shared(self.now);
-        // One entry of the largest size may exceed the limit.
+        // Allow extra room, because one entry of the maximum size may exceed the limit.
         assert!(shared.bytes <= shared.bytes_max + shared.bytes_max / 4 + (1 << 21));
         let listed = self.peer.list(self.now, "", None, usize::MAX);
         assert!(listed.len() <= shared.entries, "{listed:?}, {shared:?}");

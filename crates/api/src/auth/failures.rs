@@ -14,8 +14,8 @@ use dui_client::Code;
 use crate::log_limit::LogLimit;
 use crate::refusal::Refusal;
 
-/// The failure code for an invalid certificate. Such a connection is closed before its
-/// first request, so no response has this code.
+/// The failure code for an invalid certificate. A connection with such a certificate is
+/// closed before its first request, so this code never appears in a response.
 const BAD_CERTIFICATE: &str = "bad_certificate";
 
 /// The codes of the failures that are counted.
@@ -38,19 +38,20 @@ struct Reason {
 }
 
 impl Failures {
-    /// Counts a refusal if a token or a certificate was the reason. Logs only some
-    /// of them.
+    /// Counts this refusal if it was caused by a token or a certificate. Logs only some
+    /// of these failures.
     pub(crate) fn note(&self, refusal: &Refusal, client: Option<IpAddr>) {
         self.count(&refusal.problem().code, client, None);
     }
 
-    /// Counts a failed login to etcd's API: the token is wrong, or belongs to another name.
-    /// Logs only some of these failures.
+    /// Counts a failed login to etcd's API. A login fails if the token is wrong, or if
+    /// the user name is not the name of the token. Logs only some of these failures.
     pub(crate) fn note_login(&self, client: Option<IpAddr>) {
         self.count(Code::WrongToken.as_str(), client, None);
     }
 
-    /// Counts a client whose certificate is not valid. Logs only some of them.
+    /// Counts a connection whose client certificate is not valid. Logs only some of
+    /// these failures.
     pub(crate) fn note_certificate(&self, client: IpAddr, why: &impl Display) {
         let (client, why) = (client.to_canonical(), why.to_string());
         self.count(BAD_CERTIFICATE, Some(client), Some(&why));

@@ -62,8 +62,8 @@ impl Principal {
 }
 
 impl Policy {
-    /// Returns a refusal if the node does not serve the client's host. `is_local`:
-    /// whether the client is on the same host as the node.
+    /// Returns a refusal if the node does not serve the client's host. `is_local` is
+    /// true if the client is on the same host as the node.
     pub(crate) fn check_host(&self, is_local: bool) -> Result<(), Refusal> {
         match self {
             Self::OwnHost if !is_local => Err(Refusal::new(
@@ -116,7 +116,7 @@ impl Policy {
         }
     }
 
-    /// Whether this client would still be served now.
+    /// Whether this policy still allows a client that was authenticated earlier.
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
         match (self, principal) {
             (Self::Tokens(tokens), Principal::Token(token)) => tokens.contain(token),
@@ -148,7 +148,8 @@ mod tests {
         [Policy::OwnHost, Policy::Everybody, Policy::Nobody, tokens]
     }
 
-    /// The role of the client, or the code of the refusal.
+    /// Authenticates a client. Returns the client's role, or the error code if the
+    /// client is refused.
     fn verdict(policy: &Policy, is_local: bool, token: Option<&str>) -> String {
         match policy.authenticate(is_local, None, token) {
             Ok(principal) => principal.role().to_string(),
@@ -209,7 +210,7 @@ mod tests {
         assert_eq!(client("deploy", Some("grafana")).unwrap(), grafana);
         let wrong = client("deploy", Some("guess")).unwrap_err();
         assert!(wrong.problem().is(Code::WrongToken));
-        // A line for a token does not allow a certificate with the same name.
+        // `ops` is the name of a token. A certificate with the same name must still be refused.
         for stranger in ["ops", "", "other"] {
             let refusal = client(stranger, None).unwrap_err();
             assert!(refusal.problem().is(Code::UnknownCertificate), "{stranger}");

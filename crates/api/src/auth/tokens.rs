@@ -2,13 +2,13 @@
 //!
 //! Each line of the token file has a role, a name and a hash, such as
 //! `write:deploy:9f2c…`. A line that begins with `#` is a comment. The hash is the
-//! SHA-256 of the token, so the file alone gives no access. A token has 256 random
-//! bits, so nobody can guess it. Therefore the hash needs no salt, and need not be
-//! slow.
+//! SHA-256 of the token, so an attacker who reads the file gets no access. A token has
+//! 256 random bits, so nobody can guess it. Therefore the hash needs no salt, and a
+//! fast hash function is safe.
 //!
-//! A line such as `read:grafana:cert` is for clients whose certificate has this name.
-//! So one file controls the access of all clients, and changes to the file take effect
-//! at once.
+//! A line such as `read:grafana:cert` gives access to clients whose certificate has the
+//! name `grafana`. So one file controls the access of all clients, and changes to the
+//! file take effect at once.
 
 use std::fmt;
 use std::str::FromStr;
@@ -19,8 +19,8 @@ use ring::digest::{SHA256, digest};
 
 use super::role::{Role, UnknownRole};
 
-/// The highest number of tokens on a node. Each request is compared with all of
-/// them.
+/// The maximum number of tokens on a node. The token of each request is compared with
+/// all stored tokens.
 const TOKENS_MAX: usize = 1_000;
 const NAME_BYTES_MAX: usize = 64;
 
@@ -140,8 +140,8 @@ impl Tokens {
     pub(super) fn find(&self, secret: &str) -> Option<Arc<Token>> {
         let hash = sha256(secret);
         let mut found = None;
-        // Compare with all tokens, each in constant time. So an attacker learns
-        // nothing from the time that this takes.
+        // Compare the hash with every stored hash, each in constant time. So the
+        // duration of the search reveals nothing to an attacker.
         for token in &self.0 {
             if let Proof::Hash(known) = &token.proof
                 && constant_time_eq_32(known, &hash)
@@ -152,7 +152,7 @@ impl Tokens {
         found
     }
 
-    /// Finds the line for a certificate with this name.
+    /// Finds the token file entry for a certificate with this name.
     pub(super) fn find_certificate(&self, name: &str) -> Option<Arc<Token>> {
         let mut certificates = self.certificates();
         certificates.find(|line| line.name() == name).cloned()
@@ -185,7 +185,7 @@ impl Token {
         Ok(Self { role, name, proof })
     }
 
-    /// Creates the line for clients whose certificate has this name.
+    /// Creates a token file entry that gives access to clients whose certificate has this name.
     ///
     /// # Errors
     /// [`BadToken::Name`].

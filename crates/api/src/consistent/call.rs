@@ -19,8 +19,7 @@ pub(super) const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 pub(super) const LEASES: &str = "/etcdserverpb.Lease/LeaseLeases";
 
-/// The errors of the store, each with the code and the advice that clients of this API
-/// get.
+/// Maps errors of the key-value store to the error code and the advice that HTTP clients get.
 const REFUSED: &[(Error, Code, &str)] = &[
     (
         Error::Compacted,
@@ -71,7 +70,8 @@ const REFUSED: &[(Error, Code, &str)] = &[
 /// etcd's error message for a request that waited for a leader without success.
 const NO_LEADER: &str = "etcdserver: no leader";
 
-/// The id of a request. It allows the client to send the request again.
+/// The optional id of a request. With an id, a client can retry a write, and the write
+/// is still executed only once.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Once(pub(super) Option<RequestId>);
 
@@ -110,8 +110,8 @@ pub(super) async fn read<T: Message + Default>(
     exchange(app, method, request, None, Code::NoAnswer).await
 }
 
-/// Sends a request that changes something. With an id, the managers carry it out
-/// only once.
+/// Sends a write request. If the request has an id, the managers execute it only once,
+/// even if the client retries it.
 pub(super) async fn write<T: Message + Default>(
     app: &App,
     method: &str,
@@ -134,7 +134,7 @@ async fn exchange<T: Message + Default>(
         None => app.etcd().unary(method, request).await,
     };
     let answer = answer.map_err(|status| refusal(&status, unanswered))?;
-    // All nodes of a cluster write the same messages, so this can be decoded.
+    // Decoding should not fail, because all nodes of a cluster use the same message format.
     T::decode(answer).map_err(|why| Refusal::new(Code::Internal, why.to_string()))
 }
 
@@ -151,7 +151,7 @@ pub(crate) fn refusal(status: &Status, unanswered: Code) -> Refusal {
             Code::NoLeader,
             ": GET /v1/leader says why; reads with stale=true need none",
         ),
-        // dui's own error messages already contain a remedy.
+        // dui's own error messages already tell the client what to do, so append no advice.
         tonic::Code::ResourceExhausted if message.starts_with("dui: ") => (Code::Overloaded, ""),
         tonic::Code::ResourceExhausted => (Code::Overloaded, ": try again in a moment"),
         _ => (unanswered, ""),

@@ -9,7 +9,7 @@ use dui_kv::{Compare, CompareResult, CompareTarget, Operand};
 
 use crate::refusal::Refusal;
 
-/// The conditions in the headers of a request for this key.
+/// Converts the precondition headers of a request into transaction conditions on `key`.
 pub(super) fn conditions(headers: &HeaderMap, key: &str) -> Result<Vec<Compare>, Refusal> {
     if headers.contains_key(IF_UNMODIFIED_SINCE) {
         let detail =
@@ -34,7 +34,7 @@ pub(super) fn conditions(headers: &HeaderMap, key: &str) -> Result<Vec<Compare>,
     Ok(conditions)
 }
 
-/// A condition about one key.
+/// Builds a transaction condition on a single key.
 pub(super) fn compare(
     key: &str,
     result: CompareResult,
@@ -55,7 +55,7 @@ enum Tag {
     Revision(i64),
 }
 
-/// The etag in a header. The header must not have several etags.
+/// Reads the etag in the header `name`. Returns a refusal if the header has several etags.
 fn tag(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Tag>, Refusal> {
     let mut all = headers.get_all(name).iter();
     let (first, more) = (all.next(), all.next());

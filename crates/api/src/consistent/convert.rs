@@ -37,12 +37,14 @@ pub(super) fn revision_in(header: Option<Header>) -> u64 {
     number(header.map_or(0, |header| header.revision))
 }
 
-/// Converts a revision to `i64`, as etcd's messages require. Every real revision fits.
+/// Converts a revision to `i64`, as etcd's messages require. Every revision that occurs
+/// in practice fits into an `i64`.
 pub(super) fn revision(revision: u64) -> i64 {
     i64::try_from(revision).unwrap_or(i64::MAX)
 }
 
-/// Reads the revision in a request. 0 means the newest revision.
+/// Parses the parameter `rev`. If the parameter is missing, returns 0, which means the
+/// newest revision.
 pub(crate) fn parse_revision(text: Option<&str>) -> Result<i64, Refusal> {
     let Some(text) = text else {
         return Ok(0);
@@ -65,20 +67,20 @@ pub(super) fn lease(id: &str) -> Result<i64, Refusal> {
     })
 }
 
-/// The range of all keys with this prefix: the first possible key, and the first key
-/// after the range.
+/// Returns the range of all keys with this prefix, as an inclusive start and an exclusive end.
 pub(crate) fn keys(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     let first = prefix.as_bytes().to_vec();
     let mut end = first.clone();
     match end.last_mut() {
-        // This cannot overflow, because no byte of UTF-8 is 255.
+        // This cannot overflow, because the byte 255 never occurs in UTF-8.
         Some(last) => *last += 1,
         None => return (vec![0], vec![0]),
     }
     (first, end)
 }
 
-/// A request that reads one key, or all keys that begin with `key`.
+/// Builds a request that reads `key`. If `is_prefix` is true, the request reads all
+/// keys that begin with `key`.
 pub(super) fn range(key: &str, is_prefix: bool) -> RangeRequest {
     let (key, range_end) = match is_prefix {
         true => keys(key),

@@ -168,8 +168,8 @@ pub(crate) async fn look(
     queue::look(&app, client, name, query).await
 }
 
-/// Checks the value that a candidate announces. It must not begin with a zero byte,
-/// because the values of locks begin with one.
+/// Checks the value that a candidate announces. The value must not be empty or begin
+/// with a zero byte, because such values mark a queue as a lock.
 fn announced(value: Vec<u8>) -> Result<Vec<u8>, Refusal> {
     if value.first().is_some_and(|byte| *byte != 0) {
         return Ok(value);

@@ -13,7 +13,7 @@ use super::convert::range;
 use super::messages::{OperationDone, Outcome};
 use crate::refusal::{Refusal, short};
 
-/// The lock that the client must have.
+/// The lock that the client must hold for its write to succeed.
 pub(super) struct Guard<'a> {
     key: &'a str,
     token: i64,
@@ -32,22 +32,23 @@ impl<'a> Guard<'a> {
         }
     }
 
-    /// The condition of the write.
+    /// The transaction condition that is true while the client holds the lock.
     pub(super) fn condition(&self) -> Compare {
         let operand = Operand::CreateRevision(self.token);
         let (result, target) = (CompareResult::Equal, CompareTarget::Create);
         compare(self.key, result, target, operand)
     }
 
-    /// A read for the failure branch of the transaction. Its result shows whether the write
-    /// failed because the lock was lost.
+    /// Builds a read of the lock's key, for the failure branch of the transaction. The
+    /// result of this read shows whether the write failed because the lock was lost.
     pub(super) fn question(&self) -> RequestOp {
         RequestOp {
             request: Some(Operation::Range(range(self.key, false))),
         }
     }
 
-    /// The refusal of a write, if the client does not have the lock.
+    /// Returns a refusal if the client has lost the lock. `answer` is the result of the
+    /// read that `question` has built.
     pub(super) fn refusal(&self, answer: Option<&OperationDone>) -> Option<Refusal> {
         let place = match answer.and_then(|answer| answer.outcome.as_ref()) {
             Some(Outcome::Range(found)) => found.kvs.first(),

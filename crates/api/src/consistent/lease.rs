@@ -72,8 +72,8 @@ pub(crate) async fn keep_alive(
     Segment(id): Segment,
 ) -> Result<Json<Lease>, Refusal> {
     let request = LeaseId { id: lease(&id)? };
-    // Renewing a lease twice is harmless. So if the result is unknown, the client gets the
-    // same error as for a failed renewal.
+    // Use `read`, although a renewal changes the lease. Renewing twice is harmless, so
+    // the client needs no special error for an unknown outcome.
     let kept: LeaseTtl = read(&app, KEEP_ALIVE, &request).await?;
     if kept.ttl == 0 {
         let detail = "there is no such lease: it has ended, or there never was one; \

@@ -1,4 +1,4 @@
-//! Locks: only one client at a time has a lock.
+//! Locks: the routes for distributed locks. Only one client at a time holds a lock.
 //!
 //! `etcdctl lock` and etcd clients use the same queues. So a client of this API also
 //! waits for a lock that an etcd client holds, and vice versa.

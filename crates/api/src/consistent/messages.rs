@@ -119,8 +119,8 @@ pub(crate) struct Watched {
     pub(crate) created: bool,
     #[prost(bool, tag = "4")]
     pub(crate) canceled: bool,
-    /// If the watch needs revisions that were compacted: the oldest revision that is still
-    /// kept. Otherwise 0.
+    /// If the watch needs revisions that were compacted, this is the oldest revision
+    /// that is still kept. Otherwise this is 0.
     #[prost(int64, tag = "5")]
     pub(crate) compact_revision: i64,
     #[prost(string, tag = "6")]

@@ -1,5 +1,5 @@
-//! Consistent entries: reads, writes and lists the entries on which a majority
-//! agrees.
+//! Consistent entries: the routes that read, write and list the entries that the
+//! managers replicate with Raft.
 //!
 //! Each request is translated to a request for etcd's API, and the response is
 //! translated to JSON. So both APIs follow the same rules.

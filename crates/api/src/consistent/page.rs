@@ -1,4 +1,4 @@
-//! Pages: lists consistent entries in parts. All parts show the same revision.
+//! Pages: lists consistent entries page by page. All pages show the same revision.
 
 use dui_client::{Binary, Code, ConsistentList};
 use dui_kv::RangeRequest;
@@ -12,8 +12,8 @@ use crate::in_flight::InFlight;
 use crate::listing::{self, PAGE_BYTES};
 use crate::refusal::Refusal;
 
-/// How many entries are read at a time. Each can have 1.5 MiB, and all of them are
-/// in memory.
+/// The maximum number of entries in one range request. The limit is low, because each
+/// entry can have 1.5 MiB, and the whole response is in memory.
 const READ_MAX: usize = 32;
 
 /// The parameters of a listing.
@@ -26,12 +26,12 @@ pub(super) struct Wanted {
     pub(super) stale: bool,
 }
 
-/// The place where the next page begins.
+/// The position at which the next page begins.
 #[derive(Serialize, Deserialize)]
 struct Cursor {
     prefix: String,
     revision: i64,
-    /// The last key of the page.
+    /// The last key of the previous page.
     after: Binary,
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn page(
     })
 }
 
-/// The range with which the page begins, and the prefix.
+/// Builds the first range request for the page. Also returns the prefix of the listing.
 fn first_range(wanted: Wanted) -> Result<(RangeRequest, String), Refusal> {
     let (key, range_end) = keys(&wanted.prefix);
     let mut range = RangeRequest {

@@ -1,10 +1,10 @@
 //! Queue: the common part of locks and elections.
 //!
-//! For the managers, both are queues of clients. Each client has a place in the queue,
-//! and each place has a value. The value shows whether the queue is a lock or an
-//! election. In a lock, the value begins with a zero byte, or is empty if an etcd
-//! client has written it. In an election, the value is the text that the candidate
-//! announces.
+//! The managers store both locks and elections as queues of clients. Each client has
+//! one entry in the queue, called its *place*. The value of this entry shows whether
+//! the queue is a lock or an election. In a lock, the value begins with a zero byte, or
+//! is empty if an etcd client has written it. In an election, the value is the text
+//! that the candidate announces.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -27,17 +27,17 @@ use crate::refusal::{Refusal, short};
 
 /// The longest wait of one request. To wait longer, a client sends another request.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// How much longer than the client's wait a request may take. If the leader changes,
-/// the next leader restarts the wait. A node needs 5 s to report that it has found no
-/// leader. The request must not time out before that.
+/// A request times out after the wait that the client asked for, plus this margin. The
+/// timeout is needed because a new leader restarts the wait. A node needs 5 s to report
+/// that it has found no leader, so the margin must be longer than 5 s.
 const GRACE: Duration = Duration::from_secs(6);
 /// The highest number of bytes in the name of a lock or election.
 const NAME_BYTES_MAX: usize = 1_000;
-/// How many waiting clients are listed.
+/// The maximum number of waiting clients that a response lists for one queue.
 const WAITING_MAX: usize = 100;
 /// The maximum number of clients that can hold a lock at the same time.
 pub(super) const SLOTS_MAX: u32 = 100;
-/// The size of a place as JSON, without its value.
+/// The JSON size of one queue entry, excluding its value.
 const PLACE_BYTES: usize = 512;
 
 /// What a client already knows about a queue.
@@ -97,8 +97,8 @@ pub(super) async fn take(
     }))
 }
 
-/// Runs an operation on a client's place in the queue if the condition is true. Returns
-/// `None` if the condition is false.
+/// Runs an operation on a client's queue entry if the condition is true. Returns `None`
+/// if the condition is false.
 pub(super) async fn change(
     app: &App,
     condition: Option<Compare>,
@@ -117,7 +117,7 @@ pub(super) async fn change(
     Ok(done.succeeded.then_some(Revision { revision }))
 }
 
-/// Removes a client's place from the queue.
+/// Removes a client's entry from the queue.
 pub(super) async fn leave(
     app: &App,
     name: String,
@@ -129,16 +129,18 @@ pub(super) async fn leave(
         ..DeleteRangeRequest::default()
     });
     let done = change(app, None, deletion, once).await?;
-    // This request has no condition, so it always has a result.
+    // `change` returns `None` only if a condition is false. This request has no
+    // condition, so the default value is never used.
     Ok(Json(done.unwrap_or(Revision { revision: 0 })))
 }
 
-/// The key of a client's place, as text.
+/// The key of a client's queue entry, as a string.
 pub(super) fn key(name: String, lease: i64) -> Result<String, Refusal> {
     Ok(lock_key(&checked(name)?, lease))
 }
 
-/// Returns one queue.
+/// Returns the queue of one lock or election. If `query` has `after` and `wait`, first
+/// waits for the queue to change.
 pub(super) async fn look(
     app: &App,
     client: Principal,
@@ -194,8 +196,8 @@ pub(super) async fn all(
     Ok(queues.collect())
 }
 
-/// Encodes the value of a place in a lock's queue: the number of slots, and a
-/// description of the client that other clients can read.
+/// Encodes the value of an entry in a lock's queue. The value contains the number of
+/// slots, and a description of the client that other clients can read.
 pub(super) fn value_of_lock(slots: u32, who: &[u8]) -> Result<Vec<u8>, Refusal> {
     if who.contains(&0) {
         let detail = "the body says who has the lock, as text without zero bytes";
@@ -207,8 +209,8 @@ pub(super) fn value_of_lock(slots: u32, who: &[u8]) -> Result<Vec<u8>, Refusal> 
     })
 }
 
-/// Decodes the value of a place in a lock's queue: the number of slots, and the
-/// description of the client. `None` if the value belongs to an election.
+/// Decodes the value of an entry in a lock's queue. Returns the number of slots and the
+/// description of the client, or `None` if the value belongs to an election.
 fn of_lock(value: &[u8]) -> Option<(usize, &[u8])> {
     let Some(text) = value.strip_prefix(b"\0") else {
         return value.is_empty().then_some((1, value));

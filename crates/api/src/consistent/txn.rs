@@ -30,7 +30,7 @@ use crate::refusal::Refusal;
 use crate::target;
 
 /// The maximum body size of a transaction in bytes. The managers have a lower limit,
-/// but JSON needs more bytes than their protobuf messages.
+/// but that limit applies to the protobuf encoding, which is smaller than JSON.
 pub(crate) const TXN_BYTES_MAX: usize = 4 << 20;
 /// The highest number of items in each list of a transaction.
 const OPERATIONS_MAX: usize = 128;
@@ -215,8 +215,9 @@ fn operation(operation: TxnOperation) -> Result<RequestOp, Refusal> {
     })
 }
 
-/// Reads the result of an operation. The operation is already done. So the client
-/// must get its result, even if the memory budget is used up.
+/// Converts the result of one operation. The operation has already been executed, so
+/// the client must get the result. Therefore this function does not fail if the memory
+/// budget is full.
 fn result(OperationDone { outcome }: OperationDone, in_flight: &InFlight) -> TxnOperationResult {
     match outcome {
         Some(Outcome::Range(range)) => {

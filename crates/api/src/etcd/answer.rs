@@ -1,8 +1,8 @@
 //! Answer: the body of a response from etcd's API. It may be a stream.
 //!
-//! Each message counts in the node's memory budget until the client has received it. A
-//! stream is closed when the server stops, or when the client's token is removed. Then
-//! the client connects again. Either it finds another node, or it gets an error with
+//! Each message is charged to the node's memory budget until the client has received
+//! it. A stream is closed when the server stops, or when the client's token is removed.
+//! The client then reconnects. It either reaches another node, or gets an error with
 //! the reason.
 
 use std::mem;
@@ -30,9 +30,10 @@ pub(super) struct Answer {
     protocol: Protocol,
     in_flight: Option<InFlight>,
     is_stream: bool,
-    /// Checks before each frame whether the client's token is still valid. Only streams
-    /// need this. If a client reads slowly, the next frame is always ready. Then the body
-    /// never waits, so the check in `Length::Stream` never runs.
+    /// Used to check before each frame whether the client's token is still valid. Only
+    /// streams have a permit. The future in `Length::Stream` checks the token too, but
+    /// it is polled only while the body waits for a frame. If the client reads slowly,
+    /// the next frame is always ready, so that future is never polled.
     permit: Option<Permit>,
     length: Length,
     _slots: Slots,
@@ -93,7 +94,8 @@ impl Answer {
         }
     }
 
-    /// Counts the data of a frame until the client has received them.
+    /// Charges the data of a frame to the memory budget until the client has received
+    /// the data. If the budget is full, ends the stream instead.
     fn counted(&mut self, frame: Frame<Bytes>) -> Option<Result<Frame<Bytes>, Status>> {
         let Some(in_flight) = &self.in_flight else {
             return Some(Ok(frame));
@@ -107,7 +109,7 @@ impl Answer {
         }
     }
 
-    /// Creates the last frame. It tells the client why the stream ends.
+    /// Ends the stream. For gRPC, returns a last frame that tells the client the reason.
     fn end(&mut self, why: &Status) -> Option<Result<Frame<Bytes>, Status>> {
         self.length = Length::Over;
         if self.protocol == Protocol::Json {
@@ -125,8 +127,8 @@ impl Client {
         Some(Permit::new(&self.app, principal))
     }
 
-    /// Resolves when this client's stream must be closed. The same future also cancels a
-    /// long wait for a response.
+    /// Resolves when this client's stream must be closed. The handler also uses this
+    /// future to cancel a call that waits a long time for its response.
     pub(super) fn end(self) -> End {
         let permit = self.permit();
         let mut connection = self.connection;

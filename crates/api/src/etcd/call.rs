@@ -26,17 +26,17 @@ pub(crate) struct Call {
 /// The protocol of a client of etcd's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
-    /// gRPC, which needs HTTP/2. A web page cannot send such requests, so any host name is
-    /// allowed in them. Without TLS, browsers do not use HTTP/2. With TLS, a browser first
-    /// asks the node whether a page may send this content type (CORS), and the node never
-    /// allows it.
+    /// gRPC, which needs HTTP/2. A web page cannot send gRPC requests, so these
+    /// requests may use any host name. Web pages are blocked in two ways. Without TLS,
+    /// browsers do not use HTTP/2. With TLS, a browser first asks the node whether a
+    /// page may send this content type (CORS), and the node never allows it.
     Grpc,
     /// The JSON gateway.
     Json,
 }
 
 impl Call {
-    /// Recognizes a request. `None` if it is not for etcd's API.
+    /// Classifies a request. Returns `None` if the request is not for etcd's API.
     pub(crate) fn of(request: &Request) -> Option<Self> {
         let path = request.uri().path();
         let protocol = if request.version() == Version::HTTP_2 && is_grpc(request.headers()) {
@@ -46,8 +46,8 @@ impl Call {
         } else {
             return None;
         };
-        // If dui does not have this method, etcd's API returns an error that says
-        // what to use instead.
+        // An unknown method needs only the role `read`. The request then reaches etcd's
+        // API, which returns an error that says what to use instead.
         let access = Etcd::role(path).unwrap_or(Access::Read);
         let length = Etcd::length(path);
         Some(Self {
@@ -61,7 +61,7 @@ impl Call {
         self.protocol == Protocol::Grpc
     }
 
-    /// Whether the client needs no token.
+    /// Whether the method can be called without a token.
     pub(crate) fn is_open(&self) -> bool {
         self.access == Access::Anyone
     }

@@ -24,7 +24,7 @@ use crate::permission::Needs;
 use crate::refusal::Refusal;
 use crate::watch::too_many_watchers;
 
-/// How long a request to the JSON gateway waits if too many others are open.
+/// How long a request to the JSON gateway waits for a free slot if too many requests are open.
 const TURN_MAX: Duration = Duration::from_secs(10);
 
 /// Answers this request.
@@ -54,7 +54,7 @@ pub(crate) async fn handle(
         slots.request = Some(turn(turns.clone()).await?);
     }
     // Only long calls can create watches, and only calls without a token can be logins.
-    // Other calls do not need to know their caller.
+    // So only these two kinds of call need an `Etcd` handle that identifies the client.
     let for_caller = (length != Length::Short || access == Access::Anyone).then(|| {
         app.etcd().for_caller(Caller {
             consumer: in_flight.clone().and_then(InFlight::into_client),
@@ -77,8 +77,8 @@ pub(crate) async fn handle(
         }
     };
     let response = match length {
-        // If the client disconnects, cancel the request. Otherwise it could still acquire a
-        // lock later.
+        // Cancel the request if the client disconnects. Otherwise the request could
+        // later acquire a lock for a client that is gone.
         Length::Long => tokio::select! {
             response = answering => response,
             why = client.clone().end() => match protocol {
@@ -94,14 +94,14 @@ pub(crate) async fn handle(
     if response.body().size_hint().exact().is_some() {
         return Ok(response.map(Body::new));
     }
-    // With HTTP/1.1, each stream needs a connection. So it counts as an open
-    // stream.
+    // The response is a stream. With HTTP/1.1, each stream occupies a connection. So a
+    // stream of the JSON gateway counts towards the node's limit for open streams.
     if let (Protocol::Json, Some(in_flight)) = (protocol, &in_flight) {
         let slot = app.open_stream(in_flight.clone().into_client());
         slots.stream = Some(slot.map_err(too_many_watchers)?);
     }
-    // If the request may have changed something, the client must get the answer,
-    // even if the answer is very large.
+    // If the request may have changed something, the client must get the response, even
+    // a very large one. So only responses to reads are charged to the memory budget.
     let in_flight = in_flight.filter(|_| call.reads());
     Ok(response.map(|body| {
         let answer = Answer::new(body, protocol, in_flight, client, slots, is_stream);
@@ -109,15 +109,17 @@ pub(crate) async fn handle(
     }))
 }
 
-/// Lowers the required role to `read` if the request only reads. This needs the body,
-/// which is read only if the client's role is too low for the method.
+/// Lowers the required role to `read` if this particular request changes nothing. To
+/// find that out, this function must read the request body. It reads the body only if
+/// the client's role is too low for the method.
 async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
     let Some(needs) = needs(call.access) else {
         return Ok(request);
     };
     let is_allowed = client(request.extensions())?.role() >= needs.role();
-    // Only some methods have read-only requests. For these methods, an empty request is
-    // read-only, so an empty body identifies them.
+    // Only some methods can have read-only requests, and for these methods an empty
+    // request is read-only. So test with an empty body first, to skip all other
+    // methods.
     if is_allowed || !Etcd::only_reads(request.uri().path(), &Bytes::new()) {
         return Ok(request);
     }
@@ -149,7 +151,7 @@ async fn turn(turns: Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Refusal> {
     })
 }
 
-/// The result of a command, for the log.
+/// Describes the result of a command for the audit log.
 fn result<B>(response: &Response<B>) -> String {
     let code = response.headers().get("grpc-status");
     match code.and_then(|code| code.to_str().ok()) {

@@ -1,9 +1,9 @@
 //! Received: the body of a request for etcd's API.
 //!
-//! It has the same limits as all other bodies. Each message counts in the node's
-//! memory budget, and must arrive at a minimum pace. Between two messages of a
-//! stream, the client may be silent for any time. If the method accepts only one
-//! message, the body must also end in time.
+//! This body has the same limits as all other bodies. Each message is charged to the
+//! node's memory budget, and must arrive at a minimum speed. Between two messages of a
+//! stream, the client may be silent for any length of time. If the method accepts only
+//! one message, the timeout applies until the client has closed the body.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -31,7 +31,7 @@ pub(super) struct Received {
 }
 
 impl Received {
-    /// Creates the body. `is_stream`: the client may send more messages later.
+    /// Wraps a request body. `is_stream` is true if the client may send more messages later.
     pub(super) fn new(
         body: Body,
         protocol: Protocol,
@@ -48,7 +48,7 @@ impl Received {
         }
     }
 
-    /// Counts a part of the body.
+    /// Charges a received chunk to the memory budget, and updates the timeout.
     fn count(&mut self, part: &[u8]) -> Result<(), Status> {
         self.patience.pass(part.len());
         let length = self.messages.longest_with(part);
@@ -150,8 +150,9 @@ impl Messages {
         }
     }
 
-    /// The length of the longest message in this part of the body. Incomplete
-    /// messages count as well.
+    /// Processes the next chunk of the body. Returns the length of the longest message
+    /// in this chunk. For an incomplete message, the length is the number of bytes
+    /// received so far.
     fn longest_with(&mut self, mut part: &[u8]) -> usize {
         match self {
             Self::Whole { length } => {

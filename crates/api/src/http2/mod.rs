@@ -1,8 +1,8 @@
 //! HTTP/2: serves connections with many requests at the same time.
 //!
-//! These connections have the same limits as those for HTTP/1.1. The library limits
-//! how often a client can reset its requests, and how many small frames it can
-//! send.
+//! These connections have the same limits as HTTP/1.1 connections. In addition, hyper
+//! (the HTTP library) limits how often a client can reset its requests, and how many
+//! small frames it can send.
 //!
 //! An idle connection stays open, because a client may send no request for a long time.
 //! If the node closed the connection, such a client would reconnect at once. But the
@@ -103,7 +103,9 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         .serve_connection(TokioIo::new(socket), service);
     let mut http = pin!(http);
     if !keep_alive {
-        // This client only gets a refusal. It has this much time to read it.
+        // The port has refused this client, so every request gets an error response.
+        // Give the client `head_timeout` to read the response, and then close the
+        // connection.
         let _ = timeout(head_timeout, http).await;
         return Ok(());
     }

@@ -1,7 +1,7 @@
 //! Socket: wraps an HTTP/2 connection for hyper, the HTTP library.
 //!
-//! It first returns the bytes that were read before the protocol was known. If a
-//! client does not read, the connection is closed, as with HTTP/1.1.
+//! The wrapper first returns the bytes that were read before the protocol was known. If
+//! a client stops reading, the wrapper closes the connection, as with HTTP/1.1.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -21,9 +21,10 @@ use crate::tls::Stream;
 /// The length of the preface that each client sends first (RFC 9113, section 3.4).
 const PREFACE_BYTES: usize = 24;
 
-/// The library buffers all requests that it can read before it passes on the first one.
-/// A megabyte can contain 80,000 requests. So until the guard has accepted a request on
-/// this connection, the socket pauses each time it has read this many bytes.
+/// The socket pauses each time it has read this many bytes, until the guard has
+/// accepted a request on this connection. The reason is that hyper buffers all requests
+/// that it can read before it passes on the first one, and one megabyte can contain
+/// 80,000 requests.
 const STRANGER_READ_BYTES: usize = 16 << 10;
 const STRANGER_PAUSE: Duration = Duration::from_millis(1);
 
@@ -45,8 +46,9 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    /// Waits until the client has sent the whole preface. The library itself would
-    /// wait without a limit. `begun` has the bytes that were already read.
+    /// Waits until the client has sent the whole HTTP/2 preface. The caller can put a
+    /// timeout on this wait, but hyper would wait forever. `begun` has the bytes that
+    /// were already read.
     pub(super) async fn open(
         mut stream: Stream,
         begun: Bytes,
@@ -71,7 +73,7 @@ impl Socket {
         })
     }
 
-    /// Reads with pauses: see [`STRANGER_READ_BYTES`].
+    /// Reads from an unauthenticated client, and pauses regularly: see [`STRANGER_READ_BYTES`].
     fn poll_read_stranger(
         &mut self,
         context: &mut Context<'_>,
@@ -88,9 +90,9 @@ impl Socket {
         read
     }
 
-    /// Called after a complete flush. The library also flushes when its buffer is full and
-    /// more frames are pending. Only a flush with no write before it shows that no frame is
-    /// pending.
+    /// Updates the state after a completed flush. A flush does not prove that hyper has
+    /// sent all frames, because hyper also flushes when its buffer is full. All frames
+    /// are known to be sent only if hyper has written nothing since the previous flush.
     fn flushed(&mut self, context: &mut Context<'_>) {
         if self.patience.end() {
             self.streams.go_on();
@@ -98,7 +100,7 @@ impl Socket {
         let has_written = std::mem::take(&mut self.has_written);
         if self.streams.strangers.has_unsent() {
             match has_written {
-                // The library flushes each time that it is polled.
+                // Wake the task to get another flush: hyper flushes each time it is polled.
                 true => context.waker().wake_by_ref(),
                 false => self.streams.strangers.sent(),
             }

@@ -5,8 +5,9 @@
 //! response too, so refusing requests above this limit would not save memory. The node
 //! closes the connection instead.
 //!
-//! Each connection can have a few such requests. All further requests count in a
-//! small budget of the port, in which each host has a share.
+//! Each connection can have a few such requests for free. All further requests are
+//! charged to a small memory budget of the port. Each host can use only a share of this
+//! budget.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -16,7 +17,7 @@ use dui_node::{Account, Budget, Consumer};
 
 use crate::in_flight::REQUEST_BYTES;
 
-/// How many requests of a connection do not count in the budget.
+/// The number of open requests per connection that are not charged to the budget.
 const FREE_REQUESTS: usize = 8;
 
 /// The requests of strangers on one connection.
@@ -24,7 +25,8 @@ const FREE_REQUESTS: usize = 8;
 pub(super) struct Strangers {
     budget: Budget,
     host: Consumer,
-    /// Each [`Slot`] has a clone. So the number of clones counts the requests.
+    /// Each [`Slot`] holds a clone of this `Arc`. So the reference count shows how many
+    /// requests are open.
     open: Arc<()>,
     /// The requests whose response headers the library might not have written yet.
     unsent: Mutex<Vec<Arc<Slot>>>,
@@ -77,15 +79,16 @@ impl Strangers {
         })
     }
 
-    /// Keeps counting a request until [`Self::sent`] is called. This is needed because a
-    /// response without a body has nothing that could hold the slot.
+    /// Keeps the slot of an answered request until [`Self::sent`] is called. Normally
+    /// the response body holds the slot, but some responses have no body.
     pub(super) fn answered(&self, slot: Arc<Slot>) {
         let mut unsent = self.unsent();
         unsent.push(slot);
         self.has_unsent.store(true, Relaxed);
     }
 
-    /// Called when the library has written the headers of all responses.
+    /// Releases the slots that `answered` has kept. Call this when hyper has written
+    /// the headers of all responses.
     pub(super) fn sent(&self) {
         let mut unsent = self.unsent();
         *unsent = Vec::new();

@@ -1,18 +1,19 @@
 //! Streams: counts the open requests of one HTTP/2 connection.
 //!
-//! A *known* client is one whose request the guard has accepted. If no request of a
-//! known client is open, the connection counts as idle. Then a new connection can
-//! replace it. So an unauthenticated client cannot hold on to a connection.
+//! A client is *known* if the guard has accepted its request. If no request of a known
+//! client is open, the connection counts as idle, and the port can close it to make
+//! room for a new connection. So an unauthenticated client cannot occupy a connection
+//! slot permanently.
 //!
-//! A client can receive the packets of a connection, and still not read a response. The
-//! library keeps such a response in memory. So this module sets a time limit for
-//! reading it. Responses of unknown length, such as event streams, have no limit,
-//! because their clients may pause for any time.
+//! A client can keep reading from the socket, but leave one response unread. hyper
+//! keeps such a response in memory. So this module sets a time limit for reading a
+//! response. Responses of unknown length, such as event streams, have no limit, because
+//! their clients may pause for any length of time.
 //!
 //! Until this time limit expires, the client can send more requests. Their responses
-//! also wait in memory, so they count in the node's budget. A response without a body
-//! has no bytes that the budget could count. So the number of such responses is
-//! limited.
+//! also wait in memory, so they are charged to the node's budget. A response without a
+//! body has no bytes to charge, so this module limits the number of such responses
+//! instead.
 
 use std::io;
 use std::pin::Pin;
@@ -28,8 +29,8 @@ use tokio::time::sleep;
 use super::strangers::{Slot, Strangers};
 use crate::socket::UNREAD_INTERVAL;
 
-/// How many bytes a client must read within [`UNREAD_INTERVAL`]. If fewer are left,
-/// it must read all of them.
+/// How many bytes a client must read within [`UNREAD_INTERVAL`]. If fewer bytes are
+/// waiting, the client must read all of them within that time.
 const READ_BYTES_MIN: usize = 1 << 20;
 
 /// How many answers without a body can wait for a client that does not read.
@@ -41,9 +42,9 @@ const HEAD_BYTES_MIN: usize = 10;
 #[derive(Debug)]
 pub(super) struct Streams {
     place: Arc<Admitted>,
-    /// How many requests of known clients are open. If the connection has moved to another
-    /// thread, its requests run on two threads. So this lock is held while a change is
-    /// reported to the port.
+    /// How many requests of known clients are open. If the connection has moved to
+    /// another thread, its requests run on two threads. So a thread keeps this mutex
+    /// locked while it reports to the port that the connection has become busy or idle.
     open: Mutex<usize>,
     /// Whether a known client has sent a request.
     is_known: AtomicBool,
@@ -90,7 +91,8 @@ impl Streams {
     }
 
     fn count(&self) -> MutexGuard<'_, usize> {
-        // A panic cannot leave the counter in an inconsistent state.
+        // A poisoned lock is safe to use, because a panic cannot leave the counter
+        // inconsistent.
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -136,20 +138,21 @@ impl Streams {
     /// Counts bytes that were written to the connection.
     pub(super) fn wrote(&self, bytes: usize) {
         self.written.fetch_add(bytes, Relaxed);
-        // Another thread may count a response meanwhile. That update can be lost, which is
-        // acceptable for an estimate.
+        // If another thread increments `unsent_heads` between the load and the store,
+        // that increment is lost. This is acceptable, because the value is only an
+        // estimate.
         let unsent = self.unsent_heads.load(Relaxed);
         let unsent = unsent.saturating_sub(bytes / HEAD_BYTES_MIN);
         self.unsent_heads.store(unsent, Relaxed);
     }
 
-    /// Called when the client has stopped reading.
+    /// Marks the connection as blocked and idle, because the client has stopped reading.
     pub(super) fn wait(&self) {
         self.is_blocked.store(true, Relaxed);
         self.place.waits();
     }
 
-    /// Called when the client reads again.
+    /// Marks the connection as no longer blocked, because the client is reading again.
     pub(super) fn go_on(&self) {
         self.is_blocked.store(false, Relaxed);
         let open = self.count();
@@ -201,7 +204,8 @@ impl Answer {
         } else if body.is_end_stream() && streams.is_blocked.load(Relaxed) {
             streams.unsent_heads.fetch_add(1, Relaxed);
         }
-        // No method that unauthenticated clients can call returns an endless stream.
+        // Responses to unauthenticated clients always have a time limit, because these
+        // clients cannot call any method that returns an endless stream.
         let is_watched = stream.stranger.is_some() || body.size_hint().exact().is_some();
         Self {
             body,
@@ -240,7 +244,8 @@ impl HttpBody for Answer {
 struct Unread {
     bytes: Bytes,
     streams: Arc<Streams>,
-    /// The library can keep these bytes after the task of the request has ended.
+    /// Keeps the request counted while these bytes exist. hyper can keep the bytes
+    /// after the task of the request has finished.
     _stranger: Option<Arc<Slot>>,
 }
 

@@ -37,8 +37,8 @@ pub(crate) struct Scraped {
     pub(crate) watchers: usize,
     /// How many requests were refused because of their token, for each reason.
     pub(crate) auth_failures: Vec<(&'static str, u64)>,
-    /// How many requests were answered, for each HTTP status class. The next field has
-    /// their durations.
+    /// How many requests were answered, for each HTTP status class. `request_times` has
+    /// the durations of these requests.
     pub(crate) requests: Vec<(&'static str, u64)>,
     pub(crate) request_times: [(&'static str, Histogram); 2],
     pub(crate) calls: u64,
@@ -46,7 +46,7 @@ pub(crate) struct Scraped {
     pub(crate) process: Option<Process>,
 }
 
-/// The page as text.
+/// Renders all metrics in Prometheus' text format.
 pub(crate) fn text(scraped: &Scraped) -> String {
     let Scraped {
         counters, budget, ..
@@ -206,8 +206,8 @@ impl Page {
         }
     }
 
-    /// Adds the metrics of the managers' group on this node. Names that end in
-    /// `_total` count since the start of the process.
+    /// Adds the metrics of this node's Raft instance. Metrics whose names end in
+    /// `_total` are counters that start at 0 when the process starts.
     fn group(&mut self, group: &GroupInfo) {
         let GroupInfo { status, store, .. } = group;
         let gauges = [
@@ -247,7 +247,7 @@ impl Page {
     /// Adds the fsync durations.
     fn syncs(&mut self, scraped: &Scraped) {
         let raft = scraped.group.as_ref().map(|group| group.store.fsyncs);
-        // If the log is only in memory, it has no syncs.
+        // A Raft log that is only in memory is never synced, so omit its empty histogram.
         let raft = raft.filter(|syncs| syncs.count() > 0);
         let name = "dui_fsync_seconds";
         let help = "Time until the disk had stored a record, by the log that it belongs to.";

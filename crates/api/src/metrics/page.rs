@@ -17,7 +17,7 @@ impl Page {
         self.sample(name, &[], value);
     }
 
-    /// Begins a metric. Its values must follow.
+    /// Writes the `HELP` and `TYPE` lines of a metric. The caller must add the samples next.
     pub(super) fn family(&mut self, name: &str, kind: &str, help: &str) {
         let help = help.replace('\\', r"\\").replace('\n', r"\n");
         let _ = write!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}\n");

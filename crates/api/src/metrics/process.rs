@@ -11,7 +11,7 @@ use super::page::Page;
 /// same on all architectures on which dui runs.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// The system's data at one moment.
+/// A snapshot of the operating system's statistics about this process.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Process {
     cpu_seconds: f64,
@@ -24,8 +24,8 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Reads the data from the system, which takes microseconds. `None` without
-    /// `/proc`.
+    /// Reads the statistics from `/proc`, which takes microseconds. Returns `None` if
+    /// the system has no `/proc`.
     pub(crate) fn read() -> Option<Self> {
         let text = |path| fs::read_to_string(path).ok();
         let open_files = fs::read_dir("/proc/self/fd").ok()?.count() as u64;
@@ -34,7 +34,7 @@ impl Process {
             &text("/proc/self/status")?,
             &text("/proc/self/limits")?,
             &text("/proc/stat")?,
-            // Do not count the directory that is being read here.
+            // Do not count the file descriptor that `read_dir` itself has opened.
             open_files.saturating_sub(1),
         )
     }
@@ -42,12 +42,12 @@ impl Process {
     /// Parses the contents of four files in `/proc`: `stat`, `status` and `limits` of the
     /// process, and `stat` of the system.
     fn of(stat: &str, status: &str, limits: &str, system: &str, open_files: u64) -> Option<Self> {
-        // The name of the program may contain any characters, including spaces and
-        // brackets.
+        // `stat` contains the program name in parentheses. The name may itself contain
+        // spaces and parentheses, so split at the last closing parenthesis.
         let (_, stat) = stat.rsplit_once(") ")?;
         let stat: Vec<_> = stat.split_ascii_whitespace().collect();
-        // Fields are numbered as in `proc(5)`, starting at 1. The first two fields are already
-        // removed.
+        // `field` is numbered as in `proc(5)`, starting at 1. The split above has
+        // removed the first two fields, so field 3 has the index 0.
         let ticks = |field: usize| stat.get(field - 3)?.parse::<f64>().ok();
         let kib = |name| number_after(status, name).map(|kib| kib * 1024);
         Some(Self {

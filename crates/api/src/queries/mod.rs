@@ -31,7 +31,7 @@ pub(crate) use taken::Taken;
 const TIME: Duration = Duration::from_secs(5);
 /// The default for how long a program waits for a query.
 const WAIT: Duration = Duration::from_secs(1);
-/// How many bytes JSON adds to an answer.
+/// The JSON size of one answer, excluding its payload.
 const ANSWER_BYTES: usize = 256;
 
 #[derive(Deserialize, IntoParams)]

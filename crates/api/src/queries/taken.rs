@@ -1,8 +1,8 @@
 //! Taken: queries that programs fetch from this node and answer over HTTP.
 //!
 //! A program asks for the next query, works on it, and sends the answer. Between two
-//! requests of a program, the node keeps new queries for it, but only for a short time.
-//! If the program has exited, other nodes must not wait for it.
+//! requests of the program, the node queues new queries for it. The node does this only
+//! for a short time, so that other nodes do not wait for a program that has exited.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,7 +27,7 @@ const NAMES_MAX: usize = 1_024;
 pub(crate) struct Taken {
     /// The waiting queries, by their names.
     lines: Mutex<BTreeMap<String, Line>>,
-    /// The queries that a program has got but not answered yet.
+    /// The queries that a program has fetched but not answered yet.
     open: Mutex<BTreeMap<u64, Query>>,
     next: AtomicU64,
 }
@@ -37,7 +37,7 @@ pub(crate) struct Taken {
 #[derive(Debug)]
 struct Line {
     queries: Arc<tokio::sync::Mutex<Queries>>,
-    /// How many [`Hold`]s the line has.
+    /// The number of [`Hold`]s that keep this queue alive.
     holds: usize,
     /// The task that keeps the `Hold` of the most recently finished request.
     keeper: Option<AbortHandle>,
@@ -124,7 +124,7 @@ impl Drop for Waiting {
             return;
         };
         let (taken, name) = (hold.taken.clone(), hold.name.clone());
-        // If the runtime shuts down, it drops the task, and so the `Hold` is released early.
+        // If the runtime shuts down, it drops this task, which releases the `Hold` early.
         let keeper = runtime.spawn(async move {
             sleep(KEPT).await;
             drop(hold);
@@ -150,7 +150,8 @@ impl Drop for Hold {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every change is complete before any code that could panic.
+    // A poisoned lock is safe to use, because no code can panic while the data is
+    // partly updated.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -162,7 +163,8 @@ mod tests {
 
     use super::*;
 
-    /// A node with its own runtime, and a runtime with virtual time for the test.
+    /// Starts a node. Returns the node and two runtimes: the node's own runtime, and a
+    /// runtime with paused time for the test.
     fn start() -> (Node, [runtime::Runtime; 2]) {
         let options = Options {
             cluster: format!("taken-{}", std::process::id()).parse().unwrap(),

@@ -25,7 +25,7 @@ use crate::target::key;
 pub(crate) const BATCH_BYTES_MAX: usize = 8 << 20;
 /// The highest number of operations in a batch.
 const OPERATIONS_MAX: usize = 1_000;
-/// The highest number of bytes in all values that a batch reads.
+/// The maximum total size of the values that a batch reads, in bytes.
 const READ_BYTES_MAX: usize = 16 << 20;
 
 /// The highest number of bytes in the result of a write, without its key.
@@ -94,8 +94,8 @@ pub(crate) async fn batch(
     let operations = parse(&body, &options)?;
     drop(body);
     let count = operations.len();
-    // The writes will be stored, so make sure that there is enough memory for their
-    // results.
+    // Reserve memory for the results before the writes are executed. Once a write is
+    // stored, the client must get its result.
     let keys = operations.iter().map(|it| text_bytes(&it.key));
     in_flight.answer_more(count * WRITTEN_BYTES + keys.sum::<usize>())?;
 
@@ -170,8 +170,9 @@ fn parse(body: &[u8], options: &Options) -> Result<Vec<Operation>, Refusal> {
     Ok(operations)
 }
 
-/// The entry that a `get` operation has found. Returns a refusal if the batch reads too
-/// much. `bytes` is the total size of the values read so far.
+/// Returns the entry that a `get` operation has found, and adds the size of its value
+/// to `bytes`. Returns a refusal if there is no entry, or if `bytes` exceeds the read
+/// limit of a batch.
 fn within_limit(
     key: &EntryKey,
     found: Option<SharedEntry>,

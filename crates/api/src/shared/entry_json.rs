@@ -20,7 +20,8 @@ impl Serialize for EntryJson<'_> {
 
 /// The size of the entry as JSON, or a little more.
 pub(crate) fn json_bytes(entry: &Entry) -> usize {
-    /// The size of all other fields, including their names.
+    /// The JSON size of the field names, and of all fields except the key, the value
+    /// and the content type.
     const REST: usize = 384;
     let content_type = entry.content_type().unwrap_or_default();
     REST + text_bytes(entry.key()) + value_bytes(entry.value()) + 3 * content_type.len()

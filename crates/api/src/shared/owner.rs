@@ -1,11 +1,10 @@
 //! Owner: finds the node to which an entry under `dui/` belongs.
 //!
-//! Nodes publish data about themselves in such entries: their tags in
-//! `dui/tags/ID`, and the fingerprints of their cluster keys in `dui/keys/ID`.
-//! Other nodes rely on these data. So a client with the role `write` can only
-//! change the tags of the node to which it sends the request. Fingerprints can only
-//! be changed by the node itself and by admins. Operators look at fingerprints
-//! before they remove a cluster key.
+//! Nodes publish data about themselves in such entries: their tags in `dui/tags/ID`,
+//! and the fingerprints of their cluster keys in `dui/keys/ID`. Other nodes rely on
+//! this data. So a client with the role `write` can change only the tags of the node to
+//! which it sends the request. Only the node itself and admins can change fingerprints,
+//! because operators check the fingerprints before they remove a cluster key.
 
 use dui_client::Code;
 use dui_node::core::EntryKey;

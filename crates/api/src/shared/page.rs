@@ -1,8 +1,8 @@
 //! Pages: one page of the list of shared entries.
 //!
-//! A cursor contains the last key of a page. So every node can use it, even if
-//! entries are written in the meantime. It also contains the prefix of the list,
-//! and is not valid for another prefix.
+//! A cursor contains the last key of a page. So every node can use the cursor, even if
+//! entries are written between two requests. The cursor also contains the key prefix of
+//! the listing, and is not valid for another prefix.
 
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;

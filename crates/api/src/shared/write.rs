@@ -22,8 +22,8 @@ use crate::refusal::Refusal;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait that a request can ask for.
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
-/// The API waits for the node this much longer than the timeout of the request. A node
-/// that takes even longer counts as stalled.
+/// The API waits for the node for the timeout of the request plus this margin. A node
+/// that takes longer counts as stalled.
 const MARGIN: Duration = Duration::from_secs(3);
 /// The longest time to live of a shared entry: 100 years.
 pub const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);

@@ -1,8 +1,8 @@
 //! Config: the certificate of the client port, and the authorities that sign the
 //! certificates of clients.
 //!
-//! The port only uses TLS 1.3. Sessions are not resumed, so certificates are
-//! checked again for each connection. This takes little time, because clients keep
+//! The port uses only TLS 1.3. Sessions are not resumed, so certificates are checked
+//! again for each connection. These checks cost little in total, because clients keep
 //! their connections open.
 
 use std::fmt;
@@ -155,7 +155,7 @@ fn verifier(
 ) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let roots = Arc::new(authorities(text)?);
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
-    // Clients without a certificate use a token.
+    // A client certificate is optional, because a client can use a token instead.
     let verifier = verifier.allow_unauthenticated().build();
     verifier.map_err(|why| why.to_string())
 }
@@ -172,9 +172,9 @@ fn authorities(text: &[u8]) -> Result<RootCertStore, String> {
 /// When a certificate expires.
 fn expiry(certificate: &CertificateDer<'_>) -> Result<SystemTime, webpki::Error> {
     let certificate = EndEntityCert::try_from(certificate)?;
-    // The library has no function for this date. But its error about an expired
-    // certificate contains the date. So check the certificate at a time in the far
-    // future.
+    // webpki has no function that returns the expiry date, but its `CertExpired` error
+    // contains the date. So provoke this error: verify the certificate at a time in the
+    // far future.
     let late = UnixTime::since_unix_epoch(Duration::MAX);
     let usage = KeyUsage::server_auth();
     let checked = certificate.verify_for_usage(&[], &[], &[], late, usage, None, None);
@@ -200,8 +200,9 @@ mod tests {
         format!("-----BEGIN {kind}-----\n{text}\n-----END {kind}-----\n").into()
     }
 
-    /// If expiry counted, reloading the node's TLS files would close the connections of
-    /// clients whose certificate has expired meanwhile.
+    /// A certificate is checked against the start time of its connection. If it were
+    /// checked against the current time, a reload of the node's TLS files would close
+    /// every connection whose certificate has expired since the handshake.
     #[test]
     fn a_certificate_may_expire_during_its_connection() {
         let key = KeyPair::generate().unwrap();

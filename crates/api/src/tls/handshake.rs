@@ -1,8 +1,8 @@
 //! Handshake: begins a connection on a port with TLS.
 //!
-//! The first byte shows whether a client uses plain HTTP. The node prepares nothing
-//! before this byte has arrived. So a client that only connects takes no memory
-//! here.
+//! The first byte shows whether a client uses TLS or plain HTTP. The node allocates no
+//! TLS state before this byte has arrived. So a client that connects and sends nothing
+//! uses no memory for TLS.
 
 use std::io;
 use std::sync::Arc;
@@ -18,8 +18,7 @@ use super::config::Tls;
 use super::name::name;
 use super::stream::Stream;
 
-/// The first byte of a TLS connection. It is the type of the record with the first
-/// message.
+/// The first byte of every TLS connection: the content type of a handshake record.
 pub(crate) const RECORD: u8 = 22;
 
 /// The longest wait for the client's first byte, and for the handshake after it.
@@ -68,9 +67,10 @@ async fn begin(tls: &Tls, stream: TcpStream) -> io::Result<Begun> {
     })
 }
 
-/// Closes a connection after its last message. The client may already have sent its
-/// request. If the connection were closed at once, the client would not receive the
-/// reason.
+/// Closes a connection after the client's certificate was refused. First reads and
+/// discards the remaining input, because the client may already have sent its request.
+/// If the connection were closed immediately, the client would not receive the reason
+/// for the refusal.
 async fn end(mut stream: TcpStream) -> io::Result<()> {
     stream.shutdown().await?;
     let mut rest = [0; 1024];

@@ -1,8 +1,8 @@
 //! Name: reads the name in a certificate.
 //!
-//! This is the common name of the subject. If there is none, it is the first DNS
-//! name. The TLS libraries do not read the common name, because servers should no
-//! longer use it.
+//! The name is the common name (CN) of the subject. If there is no common name, the
+//! first DNS name is used. This module parses the common name itself. The TLS libraries
+//! do not read it, because it is deprecated for server certificates.
 
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
@@ -41,8 +41,8 @@ fn common_name(mut subject: &[u8]) -> Option<&str> {
     None
 }
 
-/// Reads the contents of the next value, if it has one of these types. After that,
-/// `der` has the remaining bytes.
+/// Reads the next DER value, and advances `der` past it. Returns the contents of the
+/// value, or `None` if its tag is not in `tags`.
 fn value<'a>(der: &mut &'a [u8], tags: &[u8]) -> Option<&'a [u8]> {
     let (&[tag, length], rest) = der.split_first_chunk()?;
     let (length, rest) = match length {
@@ -55,7 +55,7 @@ fn value<'a>(der: &mut &'a [u8], tags: &[u8]) -> Option<&'a [u8]> {
             let (length, rest) = rest.split_first_chunk()?;
             (usize::from(u16::from_be_bytes(*length)), rest)
         }
-        // A name is never that long.
+        // Longer length encodings are not supported, because a name never has 64 KiB or more.
         _ => return None,
     };
     let (content, rest) = rest.split_at_checked(length)?;
@@ -103,7 +103,8 @@ mod tests {
         for cut in 0..subject.len() {
             assert_eq!(common_name(&subject[..cut]), None, "{cut}");
         }
-        // A BMPString has two bytes for each character.
+        // A BMPString (tag 0x1e) has two bytes for each character. It is not UTF-8, so
+        // it is ignored.
         assert_eq!(common_name(&part(3, 0x1e, "\0x")), None);
     }
 }

@@ -16,7 +16,7 @@ pub(super) const HTTP2: &[u8] = b"h2";
 /// A connection that may be encrypted.
 pub(crate) enum Stream {
     Plain(TcpStream),
-    /// This is in a box, because it is large and most connections do not use TLS.
+    /// The TLS stream is boxed, because it is large and most connections do not use TLS.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
@@ -43,8 +43,8 @@ impl Stream {
         }
     }
 
-    /// Returns the error that the system has noticed, for example that the client
-    /// has disconnected.
+    /// Returns the pending error of the socket, if any. For example, the kernel sets
+    /// such an error when the client has disconnected.
     pub(crate) fn take_error(&self) -> io::Result<Option<io::Error>> {
         match self {
             Self::Plain(stream) => stream.take_error(),
@@ -55,7 +55,8 @@ impl Stream {
     /// Registers the socket with the current runtime instead of its old one.
     ///
     /// # Errors
-    /// If the process has no free file descriptor. Then nothing has changed.
+    /// Fails if the process has no free file descriptor. The socket then stays
+    /// registered with its old runtime.
     pub(crate) fn register_here(&mut self) -> io::Result<()> {
         let socket = match self {
             Self::Plain(stream) => stream,

@@ -24,11 +24,11 @@ use crate::consistent::messages::{KeyValue, Watched};
 use crate::consistent::refusal;
 use crate::refusal::Refusal;
 
-/// The client has all changes before `revision`, and the first `sent` changes of
-/// this revision.
+/// A position in the history of changes. The client has received all changes before
+/// `revision`, and the first `sent` changes of `revision`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
-    /// The cluster that has this revision. 0 if it is unknown.
+    /// The id of the cluster to which `revision` belongs, or 0 if the cluster is unknown.
     pub(super) cluster: u64,
     pub(super) revision: i64,
     pub(super) sent: usize,
@@ -73,7 +73,8 @@ pub(super) struct ConsistentFeed {
     prefix: String,
     /// The place after the last change that was sent.
     pub(super) place: Place,
-    /// Messages that are ready for the client, each with the place after it.
+    /// Messages that are ready for the client. Each is paired with the position that
+    /// the watch has after this message is sent.
     ready: VecDeque<(News, Place)>,
     /// The responses of the managers. When the managers end the watch, this stream
     /// ends or returns `None`.
@@ -129,8 +130,9 @@ impl ConsistentFeed {
             feed.place.cluster = header.cluster_id;
         }
         if feed.place.cluster != header.cluster_id {
-            // The client's place belongs to another cluster, so report a compaction. The revisions
-            // of this cluster may be lower, and then the watch would wait for a long time.
+            // The client's position belongs to another cluster, so report a compaction.
+            // The watch cannot simply resume: this cluster may have lower revisions,
+            // and the watch would wait a long time for the client's revision.
             created.compact_revision = header.revision + 1;
         }
         if place.is_none() || created.compact_revision > 0 {
@@ -139,7 +141,7 @@ impl ConsistentFeed {
         Ok(feed)
     }
 
-    /// Opens the same watch again at its present place.
+    /// Opens the same watch again, starting at its current position.
     pub(super) async fn reopened(
         self,
         app: &App,
@@ -184,8 +186,8 @@ impl ConsistentFeed {
             return;
         }
         let through = header.revision;
-        // Never move the place back. The client may have used another node before, and this
-        // node might not have caught up with that node yet.
+        // Never move the position backwards. The client may have resumed from another
+        // node, and this node might not have caught up with that node yet.
         let end = match through < self.place.revision {
             true => self.place,
             false => Place {
@@ -202,8 +204,8 @@ impl ConsistentFeed {
             Some((kind, event.kv?))
         });
         let mut place = self.place;
-        // A response contains all changes of a revision. The client may already
-        // have some of them.
+        // A response contains all changes of a revision. Skip the first `place.sent`
+        // changes, because the client already has them.
         let mut changes = changes.skip(place.sent).peekable();
         while let Some((kind, kv)) = changes.next() {
             let revision = kv.mod_revision;
@@ -283,7 +285,9 @@ mod tests {
         }
     }
 
-    /// Reads all messages that are ready. Returns the revision and the id of each.
+    /// Reads all messages that are ready. For each message, returns its revision and
+    /// the position of the feed after it. The revision is negated for `Progress`, and
+    /// is 0 for `Compacted`.
     async fn told(feed: &mut ConsistentFeed) -> Vec<(i64, String)> {
         let mut told = Vec::new();
         while !feed.ready.is_empty() {

@@ -1,9 +1,9 @@
 //! Leader feed: reports each change of the leader to a watch.
 //!
-//! The current leader depends on news from the managers, on member failures, and on
-//! timeouts of a manager. Timeouts produce no events. So a watch compares the current
-//! leader with the last leader that it has sent. It compares after every event that may
-//! matter, and once a second.
+//! The leader that a node reports can change for three reasons: an announcement from
+//! the managers, a member failure, or a timeout on a manager. Timeouts produce no
+//! events. So a watch compares the current leader with the last leader that it has
+//! sent. It does so after every relevant event, and once a second.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -22,9 +22,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Sends the leader to one client after each change.
 #[derive(Debug)]
 pub(super) struct LeaderFeed {
-    /// The fingerprint of the leader, the term and the cluster that were sent last.
-    /// It is a part of the event ids. If a client continues with such an id, it
-    /// misses no change, and gets no change twice.
+    /// A hash of the leader, the term and the cluster that the feed has sent last. The
+    /// hash is a part of each event id. So a client that resumes with such an id misses
+    /// no change, and gets no change twice.
     pub(super) fingerprint: Option<u64>,
     /// Whether the leader may have changed since the last check.
     pub(super) due: bool,
@@ -65,8 +65,8 @@ impl LeaderFeed {
         self.due = true;
     }
 
-    /// The leader, if it has changed since it was last sent. `Some(None)` if it has not
-    /// changed. `None` if the node does not answer.
+    /// Returns the leader if it has changed since it was last sent. Returns
+    /// `Some(None)` if it has not changed, and `None` if the node does not answer.
     pub(super) async fn next(&mut self, app: &App) -> Option<Option<Leader>> {
         if !std::mem::take(&mut self.due) {
             return Some(None);
@@ -81,8 +81,8 @@ impl LeaderFeed {
     }
 }
 
-/// A number that differs for different leaders, terms or clusters. It is only valid
-/// in one process.
+/// Hashes the leader, the term and the cluster id. Two hashes are comparable only if
+/// the same process has computed them.
 fn fingerprint(leadership: &LeaderStatus) -> u64 {
     let leader = leadership.leader.as_ref().map(|leader| leader.id.0);
     let news = leadership.news.as_ref();

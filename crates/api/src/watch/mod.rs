@@ -1,12 +1,12 @@
 //! Watch: sends events to a client as a stream. The client can resume the stream after
 //! an interruption.
 //!
-//! Each event has an id of the form `RUN-SEQUENCE`. If the leader is watched, the id
-//! also has the suffix `-LEADER`, which identifies the leader that the client knows.
-//! The sequence numbers belong to one run of the node. So if the client reconnects to
-//! the same run, the stream continues exactly after its last event. If the run differs,
-//! or if too many events have happened in the meantime, the stream begins with the
-//! current state (`reset`).
+//! Each event has an id of the form `RUN-SEQUENCE`. `RUN` identifies one run of the
+//! node's process, and sequence numbers are valid only within that run. If the leader
+//! is watched, the id also has the suffix `-LEADER`, which identifies the leader that
+//! the client knows. If the client reconnects to the same run, the stream continues
+//! exactly after its last event. If the run differs, or if too many events have
+//! happened in the meantime, the stream begins with the current state (`reset`).
 //!
 //! If consistent entries are watched, the id ends with `~CLUSTER@PLACE`. A place is a
 //! position in the history of these entries, and has the same meaning on all nodes of a
@@ -312,10 +312,10 @@ impl Start {
         Some(Self::After { sequence, leader })
     }
 
-    /// The position after which the stream begins. To force a `reset`, this returns a
-    /// position that the node never keeps. Two kinds of client need a `reset`: a new client
-    /// that wants the current state, and a client that cannot resume and must learn that
-    /// events are missing.
+    /// Returns the sequence number after which the stream begins. To force a `reset`,
+    /// returns a number that is never in the node's event history. Two kinds of client
+    /// need a `reset`: a new client that wants the current state, and a client that
+    /// cannot resume and must learn that events are missing.
     fn after(&self, filter: &Filter) -> Option<u64> {
         const NEVER_KEPT: u64 = u64::MAX;
         match self {
@@ -342,8 +342,8 @@ struct Feed {
     filter: Filter,
     /// The client whose limits apply.
     consumer: Option<Consumer>,
-    /// What the last message takes from the memory budget. `None` for small
-    /// messages.
+    /// The memory that is reserved for the most recent message. Small messages need no
+    /// reservation, so this is `None` for them.
     last_message: Option<Account>,
     over: bool,
     _slot: StreamSlot,
@@ -352,11 +352,14 @@ struct Feed {
 impl Feed {
     /// Waits for the next message. `None` if the stream has ended.
     async fn next(&mut self) -> Option<Message> {
-        // The library only asks for another message after it has sent the last one.
+        // Release the memory of the previous message. That message has been sent,
+        // because the HTTP library asks for the next message only after it has sent the
+        // previous one.
         self.last_message = None;
         while !self.over {
-            // Check this before each message. While many existing entries are sent, the `select!`
-            // below is not reached, so it cannot notice a removed token.
+            // Check the client's token before each message. The `select!` below checks
+            // the token too, but it is not reached while the feed sends the existing
+            // entries.
             if self.permit.is_revoked() {
                 return None;
             }
@@ -371,8 +374,8 @@ impl Feed {
                 event = self.events.next() => event,
                 () = end_of_server(&mut self.connection) => None,
                 () = end_of_client(stage) => return Some(Message::DEFAULT_KEEP_ALIVE),
-                // Do not send `leaving`. The client must connect again to learn the
-                // reason.
+                // The client's token was removed. Close the stream without a `leaving`
+                // event. The client learns the reason when it reconnects.
                 () = self.permit.revoked() => return None,
                 () = leader_check(&mut self.leader) => continue,
                 news = next_change(&mut self.consistent) => return self.agreed(news?).await,
@@ -387,9 +390,9 @@ impl Feed {
         None
     }
 
-    /// The message for an event of the node. `Some(None)` if the client does not
-    /// want this event. `None` if the node does not answer. Then the stream is
-    /// closed, and the client connects again.
+    /// Converts an event of the node to a message. Returns `Some(None)` if the client
+    /// does not want this event. Returns `None` if the node does not answer. In that
+    /// case the stream is closed, and the client reconnects.
     async fn node_event(&mut self, happened: Sequenced) -> Option<Option<Message>> {
         let Sequenced {
             sequence,
@@ -422,8 +425,9 @@ impl Feed {
         Some(message.map(|message| self.placed(message, sequence)))
     }
 
-    /// The message with the leader, if the leader has changed. `Some(None)` and `None` have
-    /// the same meaning as in [`Self::next_present`].
+    /// Returns a `leader_changed` message if the leader has changed, and `Some(None)`
+    /// otherwise. Returns `None` if the node does not answer, as in
+    /// [`Self::next_present`].
     async fn next_leader(&mut self) -> Option<Option<Message>> {
         let Some(feed) = &mut self.leader else {
             return Some(None);
@@ -435,9 +439,10 @@ impl Feed {
         Some(Some(self.placed(message, self.events.position())))
     }
 
-    /// The next message with the present state. `Some(None)` if another event must
-    /// be sent first, or if nothing is left. `None` if the node does not answer.
-    /// Then the stream is closed, and the client connects again.
+    /// After a `reset`, returns the message for the next existing entry, and finally
+    /// `complete`. Returns `Some(None)` if another event must be sent first, or if
+    /// nothing is left. Returns `None` if the node does not answer. In that case the
+    /// stream is closed, and the client reconnects.
     async fn next_present(&mut self) -> Option<Option<Message>> {
         let (Some(present), Some(prefix)) = (&mut self.present, &self.filter.shared) else {
             return Some(None);
@@ -474,8 +479,8 @@ impl Feed {
         }
     }
 
-    /// Adds an id. It also contains the place among the changes of consistent
-    /// entries.
+    /// Sets the event id of the message to `of_node`. If consistent entries are
+    /// watched, appends the position in their history to the id.
     fn with_id(&self, message: Message, of_node: String) -> Message {
         match &self.consistent {
             Some(ConsistentFeed { place, .. }) => {
@@ -485,8 +490,9 @@ impl Feed {
         }
     }
 
-    /// The message for a change of consistent entries. `None` if the managers do
-    /// not answer. Then the stream is closed, and the client connects again.
+    /// Converts an update from the feed of consistent entries to a message. Returns
+    /// `None` if the managers do not answer. In that case the stream is closed, and the
+    /// client reconnects.
     async fn agreed(&mut self, news: News) -> Option<Message> {
         self.make_room(news.bytes()).await;
         let message = match news {
@@ -501,7 +507,8 @@ impl Feed {
         }?;
         Some(match &self.present {
             _ if !self.filter.wants_node() => self.with_id(message, String::new()),
-            // If the client resumes with this id, the node sends its current state again. The
+            // The existing shared entries are still being sent. If the client resumes
+            // with this id, the node sends its whole current state again, but the
             // changes of consistent entries continue without a gap.
             Some(_) => self.with_id(message, format!("{}-present", self.run)),
             None => self.placed(message, self.events.position()),
@@ -523,13 +530,14 @@ impl Feed {
         Some(if self.present.is_none() && self.leader.is_none() {
             self.placed(reset, sequence)
         } else {
-            // If the client disconnects before `complete`, it must begin again.
+            // The client does not have the whole state yet. If it resumes with this id,
+            // it gets another `reset`.
             self.with_id(reset, format!("{}-present", self.run))
         })
     }
 
-    /// Waits until the memory budget has enough space for this many bytes. The
-    /// message is created after that.
+    /// Waits until this many bytes can be reserved in the memory budget. Call this
+    /// before you build the message.
     async fn make_room(&mut self, bytes: usize) {
         if bytes > FREE_BYTES {
             let budget = self.app.handle().budget();
@@ -548,7 +556,8 @@ impl Feed {
     }
 }
 
-/// The tags of the member that the event is about.
+/// Returns the tags of the member that the event is about. The tags are empty if the
+/// event is not about a member, or if the client does not watch members.
 async fn tags_of(app: &App, filter: &Filter, event: &Event) -> Option<Tags> {
     match member_of(event).filter(|_| filter.members) {
         Some(member) => tags(app, member.id).await.ok(),
@@ -603,7 +612,8 @@ fn render(filter: &Filter, event: Event, tags: Tags, at_ms: u64) -> Option<Messa
         Event::MemberSuspect(_) => "member_suspect",
         Event::MemberFailed(_) => "member_failed",
         Event::MemberLeft(_) => "member_left",
-        // These events are about the node itself. They are in its log.
+        // The remaining events are about the node itself. They appear in the node's
+        // log, and are not sent to clients.
         _ => return None,
     };
     let member = member_of(&event).filter(|_| filter.members)?;
@@ -627,8 +637,8 @@ fn member_of(event: &Event) -> Option<&Member> {
     }
 }
 
-/// Creates a message. This is never `None`, because JSON can express all of our
-/// types.
+/// Creates an SSE message. Never returns `None`, because all of our types can be
+/// serialized to JSON.
 fn message(kind: &str, data: &impl Serialize) -> Option<Message> {
     Message::default().event(kind).json_data(data).ok()
 }

@@ -19,7 +19,7 @@ use crate::ask::ask;
 const PAGE_ENTRIES: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// How much of the present state was already sent.
+/// Tracks which of the existing entries were already sent.
 #[derive(Debug, Default)]
 pub(super) struct Present {
     after: Option<String>,

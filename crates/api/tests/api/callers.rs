@@ -64,7 +64,7 @@ async fn all_streams_of_a_client_have_one_share_of_the_watches_at_every_node() {
     }
     assert_eq!(streams.len(), 59);
     assert!(watch(&nodes[1], "write", 1 << 20).await.is_some());
-    // Close only the streams that the worker has forwarded.
+    // Close only the streams that were opened at the worker, and keep those at the manager.
     let _at_manager: Vec<_> = streams.into_iter().step_by(2).collect();
     eventually("the share is free again", async || {
         watch(&nodes[1], "read", 1 << 20).await.is_some()

@@ -9,7 +9,7 @@ use rcgen::{
     date_time_ymd,
 };
 
-/// An authority that signs certificates, and the PEM text of its own certificate.
+/// A certificate authority (CA), with its own certificate in PEM format.
 pub(crate) struct Authority {
     pub(crate) pem: String,
     issuer: Issuer<'static, KeyPair>,
@@ -39,7 +39,7 @@ impl Authority {
         self.signed(params(name, hosts))
     }
 
-    /// Creates a certificate that has expired a minute ago.
+    /// Creates a certificate that expired a minute ago.
     pub(crate) fn sign_expired(&self, name: &str, hosts: &[&str]) -> Identity {
         let mut params = params(name, hosts);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -66,8 +66,8 @@ impl Authority {
     }
 }
 
-/// Creates the data of a certificate. It is valid from 1975 on, and does not expire
-/// soon.
+/// Creates the parameters of a certificate. The certificate is valid from 1975, and
+/// does not expire soon.
 fn params(name: &str, hosts: &[&str]) -> CertificateParams {
     let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
     let mut params = CertificateParams::new(hosts).unwrap();

@@ -122,7 +122,8 @@ async fn all_pages_show_one_revision() {
         let page = page.await.unwrap();
         assert_eq!(*revision.get_or_insert(page.revision), page.revision);
         keys.extend(page.entries.into_iter().map(|entry| entry.key));
-        // The list still shows the entries as they were at its first page.
+        // Delete an entry between two pages. It must still be listed, because all pages
+        // show the revision of the first page.
         client.delete_consistent("list/4", &options).await.unwrap();
         cursor = page.cursor;
         if cursor.is_none() {
@@ -213,7 +214,8 @@ async fn an_entry_ends_with_its_lease() {
     assert_eq!(client.get_consistent("long", &read).await.unwrap(), None);
 }
 
-/// The next change of a consistent entry, and its id.
+/// Waits for the next change of a consistent entry. Returns the kind of the change, the
+/// key and the event id.
 async fn change(watch: &mut Watch) -> (ChangeKind, String, String) {
     loop {
         let watched = next(watch).await;
@@ -263,8 +265,8 @@ async fn a_watch_goes_on_at_any_node_where_it_was_cut() {
         assert_eq!((change, &*changed), (kind, key));
     }
 
-    // Watch members as well. At another node, the stream begins with the present
-    // members.
+    // Now watch members too. When this watch resumes at another node, it begins with
+    // the current members, but it must not miss any change of a consistent entry.
     let mixed = WatchFilter {
         members: true,
         revision: Some(revision),
@@ -287,7 +289,7 @@ async fn a_watch_that_continues_in_another_cluster_says_that_all_changes_are_mis
     change(&mut watch).await;
     let (_, _, id) = change(&mut watch).await;
 
-    // The other cluster has lower revisions.
+    // Start a second cluster. Its revisions are lower than the revision in `id`.
     let other = TestNode::start_with("bo", &[], |options| {
         options.cluster = format!("{}-other", options.cluster).parse().unwrap();
     });

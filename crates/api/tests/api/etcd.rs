@@ -44,7 +44,8 @@ pub(crate) fn call(path: &str, header: Option<(&str, &str)>, body: Body) -> Requ
     request.body(body).unwrap()
 }
 
-/// A request that creates a watch of the key "k". The client may send more later.
+/// Builds a gRPC call that creates a watch from the encoded `request`. The request
+/// stream stays open.
 fn watch(request: &[u8]) -> Request<Body> {
     let create = Bytes::from(message(request));
     let first = stream::iter([Ok::<_, std::io::Error>(create)]);
@@ -52,7 +53,7 @@ fn watch(request: &[u8]) -> Request<Body> {
     call("/etcdserverpb.Watch/Watch", Some(("token", "read")), body)
 }
 
-/// The refusal of a request from this address.
+/// Sends a gRPC request from the address `from`, and returns the error status of the response.
 async fn refusal(app: &App, path: &str, header: Option<(&str, &str)>, from: &str) -> Status {
     let mut request = call(path, header, Body::empty());
     *request.version_mut() = Version::HTTP_2;
@@ -259,7 +260,8 @@ async fn a_client_that_has_gone_does_not_wait_for_a_lock() {
         let body = response.into_body().collect().await.unwrap().to_bytes();
         serde_json::from_slice::<Value>(&body).unwrap()
     };
-    // If a client sends no id for a lease, it gets a new one.
+    // A lock request without a lease id gets a new lease. So the number of leases shows
+    // how many clients hold the lock or wait for it.
     let leases = async || {
         let leases = ask("/v3/lease/leases", "{}").await;
         leases["leases"].as_array().map_or(0, Vec::len)

@@ -42,8 +42,8 @@ impl Http2 {
 
     async fn over(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Self {
         let connecting = Builder::new(TokioExecutor::new())
-            // If an answer is larger than this, a part of it waits at the node
-            // until the client reads.
+            // Use a small flow-control window. If a response is larger than the window,
+            // the rest stays at the node until the client reads.
             .initial_stream_window_size(65_535_u32)
             .handshake(TokioIo::new(stream));
         let (client, connection) = connecting.await.unwrap();
@@ -96,9 +96,9 @@ async fn encrypted(address: SocketAddr, authority: &Authority, client: Option<&I
     Http2::over(connecting.await.unwrap()).await
 }
 
-/// Sends this text in parts of this size. Between two parts, another client sends a
-/// request and gets its answer. So the node has read each part before the next one
-/// is sent.
+/// Sends `text` in chunks of `size` bytes. After each chunk, another client sends a
+/// request and waits for the response. This makes sure that the node has read each
+/// chunk before the next chunk is sent.
 async fn slowly(node: &TestNode, text: &[u8], size: usize) -> TcpStream {
     let address = node.settings.client_address;
     let mut stream = TcpStream::connect(address).await.unwrap();
@@ -125,7 +125,8 @@ async fn a_port_without_tls_speaks_both_versions() {
     assert_eq!(refused.status(), StatusCode::FORBIDDEN);
 }
 
-/// The client would treat a body in the response to HEAD as a connection error.
+/// A response to HEAD must have no body. An HTTP/2 client would treat a body as a
+/// connection error.
 #[tokio::test]
 async fn a_refused_request_for_the_head_gets_no_body() {
     let ann = TestNode::start("ann", &[]).await;
@@ -187,7 +188,9 @@ async fn connections_end_when_the_authority_of_their_client_is_removed() {
     let ends = encrypted(address, &ours, Some(&cy)).await;
     let stream = ends.get("/v1/watch").await;
     assert_eq!(stream.status(), StatusCode::OK);
-    // When the node answers a later connection, it has already accepted these connections.
+    // Open TCP connections, but do not start TLS yet. The watch below uses a later
+    // connection. So when the watch is answered, the node has accepted these
+    // connections with the old CAs.
     let mut begun = Vec::new();
     for _ in 0..20 {
         begun.push(TcpStream::connect(address).await.unwrap());
@@ -211,7 +214,7 @@ async fn connections_end_when_the_authority_of_their_client_is_removed() {
     for stream in begun {
         let client = client.with_alpn(vec![b"http/1.1".to_vec()]);
         let name = ServerName::try_from("localhost").unwrap();
-        // The request arrives together with the certificate.
+        // Send the request together with the certificate, whose CA has now been removed.
         let connecting = client.connect_with(name, stream, |tls| {
             let request = b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n";
             std::io::Write::write_all(&mut tls.writer(), request).unwrap();

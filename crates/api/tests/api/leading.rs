@@ -26,7 +26,7 @@ async fn led(node: &TestNode) -> Leader {
     node.client.leader().await.unwrap()
 }
 
-/// Starts three managers that all vote. The leader comes first.
+/// Starts three managers, and waits until all of them vote. The leader is first in the result.
 async fn voters() -> Vec<TestNode> {
     let mut nodes: Vec<TestNode> = TestNode::start_all(["ann", "bo", "cy"]).await.into();
     eventually("all vote", async || {
@@ -131,7 +131,7 @@ async fn a_manager_that_expects_others_is_not_ready_and_says_for_whom_it_waits()
     assert!(said.contains("leader"), "{said}");
 }
 
-/// The next leader that the watch sends.
+/// Waits for the next `leader_changed` event. Returns the leader and the event id.
 async fn next_leader(watch: &mut Watch) -> (Leader, String) {
     loop {
         let watched = next(watch).await;
@@ -175,7 +175,8 @@ async fn a_watch_of_the_leader_begins_with_who_leads_and_tells_each_view() {
     assert_eq!(view.joined[0].name, "bo");
     assert_eq!(Some(view.cluster_id), leader.cluster_id);
 
-    // A client that continues gets the view again, but not the leader.
+    // A client that resumes from `id` gets the view again. It does not get the leader
+    // again, because the leader has not changed.
     let mut resumed = ann.client.watch(&LEADER, Some(&id)).await.unwrap();
     let again = next(&mut resumed).await;
     assert!(

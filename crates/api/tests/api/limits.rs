@@ -45,7 +45,7 @@ async fn a_client_with_many_streams_leaves_one_for_the_next() {
 async fn requests_are_counted_for_each_token_and_on_this_host_not_at_all() {
     let ann = TestNode::start("ann", &[]).await;
     let settings = Settings {
-        // With such a low limit, the test also works on a slow machine.
+        // The limit is so low that the test exceeds it even on a slow machine.
         requests_per_second: NonZeroU32::new(1),
         ..ann.settings
     };

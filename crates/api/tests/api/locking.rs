@@ -27,7 +27,8 @@ async fn soon<T>(waiting: impl Future<Output = T>) -> T {
     timeout(DEADLINE, waiting).await.expect("it takes too long")
 }
 
-/// The clients that have a lock, and how many others wait.
+/// Returns the descriptions of the clients that hold the lock, and the number of
+/// waiting clients.
 async fn holders(client: &Client, name: &str) -> (Vec<String>, u64) {
     let locks = client.locks().await.unwrap();
     let lock = locks.into_iter().find(|lock| lock.name == name);
@@ -42,7 +43,7 @@ async fn clients_get_a_lock_one_after_the_other_and_each_has_a_higher_token() {
     let (_nodes, client) = pair().await;
     let options = |who: &str| LockOptions::default().who(who);
     let first = client.lock("a/b c", &options("ann")).await.unwrap();
-    // The clients of etcd use the same keys.
+    // The key of the lock must have the format that etcd clients use.
     let lease = first.lease().trim_start_matches('0');
     assert_eq!(first.key(), format!("a/b c/{lease}"));
     let tried = client.try_lock("a/b c", &options("bo")).await.unwrap();

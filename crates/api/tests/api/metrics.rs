@@ -47,7 +47,7 @@ async fn every_metric_is_documented_and_no_other_is_used() {
     let page = leader(&dir).await.metrics().await;
     let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let families: BTreeSet<_> = types.filter_map(|line| line.split_once(' ')).collect();
-    // Read lines such as `| dui_members | gauge | … |`.
+    // Parse the table rows in docs/metrics.md, such as `| dui_members | gauge | … |`.
     let documented = DOCS.lines().filter_map(|line| {
         let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
         let (kind, _) = rest.split_once(" |")?;

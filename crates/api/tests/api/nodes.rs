@@ -41,7 +41,8 @@ pub(crate) struct TestNode {
 }
 
 impl TestNode {
-    /// Starts a node with this name, which knows only these addresses.
+    /// Starts a node with this name. The node discovers peers only through the
+    /// addresses in `join`.
     pub(crate) async fn start(name: &str, join: &[SocketAddr]) -> Self {
         Self::start_with(name, join, |_| {}).await
     }
@@ -78,7 +79,8 @@ impl TestNode {
             drain: Duration::ZERO,
         };
         let app = App::new(node.handle(), settings);
-        // Other nodes forward requests for consistent entries to the leader.
+        // Serve the requests for consistent entries that other nodes forward to this
+        // node when it is the leader.
         tokio::spawn(app.clone().serve_tunnels());
         let (stop, stopping) = oneshot::channel();
         let stopping = async {

@@ -50,7 +50,7 @@ async fn what_is_sent_by_halves_leaves_no_room_until_it_is_given_up() {
     for word in ["overloaded", "retry-after: 1", "--request-memory"] {
         assert!(refused.contains(word), "{word}: {refused}");
     }
-    // Small requests still get an answer.
+    // Small requests are still served, although the budget has no room for a large one.
     let options = WriteOptions::default();
     ann.client.put("small", "value", &options).await.unwrap();
     drop(half);
@@ -140,7 +140,7 @@ async fn a_head_that_cannot_be_read_is_told_why_and_the_next_one_is_served() {
             "{text}"
         );
     }
-    // Do the same on a connection that has already served a request.
+    // Also send a malformed request on a connection that has already served a valid one.
     let request = b"GET / HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n";
     let mut stream = saying(&ann, request).await;
     let mut first = [0; 12];

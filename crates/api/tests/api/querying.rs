@@ -26,8 +26,8 @@ async fn programs_answer_and_a_node_without_one_says_so() {
     answers(&ann.client, "load", "ann: ");
     answers(&bo.client, "load", "bo: ");
     let options = QueryOptions::default().timeout(DEADLINE);
-    // The programs might not have asked for their first query yet. So try again until
-    // all answer.
+    // The programs might not have asked for their first query yet. So repeat the query
+    // until both programs answer.
     let told = loop {
         let told = bo.client.query("load", b"cpu".to_vec(), &options).await;
         let told = told.unwrap();

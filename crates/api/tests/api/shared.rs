@@ -126,7 +126,7 @@ async fn a_list_gives_every_entry_once_page_by_page() {
         let Some(cursor) = page["cursor"].as_str() else {
             break;
         };
-        // If a key is added before the cursor, the later pages do not change.
+        // Write a key that sorts before the cursor. This must not affect the later pages.
         put(&ann, "/v1/shared/list/00", "y").await;
         path = format!("/v1/shared?prefix=list/&limit=10&cursor={cursor}");
     }
@@ -313,7 +313,8 @@ async fn each_mistake_with_an_entry_has_its_code_and_changes_nothing() {
     }
     let all = json_of(&get(&ann, "/v1/shared").await);
     let entries = all["entries"].as_array().unwrap();
-    // The write stays, although other members have not confirmed it in time.
+    // Only `lonely` was written. That write is kept, although its request timed out
+    // while it waited for acks.
     assert_eq!(entries.len(), 1);
     assert_eq!(entries[0]["key"], "lonely");
 }
@@ -348,8 +349,8 @@ async fn memory_has_a_bound_and_deletes_go_on_beyond_it() {
         (answer.status, answer.code().as_deref()),
         (507, Some("entries_full"))
     );
-    // Existing entries stay. They can be deleted, or replaced by values of the same
-    // size.
+    // The memory is full, but existing entries can still be deleted, or replaced by
+    // values of the same size.
     assert_eq!(put(&ann, "/v1/shared/0", vec![8; 1_000]).await.status, 200);
     for key in 0..3 {
         let path = format!("/v1/shared/{key}");

@@ -52,7 +52,8 @@ struct Stranger {
 }
 
 impl Stranger {
-    /// Connects. The node may send `window` bytes of each answer.
+    /// Connects with an initial flow-control window of `window` bytes. So the node can
+    /// send only this many bytes of each response body.
     async fn connect(address: SocketAddr, window: u8) -> Self {
         let mut socket = TcpStream::connect(address).await.unwrap();
         socket.set_nodelay(true).unwrap();
@@ -93,7 +94,8 @@ impl Stranger {
         for part in body.unwrap_or_default().chunks(16 << 10) {
             request.extend(frame(DATA, end, stream, part));
         }
-        // If the node has closed the connection, the next read shows that.
+        // Ignore a write error. If the node has closed the connection, the next read
+        // detects it.
         let _ = self.socket.write_all(&request).await;
     }
 
@@ -182,7 +184,7 @@ async fn a_large_login_takes_nothing_from_the_budget_of_other_clients() {
     let (ann, address) = guarded().await;
     let mut stranger = Stranger::connect(address, 0).await;
     let mut body = vec![0; 60_000];
-    // The length prefix of the message announces one mebibyte.
+    // Set the gRPC length prefix to one mebibyte, which is more than the client sends.
     body[2] = 0x10;
     let path = "/etcdserverpb.Auth/Authenticate";
     stranger.ask(path, Some(&body), false).await;

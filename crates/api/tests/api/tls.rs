@@ -112,8 +112,8 @@ async fn a_client_that_is_wrong_about_tls_is_told_so() {
     let refused = client("localhost", plain_port, &authority).this().await;
     assert!(why(refused.unwrap_err()).contains("http://"));
 
-    // The node is bound to another address. It still serves commands on its own
-    // host.
+    // If the node's client address is not a loopback address, the node also accepts
+    // plain HTTP from its own host.
     let settings = Settings {
         client_address: SocketAddr::from(([10, 0, 0, 7], 7777)),
         ..ann.settings

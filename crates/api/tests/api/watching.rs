@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::nodes::{DEADLINE, TestNode, next};
 
-/// The entries that a client of a watch has: the value of each key.
+/// The client's copy of the entries, built from watch events. It maps each key to its value.
 type Held = BTreeMap<String, Vec<u8>>;
 
 fn apply(held: &mut Held, change: SharedChange) {
@@ -154,8 +154,8 @@ async fn a_watch_resumes_exactly_on_the_same_run_and_begins_anew_elsewhere() {
     let filter = WatchFilter::shared("");
     put(&ann.client, "a", "1").await;
     let mut watch = ann.client.watch(&filter, None).await.unwrap();
-    // This id is from before `complete`, so a watch that resumes with it starts from the
-    // beginning.
+    // `early` is the id of an event before `complete`. So a watch that resumes with
+    // this id starts from the beginning.
     let early = next(&mut watch).await.id.unwrap();
     let mut again = ann.client.watch(&filter, Some(&early)).await.unwrap();
     let (held, id) = present(&mut again).await;
@@ -190,7 +190,7 @@ async fn who_reads_nothing_costs_little_and_later_learns_what_is() {
     let mut first = [0; 16];
     stuck.read_exact(&mut first).await.unwrap();
 
-    // These are far more events than a node keeps.
+    // While the client does not read, produce far more events than the node keeps.
     for round in 0..200 {
         put(&ann.client, &format!("{}", round % 8), &"x".repeat(200_000)).await;
     }
@@ -220,7 +220,7 @@ async fn who_reads_nothing_costs_little_and_later_learns_what_is() {
     );
 }
 
-/// Reads until the present state is complete and contains this key.
+/// Applies events to `held` until `complete` has arrived and `held` contains `key`.
 async fn follow_until(follow: &mut Follow, held: &mut Held, resets: &mut usize, key: &str) {
     let mut complete = false;
     let reading = async {
@@ -267,7 +267,7 @@ async fn a_client_of_two_nodes_goes_on_with_the_other_when_one_is_gone() {
     follow_until(&mut follow, &mut held, &mut resets, "after").await;
     assert_eq!(resets, 2);
     assert_eq!(held, listed(&left.client).await);
-    // Reads and writes also use the other node.
+    // After the failover, ordinary requests also go to the remaining node.
     put(&both, "through", "3").await;
     assert_eq!(both.address(), left.client.address());
     assert!(left.client.entry("through").await.unwrap().is_some());

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 
-/// These flags come last in the help, since most users need none of them.
+/// The heading of the address flags in the help. These flags come last in the help, because most
+/// users need none of them.
 const HEADING: &str = "Which node to ask";
 
 /// The address of a node, and the files for TLS.

@@ -1,7 +1,7 @@
-//! Foreign: maps commands of similar programs to the equivalent commands of dui.
+//! Foreign commands: maps commands of similar programs to the equivalent commands of dui.
 //!
-//! Users of Serf, Consul, etcd or Kubernetes may type the commands that they know. The
-//! error message then suggests the right command.
+//! Users of Serf, Consul, etcd or Kubernetes may type the commands that they know from these
+//! programs. The error message then suggests the equivalent dui command.
 
 use clap::error::{ContextKind, ContextValue};
 
@@ -46,7 +46,8 @@ pub(super) fn explained(mut error: clap::Error) -> clap::Error {
         _ => None,
     };
     if let Some((_, tip)) = tip {
-        // Remove clap's own suggestion. It is a command with a similar name, which is wrong here.
+        // Remove clap's own suggestion. clap suggests a command with a similar spelling, but the
+        // user does not mean that command.
         error.remove(ContextKind::SuggestedSubcommand);
         let tips = ContextValue::StyledStrs(vec![(*tip).into()]);
         error.insert(ContextKind::Suggested, tips);

@@ -115,7 +115,8 @@ fn an_entry_is_named_by_its_key_or_several_by_their_prefix() {
         (&["get"], false),
         (&["get", "a", "--prefix", "a"], false),
         (&["delete", "--prefix", "a/"], true),
-        // A user may pass "$PREFIX" when the variable is not set. This must not delete all entries.
+        // A script may pass "$PREFIX" while this variable is not set. The resulting empty prefix
+        // must not delete all entries.
         (&["delete", "--prefix", ""], false),
         (&["delete"], false),
     ] {
@@ -247,8 +248,8 @@ fn a_cluster_name_is_checked_before_any_node_is_started() {
 
 #[test]
 fn a_flag_without_its_value_is_refused_and_not_taken_for_no_flag() {
-    // A user may pass "$DIR" when the variable is not set. Without a data directory,
-    // the node would store nothing.
+    // A script may pass "$DIR" while this variable is not set. If the empty value counted as no
+    // flag, the node would have no data directory and would store nothing.
     for given in ["--data-dir", "--key-file", "--name", "--advertise"] {
         let error = Cli::try_parse_from(["dui", "run", given, ""]).unwrap_err();
         assert!(error.to_string().contains("leave the flag out"), "{error}");

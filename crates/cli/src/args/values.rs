@@ -9,7 +9,7 @@ use dui_client::{Ack, Role};
 
 use crate::time::parse_duration;
 
-/// Accepts one of these words. Shell completion offers them.
+/// Returns a parser that accepts one of `words`. Shell completion offers these words.
 pub(super) fn one_of<T>(words: &[&'static str]) -> ValueParser
 where
     T: FromStr<Err: Error + Send + Sync + 'static> + Clone + Send + Sync + 'static,

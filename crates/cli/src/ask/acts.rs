@@ -11,7 +11,8 @@ use crate::local;
 use crate::screen::Screen;
 use crate::text::Text;
 
-/// Makes the node leave. Without `wait`, returns when the node begins to leave.
+/// Makes the node leave its cluster. Without `--wait`, this function returns as soon as the node
+/// begins to leave.
 pub(crate) async fn leave(args: LeaveArgs) -> Result<(), Failure> {
     let client = client_of_one(&args.ask)?;
     if args.wait {
@@ -23,7 +24,8 @@ pub(crate) async fn leave(args: LeaveArgs) -> Result<(), Failure> {
     }
 }
 
-/// Waits until the node has left, even if its drain time is long.
+/// Asks the node to leave, and waits until it has left. A long drain time can make the request time
+/// out. The request is then repeated, as long as the node still answers.
 async fn left(client: &Client) -> Result<LeaveOutcome, Error> {
     loop {
         match client.leave().await {
@@ -79,7 +81,7 @@ pub(crate) async fn health(args: HealthArgs) -> Result<(), Failure> {
     } else {
         (Probe::Live, "live")
     };
-    // A node that does not answer is not healthy.
+    // A node that does not answer is not healthy. So every error gives the exit code `FAILED`.
     client.probe(probe).await.map_err(|error| Failure {
         code: FAILED,
         ..error.into()

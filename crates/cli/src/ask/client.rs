@@ -16,12 +16,12 @@ use crate::failure::Failure;
 use crate::local;
 use crate::token::{self, Secret};
 
-/// How long to wait for a node of this host. Slower nodes are ignored.
+/// How long to wait for the answer of another node on this host. Slower nodes are ignored.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// The addresses that a command uses, with the token and the files for TLS.
 struct Target {
-    /// Empty if the user has given no address.
+    /// The addresses of the nodes. The list is empty if the user has given no address.
     addresses: Vec<String>,
     /// The files for TLS.
     at: Address,
@@ -29,8 +29,8 @@ struct Target {
 }
 
 impl Target {
-    /// Decides which node to use. An address has priority over a context. A flag
-    /// has priority over a value in the context.
+    /// Decides which nodes a command uses. An address from `--addr` has priority over a context. A
+    /// flag for a token or for TLS has priority over the same setting in the context.
     fn of(ask: &Ask) -> Result<Self, Failure> {
         let mut addresses = given(&ask.address);
         let name = ask.context.as_deref().filter(|name| !name.is_empty());
@@ -68,15 +68,15 @@ impl Target {
     }
 }
 
-/// Whether the addresses come from the variable `DUI_ADDR`. This variable applies to
-/// all commands, so a context that the user chose for this command overrides it.
+/// Whether the addresses come from the variable `DUI_ADDR`. This variable applies to all commands.
+/// So if the user selects a context for one command, that context overrides the variable.
 fn is_variable(at: &Address) -> bool {
     let variable = std::env::var("DUI_ADDR");
     variable.is_ok_and(|text| text.split(',').eq(at.addr.iter().map(String::as_str)))
 }
 
-/// Creates a client for the nodes that the user has given. It uses the first one
-/// that answers.
+/// Creates a client for the nodes that the user has given. The client uses the first node that
+/// answers.
 pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
     let Target {
         mut addresses,
@@ -106,7 +106,8 @@ pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
     if !addresses.is_empty() || token.is_some() {
         return Ok(first);
     }
-    // If the node does not answer, the caller's own request reports that.
+    // Ignore the error. If the node does not answer, the caller's next request fails too, and the
+    // caller reports that failure.
     let Ok(this) = first.this().await else {
         return Ok(first);
     };
@@ -122,7 +123,8 @@ pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
     client_at(&addresses, &at, None)
 }
 
-/// Creates a client for a single node, for a command that changes this node.
+/// Creates a client for exactly one node. It is for commands that change that particular node, such
+/// as `dui leave`.
 pub(super) fn client_of_one(ask: &Ask) -> Result<Client, Failure> {
     let Target {
         mut addresses,
@@ -162,15 +164,15 @@ pub(crate) fn client_at(
     })
 }
 
-/// The addresses that the user has given. An empty variable counts as not set.
+/// Returns the addresses that the user has given. An empty `DUI_ADDR` counts as not set.
 pub(crate) fn given(at: &Address) -> Vec<String> {
     let given = at.addr.iter().map(|address| address.trim());
     let given = given.filter(|address| !address.is_empty());
     given.map(str::to_owned).collect()
 }
 
-/// Adds the files for TLS to a client, if the user has given some. An empty
-/// variable counts as not set.
+/// Adds the TLS files that the user has given to a client. An empty path, which can come from an
+/// empty environment variable, counts as not set.
 fn with_tls(mut client: Client, at: &Address) -> Result<Client, Failure> {
     fn path(given: &Option<OsString>) -> Option<&Path> {
         let given = given.as_deref().filter(|path| !path.is_empty());
@@ -217,12 +219,12 @@ pub(super) fn open_input(path: &Path) -> Result<Box<dyn Read + Send>, Failure> {
     };
     let file = File::open(path).map_err(|error| failed("open", error))?;
     let mut file = BufReader::new(file);
-    // A directory can be opened, but not read.
+    // Opening a directory succeeds, but reading it fails. Read now, to report such a path early.
     file.fill_buf().map_err(|error| failed("read", error))?;
     Ok(Box::new(file))
 }
 
-/// Reads at most this many bytes of a file.
+/// Reads at most `bytes_max` bytes of a file.
 pub(super) fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
     let name = path.display().to_string();
     let file = File::open(path);
@@ -230,8 +232,8 @@ pub(super) fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure>
     read(file, bytes_max, &name)
 }
 
-/// Reads all bytes. Fails if there are more than `bytes_max`, because a part of the input
-/// can be valid and have another meaning.
+/// Reads the whole input. Fails if the input has more than `bytes_max` bytes. The input is not
+/// truncated, because a truncated input could still be valid but have a different meaning.
 pub(super) fn read_whole(from: impl Read, bytes_max: u64, what: &str) -> Result<Vec<u8>, Failure> {
     let bytes = read(from, bytes_max + 1, what)?;
     if bytes.len() as u64 > bytes_max {
@@ -243,7 +245,7 @@ pub(super) fn read_whole(from: impl Read, bytes_max: u64, what: &str) -> Result<
     Ok(bytes)
 }
 
-/// Reads at most this many bytes.
+/// Reads at most `bytes_max` bytes. `what` describes the input in error messages.
 pub(super) fn read(from: impl Read, bytes_max: u64, what: &str) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     from.take(bytes_max)

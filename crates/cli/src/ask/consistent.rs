@@ -40,7 +40,7 @@ pub(super) async fn put(client: &Client, value: Vec<u8>, args: &PutArgs) -> Resu
 pub(super) async fn get(client: &Client, args: &GetArgs) -> Result<(), Failure> {
     let read = read_options(&args.consistent);
     let Some(prefix) = &args.prefix else {
-        // The command line has either a key or a prefix.
+        // The argument parser requires a key if there is no prefix. So the default is never used.
         let key = args.key.as_deref().unwrap_or_default();
         let entry = client.get_consistent(key, &read).await?;
         let entry = entry.ok_or_else(|| unknown(key))?;
@@ -96,7 +96,7 @@ pub(super) async fn delete(client: &Client, args: &DeleteArgs) -> Result<(), Fai
     screen.answer(args.json, &done, || Text::line(text))
 }
 
-/// Lists entries. All pages show the same revision.
+/// Lists consistent entries. All pages are read at the same revision.
 pub(super) async fn list(client: &Client, args: &ListArgs) -> Result<(), Failure> {
     let screen = Screen::stdout();
     let mut entries = Entries::new(client, &args.prefix, read_options(&args.consistent));
@@ -148,7 +148,7 @@ pub(super) fn change(change: &ConsistentChange) -> String {
     }
 }
 
-/// The conditions that a put and a delete have in common.
+/// Builds the options for `--if-revision` and `--guarded`. Both puts and deletes have these flags.
 fn conditions(if_revision: Option<u64>, guarded: bool) -> Result<ConsistentOptions, Failure> {
     let mut options = ConsistentOptions::default();
     if let Some(revision) = if_revision {

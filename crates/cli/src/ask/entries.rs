@@ -18,8 +18,9 @@ use crate::table::{Cell, Table};
 use crate::text::Text;
 use crate::time::{self, Clock};
 
-/// One byte more than the size limit for consistent entries. The limit for shared entries is
-/// lower. So if a value is too large, the node refuses it and reports the limit that applies.
+/// How many bytes of a value are read at most: one byte more than the size limit for consistent
+/// entries. The limit for shared entries is lower. So a value that is too large is still too large
+/// after truncation. The node refuses it and reports the limit that applies.
 const VALUE_BYTES_READ: u64 = (3 << 19) + 1;
 
 /// Writes a value.
@@ -52,7 +53,7 @@ pub(crate) async fn get(args: GetArgs) -> Result<(), Failure> {
     if let Some(prefix) = &args.prefix {
         return prefix::get(&client, prefix, args.json).await;
     }
-    // The command line has either a key or a prefix.
+    // The argument parser requires a key if there is no prefix. So the default is never used.
     let key = args.key.unwrap_or_default();
     let entry = client.entry(&key).await?;
     let entry = entry.ok_or_else(|| unknown(&key))?;
@@ -137,7 +138,7 @@ pub(super) fn change(change: &SharedChange, clock: &Clock) -> String {
     }
 }
 
-/// The options of a write that waits for other members.
+/// Converts `--ack` and `--timeout` to the options of a write.
 pub(crate) fn write_options(durability: &Durability) -> WriteOptions {
     let options = WriteOptions::default().ack(durability.ack.unwrap_or(Ack::Node));
     match durability.timeout {

@@ -11,8 +11,9 @@ use crate::table::{Cell, Layout, Table};
 use crate::text::Text;
 use crate::time::Clock;
 
-/// One byte more than the limit. So if a payload is too large, the node refuses it
-/// and reports the limit.
+/// How many bytes of a payload are read at most: one byte more than the size limit. So a payload
+/// that is too large is still too large after truncation. The node refuses it and reports the
+/// limit.
 const PAYLOAD_BYTES_READ: u64 = 8 * 1024 + 1;
 
 /// Publishes an event.
@@ -42,8 +43,8 @@ pub(super) fn typed(payload: &str) -> Result<Vec<u8>, Failure> {
 pub(crate) async fn events(args: EventsArgs) -> Result<(), Failure> {
     let client = client(&args.ask)?;
     let screen = Screen::stdout();
-    // Start the watch before the list is read. So no event can be missed between
-    // the two. If an event is in both, it is shown once.
+    // Start the watch before reading the list, so that no event is missed between the two requests.
+    // If an event is both in the list and in the watch, it is shown only once.
     let mut watch = None;
     if args.watch {
         let events = args
@@ -121,7 +122,8 @@ fn line(event: &UserEvent, names: &Names, clock: &Clock) -> Text {
     ))
 }
 
-/// The suffix that marks an event that was published before the node started.
+/// Returns a suffix that marks a replayed event, or an empty string for other events. An event is
+/// replayed if it was published before the node started.
 pub(super) fn replayed(event: &UserEvent) -> &'static str {
     if event.replayed { "  (replayed)" } else { "" }
 }

@@ -25,8 +25,8 @@ use crate::text::Text;
 /// The longest line that is read. A value has at most 1 MiB, and JSON needs at most
 /// six characters for each byte.
 const LINE_BYTES_MAX: u64 = 8 << 20;
-/// The maximum number of entries in a request, and the maximum size of a request that
-/// has more than one entry. A node accepts 1,000 entries and 8 MiB.
+/// The maximum number of entries in a request. The next constant limits the size of a request that
+/// has more than one entry. A node accepts up to 1,000 entries and 8 MiB per request.
 const BATCH_ENTRIES_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
@@ -107,7 +107,8 @@ pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
 
 fn parse(line: &[u8]) -> Result<Operation, String> {
     let entry: Exported = serde_json::from_slice(line).map_err(|error| {
-        // Each line is parsed separately, so the error always says "line 1". Remove that part.
+        // Each line is parsed separately, so the error message always says "at line 1". Remove this
+        // misleading part of the message.
         let text = error.to_string();
         let what = text.split(" at line ").next().unwrap_or_default();
         format!("{what}, at character {}", error.column())
@@ -189,7 +190,8 @@ impl Batch {
     }
 }
 
-/// Extends an error message with how to resume the import. Writing an entry twice is harmless.
+/// Adds a hint to an error message, which tells the user to resume the import at `line`. The import
+/// may then write some entries a second time, which is harmless.
 fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
     let text = format!(
         "{text}\nall lines before {line} are imported: when the cause is gone, go on with --from {line}"
@@ -197,7 +199,7 @@ fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
     Failure { code, text }
 }
 
-/// Counts the entries so far, and shows the count on a terminal.
+/// Counts the entries that were exported or imported so far, and shows the count on a terminal.
 #[derive(Default)]
 struct Progress {
     count: usize,

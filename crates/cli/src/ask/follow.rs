@@ -1,10 +1,10 @@
-//! Following: reports each event of a cluster once, even if the watched node stops.
+//! Following: a watch that reports each event of a cluster once, even if the watched node stops.
 //!
-//! When the watched node stops, the command watches another node. That node first sends
-//! its current state. The command reports only the differences from the last known
-//! state, and marks them as replayed. It also fetches the user events and views that it
-//! missed between the two watches. Changes of consistent entries need none of this,
-//! because their revisions are the same on all nodes.
+//! When the watched node stops, the command watches another node. The new node first sends its
+//! current state. The command reports only the differences from the last known state, and marks
+//! them as replayed. The command also fetches the user events and views that it missed between the
+//! two watches. A watch on consistent entries needs none of these steps, because revisions are the
+//! same on all nodes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -19,8 +19,8 @@ use super::told::Told;
 use crate::stderr;
 use crate::text::Text;
 
-/// How many ids of user events are remembered. A node keeps only the latest 1,024
-/// events, so it cannot send older events again.
+/// How many ids of user events are remembered, to detect duplicates. A node keeps only the latest
+/// 1,024 events, so it cannot send older events again.
 const EVENTS_MAX: usize = 4_096;
 /// Time until the next attempt if no node answers.
 const RETRY: Duration = Duration::from_millis(500);
@@ -32,14 +32,15 @@ pub(super) struct Following {
     follow: Follow,
     memory: Memory,
     begun: bool,
-    /// Whether the next leader event only repeats the node's current leader after a gap.
+    /// Whether the next `LeaderChanged` event must be marked as replayed. After a gap in the watch,
+    /// the first such event describes the current leader, and not a new change.
     leader_is_replayed: bool,
     ready: VecDeque<Told>,
 }
 
 impl Following {
-    /// Begins to watch. The watch always includes member events, because otherwise the
-    /// nodes would not send their current state.
+    /// Starts the watch. The watch always requests member events, even if `wanted` does not include
+    /// them. Without member events, a node would not send its current state.
     pub(super) async fn start(client: Client, wanted: WatchFilter) -> Result<Self, Error> {
         let mut memory = Memory::default();
         for event in kept(&client, &wanted).await? {
@@ -57,8 +58,8 @@ impl Following {
         })
     }
 
-    /// Waits for the next event. If the watched node stops and no other node
-    /// answers, this waits until one answers.
+    /// Waits for the next event. If the watched node stops and no other node answers, this function
+    /// waits until some node answers.
     ///
     /// # Errors
     /// If no node can be watched.
@@ -110,8 +111,8 @@ impl Following {
             Some((_, number)) => self.client.views(Some(*number)).await?.views,
             None => Vec::new(),
         };
-        // After this line nothing can fail. So every event that is stored in `memory`
-        // is also reported.
+        // No step below can fail. So every event that is stored in `memory` as reported is really
+        // reported.
         let mut missed: Vec<WatchEvent> = Vec::new();
         if self.begun {
             missed.extend(self.memory.changes(&list));
@@ -124,7 +125,8 @@ impl Following {
         let shared = self.wanted.shared.is_some();
         let state = self.wanted.members || self.wanted.leader;
         let reset = WatchEvent::Reset(list);
-        // After this event, the node sends all entries again: see `known_entries`.
+        // If shared entries are watched, the node sends all entries again after a `Reset`. So
+        // `known_entries` must get every `Reset`.
         if shared || state && !self.begun {
             self.ready.push_back(Told {
                 id,
@@ -153,15 +155,15 @@ impl Following {
             | WatchEvent::MemberFailed(_)
             | WatchEvent::MemberLeft(_)
             | WatchEvent::MemberForgotten(_) => self.wanted.members,
-            // Not reported: after this event, the watch switches to another node.
+            // Do not report `Leaving`, because the watch continues on another node.
             WatchEvent::Leaving => false,
-            // The node sends other events only if they are wanted.
+            // The node sends all other kinds of events only if the filter asks for them.
             _ => true,
         }
     }
 }
 
-/// A stream of the changes of consistent entries, which can switch to another node.
+/// A stream of changes to consistent entries. The stream can switch to another node.
 pub(super) struct Agreed {
     follow: Follow,
     begun: bool,
@@ -174,12 +176,12 @@ impl Agreed {
         Self { follow, begun }
     }
 
-    /// The same as [`Following::next`].
+    /// Waits for the next change. If no node answers, it behaves like [`Following::next`].
     pub(super) async fn next(&mut self) -> Result<Told, Error> {
         let mut waiting = Waiting::default();
         loop {
             match self.follow.next().await {
-                // Not reported: after this event, the watch switches to another node.
+                // Do not report `Leaving`, because the watch continues on another node.
                 Ok(Watched {
                     event: WatchEvent::Leaving,
                     ..
@@ -204,8 +206,8 @@ impl Agreed {
 struct Waiting(bool);
 
 impl Waiting {
-    /// Waits until it is time for another attempt. Returns the error if another
-    /// attempt cannot help, or if no node was ever watched.
+    /// Handles an error of the watch: waits until it is time for another attempt. Returns the error
+    /// instead if it is permanent, or if no node was watched yet (`begun` is `false`).
     async fn after(&mut self, error: Error, begun: bool) -> Result<(), Error> {
         if !begun || !error.may_pass() {
             return Err(error);
@@ -236,7 +238,8 @@ async fn kept(client: &Client, wanted: &WatchFilter) -> Result<Vec<UserEvent>, E
     }
 }
 
-/// The state and the events that were already reported. Another node may send them again.
+/// The state and the events that were already reported. They are remembered to detect duplicates,
+/// because the next watched node may send them again.
 #[derive(Debug, Default)]
 struct Memory {
     members: BTreeMap<String, Member>,
@@ -248,7 +251,7 @@ struct Memory {
 }
 
 impl Memory {
-    /// Stores an event. Returns `false` if it was reported before.
+    /// Records an event. Returns `true` if the event is new, and `false` if it was reported before.
     fn is_news(&mut self, event: &WatchEvent) -> bool {
         match event {
             WatchEvent::Reset(list) => {
@@ -314,7 +317,7 @@ impl Memory {
     }
 }
 
-/// Whether the member has not changed between these two states.
+/// Whether two records of a member have the same state, incarnation and address.
 fn is_same(one: &Member, other: &Member) -> bool {
     let what = |member: &Member| (member.state, member.incarnation);
     what(one) == what(other) && one.address == other.address

@@ -1,7 +1,7 @@
 //! Handlers: `dui watch --exec` runs a command for each event.
 //!
-//! If the commands are slower than the events, `dui watch` stops reading events for
-//! a while. After that it gets the missed events.
+//! If events arrive faster than the commands handle them, `dui watch` stops reading events for a
+//! while. When it reads again, it gets the events that it missed.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::text::Text;
 
 /// How many events can wait for a command.
 const QUEUE_MAX: usize = 64;
-/// The highest number of events for one command.
+/// The maximum number of events that one run of the command gets with `--window`.
 const TOGETHER_MAX: usize = 10_000;
 
 /// Runs the command for each event, until there are no more events or this process must exit.
@@ -71,14 +71,15 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
             }
         }
     }
-    // The reading task has closed the queue, so this task has finished.
+    // The queue is closed, so the reading task has finished. Return the result of that task.
     match reading.await {
         Ok(ended) => ended.map_err(Failure::from),
         Err(error) => Err(Failure::failed(format!("the watch has ended: {error}"))),
     }
 }
 
-/// Reads events while commands run. `members` says whether the user has selected members.
+/// Forwards events from `source` to the queue, while commands run. `members` is `true` if the user
+/// has selected member events.
 async fn read(mut source: Source, members: bool, events: mpsc::Sender<Told>) -> Result<(), Error> {
     while let Some(told) = source.next().await? {
         let is_change = match told.event {
@@ -123,7 +124,7 @@ fn described(events: &[Told]) -> String {
     }
 }
 
-/// Runs a command, and logs its failure.
+/// Runs a command. If the command fails, writes the reason to stderr.
 async fn tell_end(job: Job, what: String, mut ending: watch::Receiver<bool>) {
     let cancelled = async {
         // An error means that the sender was dropped, because the process is exiting.

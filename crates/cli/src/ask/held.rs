@@ -1,5 +1,5 @@
-//! Held: `dui lock` and `dui elect`. They run a command while this process holds a lock
-//! or leads an election.
+//! Held locks: `dui lock` and `dui elect` run a command while this process holds a lock or leads an
+//! election.
 
 use std::fs::read_to_string;
 use std::time::Duration;
@@ -59,8 +59,8 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     done
 }
 
-/// Refuses `dui lock NAME -- $COMMAND` if the variable is empty. Otherwise, a script
-/// would keep the lock forever.
+/// Refuses a command line that ends with `--`. This happens with `dui lock NAME -- $COMMAND` if the
+/// variable is empty. Without this check, such a script would keep the lock forever.
 fn check_command(args: &HoldArgs) -> Result<(), Failure> {
     let last = std::env::args_os().next_back();
     if args.command.is_empty() && last.is_some_and(|last| last == "--") {
@@ -72,7 +72,8 @@ fn check_command(args: &HoldArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Runs the command. If there is none, waits until this process is stopped.
+/// Runs the user's command while `lock` is held. If there is no command, prints the token and keeps
+/// the lock until this process is stopped.
 async fn meanwhile(lock: &Lock, args: &HoldArgs, signals: &mut Signals) -> Result<u8, Failure> {
     if !args.command.is_empty() {
         let task = Task {

@@ -46,7 +46,7 @@ fn page(list: &KeyList, layout: Layout) -> Text {
     text
 }
 
-/// What the operator can do now, and what is not safe yet.
+/// Returns lines of advice: which rotation step is safe now, and which is not safe yet.
 fn advice(list: &KeyList) -> Vec<String> {
     let unknown = list.members.iter().filter(|member| is_live(member));
     let unknown = unknown.filter(|member| member.keys.is_none());
@@ -249,7 +249,7 @@ mod tests {
             lines.contains("cy is away (failed) and lacks new"),
             "{lines}"
         );
-        // This member has the new key, but still uses the old one. So the others
+        // Cy is away. Cy has the new key, but still encrypts with the old key. So the other members
         // must not remove the old key yet.
         list.members[1].keys = Some(texts(&["old", "new"]));
         list.keys.push(key_use("old", &[], &[]));

@@ -1,12 +1,12 @@
-//! Known entries: the shared entries that a watch has reported.
+//! Known entries: tracks the shared entries that a watch has reported.
 //!
-//! After a gap in the watch, a node sends all of its current entries again. It sends
-//! nothing about entries that were removed during the gap. So the watch compares the
-//! node's entries with the known entries. It reports only the entries that differ, and
-//! then reports the missing entries as deleted.
+//! After a gap in the watch, a node sends all of its current entries again. The node sends nothing
+//! about entries that were removed during the gap. So the watch compares the node's entries with
+//! the known entries. The watch reports only the entries that differ. A known entry that the node
+//! does not send again is *missing*, and the watch reports it as deleted.
 //!
-//! A node that has just started may still be getting the entries from other nodes. So a
-//! missing entry counts as deleted only after [`MISSING_MAX`].
+//! A node that has just started may still be getting the entries from other nodes. So a missing
+//! entry counts as deleted only after [`MISSING_MAX`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,36 +16,39 @@ use tokio::time::Instant;
 
 use super::told::Told;
 
-/// How long the watch waits for missing entries. The timer restarts whenever one arrives.
+/// How long the watch waits for missing entries. The timer restarts whenever a missing entry
+/// arrives.
 const MISSING_MAX: Duration = Duration::from_secs(3);
 
 /// The entries that were reported, by key. Their values are not stored.
 #[derive(Debug, Default)]
 pub(super) struct KnownEntries {
     entries: BTreeMap<String, Entry>,
-    /// The entries that the node has not sent again since the last gap.
+    /// The known entries that the node has not sent again since the last gap in the watch.
     missing: BTreeMap<String, Entry>,
     /// When the wait for the next missing entry began. `None` while the node is still
     /// sending its current entries.
     waits_since: Option<Instant>,
-    /// Whether `complete` was reported.
+    /// Whether the `Complete` event was already reported. It is reported only once.
     was_complete: bool,
 }
 
 impl KnownEntries {
-    /// When to call [`Self::give_up`]. `None` if the watch waits for no entry.
+    /// Returns the time at which [`Self::give_up`] must be called, or `None` if the watch is not
+    /// waiting for missing entries.
     pub(super) fn due(&self) -> Option<Instant> {
         let since = self.waits_since.filter(|_| !self.missing.is_empty())?;
         Some(since + MISSING_MAX)
     }
 
-    /// Returns the event, unless it was reported before.
+    /// Records an event. Returns the event if it must be reported, or `None` if it is a duplicate.
     pub(super) fn handle(&mut self, now: Instant, mut told: Told) -> Option<Told> {
         let is_news = match &told.event {
             WatchEvent::Reset(_) => {
                 self.missing.append(&mut self.entries);
                 self.waits_since = None;
-                // Member changes during the gap are reported as separate events.
+                // Do not report a replayed `Reset`. The member changes during the gap are reported
+                // as separate events.
                 !told.replayed
             }
             WatchEvent::SharedChanged(change) => {
@@ -61,13 +64,15 @@ impl KnownEntries {
         is_news.then_some(told)
     }
 
-    /// Reports the missing entries as deleted. `now_ms` is the time since the Unix epoch.
+    /// Stops waiting for the missing entries, and returns a delete event for each of them. `now_ms`
+    /// is the time since the Unix epoch.
     pub(super) fn give_up(&mut self, now_ms: u64) -> impl Iterator<Item = Told> + use<> {
         let missing = std::mem::take(&mut self.missing).into_values();
         missing.map(move |entry| deleted(entry, now_ms))
     }
 
-    /// Stores a change. Returns `false` if it was reported before.
+    /// Records a change. Returns `true` if the change is new, and `false` if it was reported
+    /// before.
     fn is_news(&mut self, now: Instant, SharedChange { change, entry }: &SharedChange) -> bool {
         let key = &entry.key;
         let missed = self.missing.remove(key);
@@ -110,9 +115,9 @@ mod tests {
 
     use super::*;
 
-    /// Passes events to a watch. Returns what it reports; `*` marks a replayed event.
-    /// An event is `reset`, `gap` (a replayed reset), `complete`, or a change such as `put a 1`.
-    /// `wait` lets two seconds pass.
+    /// Passes `events` to a `KnownEntries`, and returns the events that it reports. In the result,
+    /// `*` marks a replayed event. Each input is `reset`, `gap` (a replayed reset), `complete`, or
+    /// a change such as `put a 1`. The input `wait` advances the time by two seconds.
     fn reported(events: &[&str]) -> Vec<String> {
         let (mut known, mut now) = (KnownEntries::default(), Instant::now());
         let told = events.iter().flat_map(|text| -> Vec<Told> {

@@ -88,7 +88,7 @@ fn paint(state: LeaderState) -> Paint {
     }
 }
 
-/// Describes the change in one line.
+/// Describes a change of the leader in one line.
 pub(super) fn line(leader: &Leader) -> String {
     let number = |number: Option<u64>| number.map_or_else(|| "-".into(), |it| it.to_string());
     let place = format!(

@@ -35,7 +35,8 @@ impl Names {
         self.0.insert(member.id.clone(), member.name.clone());
     }
 
-    /// The name of this member. If it is unknown, the first digits of its id.
+    /// Returns the name of the member with this id. If the name is unknown, returns the first
+    /// digits of the id.
     pub(super) fn of<'a>(&'a self, id: &'a str) -> &'a str {
         let name = self.0.get(id).map(String::as_str);
         name.unwrap_or_else(|| id.get(..8).unwrap_or(id))

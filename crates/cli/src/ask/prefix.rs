@@ -85,7 +85,8 @@ pub(super) async fn delete(
     Ok(screen.print(&Text::line(format!("{deleted} {entries} deleted")))?)
 }
 
-/// Whether a user who has typed this prefix wants to delete this key.
+/// Whether a command for `prefix` applies to `key`. Keys that begin with `dui/` are included only
+/// if the prefix also begins with `dui/`.
 pub(super) fn is_meant(prefix: &str, key: &str) -> bool {
     prefix.starts_with(OF_NODES) || !key.starts_with(OF_NODES)
 }

@@ -37,8 +37,8 @@ fn picture(result: &QueryResult, layout: Layout) -> Text {
             table.row(vec![
                 answer.name.as_str().into(),
                 format!("{:.1}ms", answer.after_ms).into(),
-                // Most commands write a line break at the end of their output. Do
-                // not show it.
+                // The answer is often the output of a handler command, which usually ends with a
+                // line break. Do not show this line break.
                 Cell::value(payload.trim_end()),
             ]);
         }

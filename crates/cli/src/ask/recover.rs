@@ -81,8 +81,8 @@ fn created(refounded: &Refounded) -> Text {
     text
 }
 
-/// Asks the user to confirm. Without a terminal, this is an error unless `--yes` is
-/// set.
+/// Shows the warning `what`, and asks the user to confirm. With `--yes`, nothing is asked. Without
+/// `--yes` and without a terminal, returns an error.
 fn ask(what: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
@@ -120,7 +120,7 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
         }
         return Ok(());
     }
-    // An interrupted command must remove the incomplete file.
+    // Handle signals, so that an interrupted backup removes its incomplete file.
     let mut signals = Signals::install(Children::Own)?;
     let text = tokio::select! {
         text = save(&client, &args.file) => text?,
@@ -145,8 +145,9 @@ async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
     while let Some(piece) = pieces.next().await? {
         draft.write(&piece).map_err(failed)?;
         bytes += piece.len();
-        // The backup may be from a newer node, and this command might not know its
-        // format. Then there is no title.
+        // Try to read the title (the cluster name and the revision) from the first pieces. If the
+        // backup comes from a newer node, this command might not know its format. Then `title`
+        // stays `None`.
         if title.is_none() {
             beginning.read(&piece);
             title = beginning.title();

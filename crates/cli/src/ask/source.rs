@@ -1,4 +1,4 @@
-//! Source: the source of the events for `dui watch`.
+//! Source: supplies the events that `dui watch` reports.
 
 use std::collections::VecDeque;
 
@@ -14,9 +14,10 @@ use super::told::Told;
 use crate::args::WatchArgs;
 use crate::failure::Failure;
 
-/// The events that the flags select.
+/// A stream of the events that the flags of `dui watch` select.
 pub(super) struct Source {
-    /// A separate task reads the events, because a read is not cancellation safe.
+    /// Receives the events from a separate task. That task reads them from the node, because such a
+    /// read is not cancellation safe.
     events: mpsc::Receiver<Result<Told, Error>>,
     entries: KnownEntries,
     deleted: VecDeque<Told>,
@@ -41,7 +42,8 @@ impl Source {
         })
     }
 
-    /// Waits for the next event. Returns `None` if only one node is watched and it has left.
+    /// Waits for the next event. Returns `None` if the watch is limited to one node (`--no-follow`)
+    /// and that node has left.
     ///
     /// # Errors
     /// If the watch cannot continue.
@@ -71,11 +73,11 @@ impl Source {
 
 /// Where the events come from.
 enum Origin {
-    /// Any node that answers. The value is in a box because it is large.
+    /// The events come from any node that answers. `Following` is boxed because it is large.
     Any(Box<Following>),
-    /// Any node that answers, for changes of consistent entries.
+    /// The events are changes of consistent entries, and come from any node that answers.
     Agreed(Box<Agreed>),
-    /// A single node, until it stops.
+    /// The events come from a single node, until that node stops.
     One(Watch),
 }
 
@@ -110,8 +112,8 @@ impl Origin {
     }
 }
 
-/// The events that the flags select. Without flags, these are all events except
-/// changes of entries.
+/// Builds the watch filter from the flags. If no flag selects events, the filter selects all events
+/// except changes of entries.
 pub(super) fn filter(args: &WatchArgs) -> WatchFilter {
     let filter = WatchFilter {
         members: args.members,

@@ -13,7 +13,7 @@ pub(super) struct Told {
 }
 
 impl Told {
-    /// The kind of the event. Nodes use the same strings.
+    /// The kind of the event, as the same string that nodes use in the API.
     pub(super) fn kind(&self) -> &'static str {
         match &self.event {
             WatchEvent::Reset(_) => "reset",
@@ -31,12 +31,13 @@ impl Told {
             WatchEvent::Compacted(_) => "compacted",
             WatchEvent::Complete => "complete",
             WatchEvent::Leaving => "leaving",
-            // The client ignores events that it does not know.
+            // This does not happen, because the client library skips events that it does not know.
             _ => "unknown",
         }
     }
 
-    /// The name of the member or of the event, or the key of the entry.
+    /// The name of the member or of the user event that this event is about. For a change of an
+    /// entry, returns the key.
     pub(super) fn name(&self) -> &str {
         match &self.event {
             WatchEvent::MemberAlive(member)

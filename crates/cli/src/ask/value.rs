@@ -6,7 +6,8 @@ use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::text::escape_lines;
 
-/// Prints a value. A program gets the bytes, and a terminal gets text with escapes.
+/// Prints a value. If stdout is a terminal, unsafe characters are escaped. Otherwise, the bytes are
+/// written unchanged.
 pub(super) fn show(value: &[u8]) -> Result<(), Failure> {
     let screen = Screen::stdout();
     if screen.is_a_terminal() {

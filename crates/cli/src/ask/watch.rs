@@ -26,7 +26,8 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
             Text::json(&told.json())?
         } else {
             match &told.event {
-                // The members are not shown, because the user did not select them.
+                // A `Reset` lists all members. Do not show them if the user did not select member
+                // events.
                 WatchEvent::Reset(_) if !members => Text::default(),
                 event => for_people(event, &names, &args.times.clock()),
             }
@@ -36,7 +37,8 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Stores the names of members. A view lists members that failed or left only by their ids.
+/// Records the member names that an event contains. They are needed later, because a view has only
+/// the ids of the members that failed or left.
 fn learn(names: &mut Names, event: &WatchEvent) {
     match event {
         WatchEvent::Reset(list) => list

@@ -59,7 +59,8 @@ fn story(why: &Why, names: &Names, clock: &Clock, layout: Layout) -> Text {
     text
 }
 
-/// The other members with this name. Their ids help the user with the next command.
+/// Lists the other members that have the same name. The list shows their ids, so that the user can
+/// select one of them in the next command.
 fn namesakes(why: &Why, layout: Layout) -> Text {
     if why.namesakes.is_empty() {
         return Text::default();

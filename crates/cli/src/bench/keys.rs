@@ -12,15 +12,17 @@ use dui_client::{Client, Code, Error, Operation, Txn, TxnOperation, WriteOptions
 
 use crate::bar::Bar;
 
-/// The beginning of each key. A number follows.
+/// The prefix of all keys of the benchmark. Each key is this prefix followed by a number.
 pub(super) const PREFIX: &str = "bench/key-";
 
 /// How many operations, and how many bytes of values, fit into a batch of shared entries.
 /// The limit for the whole batch is 8 MiB.
 const BATCH_MAX: (usize, usize) = (1_000, 4 << 20);
-/// The same two limits for a transaction. The limit for the whole transaction is 1.5 MiB.
+/// How many operations, and how many bytes of values, fit into a transaction. The limit for the
+/// whole transaction is 1.5 MiB.
 const TXN_MAX: (usize, usize) = (128, 1 << 20);
-/// The maximum number of attempts per request. A node may still be busy after the measurement.
+/// The maximum number of attempts per request. Retries are needed because a node may still be busy
+/// after the measurement.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -110,7 +112,7 @@ impl Keys<'_> {
         let options = WriteOptions::default();
         let results = self.client.batch(operations, &options).await?;
         let problems = results.into_iter().filter_map(|result| result.problem);
-        // A request of the measurement may have deleted a key already.
+        // Ignore `UnknownKey`, because the measured requests may already have deleted some keys.
         let mut problems = problems.filter(|problem| !problem.is(Code::UnknownKey));
         match problems.next() {
             Some(problem) => Err(Error::Problem(Box::new(problem))),

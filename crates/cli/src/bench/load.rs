@@ -16,8 +16,8 @@ use super::plan::{Course, Next, Pace, Plan};
 use super::recorder::Recorder;
 use crate::bar::Bar;
 
-/// How long a client waits after an error. Some nodes may refuse requests very
-/// fast. Without this wait, they would get far more requests than nodes that work.
+/// How long a client waits after an error. A node may refuse requests very quickly. Without this
+/// wait, such a node would get far more requests than a node that serves them.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The time between two updates of the progress bar.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -78,8 +78,8 @@ pub(super) async fn run(
 struct Load {
     began: Instant,
     requests: Requests,
-    /// A permit for each request that is due. `None` if there is no rate: then each
-    /// client sends its next request after an answer.
+    /// The semaphore has one permit for each request that is due. The field is `None` without
+    /// `--rate`. In that case, each client sends its next request as soon as it has an answer.
     due: Option<Semaphore>,
     stop: Arc<AtomicBool>,
     state: Mutex<State>,
@@ -113,7 +113,7 @@ impl Load {
         if next.is_none()
             && let Some(due) = &self.due
         {
-            // Let the other clients stop waiting.
+            // The run is over. Close the semaphore, so that the other clients stop waiting.
             due.close();
         }
         next
@@ -128,11 +128,11 @@ impl Load {
         state.course.take(now)
     }
 
-    /// Adds a permit whenever a request is due. This runs in a separate thread, because
-    /// the timers of the async runtime fire up to two milliseconds late. Most responses
-    /// take less time than that.
+    /// Adds a permit to `due` whenever a request is due. This function runs in a separate thread,
+    /// because the timers of the async runtime fire up to two milliseconds late. That delay is
+    /// longer than most response times, so it would distort the results.
     fn keep(&self, pace: Pace) {
-        // By default, the system adds up to 50 µs to each wait.
+        // By default, the kernel may extend each sleep by up to 50 µs. Reduce this timer slack.
         let _ = prctl::set_timerslack(1);
         let mut number = 0;
         while let Some(due) = self.due.as_ref().filter(|due| !due.is_closed()) {
@@ -164,7 +164,7 @@ impl Load {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code panics in the middle of a change, so a poisoned mutex still has valid data.
+        // A poisoned mutex is safe to use: no code panics while the state is partly updated.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -68,8 +68,7 @@ async fn run(
     plot: Option<Plot<'_>>,
     stop: &Arc<AtomicBool>,
 ) -> Result<(), Failure> {
-    // If this request fails, the address or the token is wrong. Nothing was written
-    // yet.
+    // Check the address and the token with one read, before anything is written.
     client.this().await?;
     let keys = Keys {
         client,

@@ -1,13 +1,12 @@
 //! Plan: decides which request is sent next, and when.
 //!
-//! Without a rate, a client sends its next request when it has an answer (a *closed
-//! loop*). If the node does not react for a second, each client sees only one slow
-//! answer. In this second, the clients would normally have sent many more requests,
-//! and these are missing in the results. This error is called *coordinated
-//! omission*.
+//! Without a rate, a client sends its next request when it has an answer (a *closed loop*). If the
+//! node stalls for a second, each client sees only one slow answer. Without the stall, the clients
+//! would have sent many more requests in that second. These requests are missing from the results.
+//! This measurement error is called *coordinated omission*.
 //!
-//! With a rate, each request is due at a fixed time. Its latency counts from this
-//! time, even if it is sent later.
+//! With a rate, each request is due at a fixed time. Its latency is measured from that time, even
+//! if the request is sent later.
 
 use std::time::Duration;
 
@@ -20,8 +19,8 @@ pub(super) struct Plan {
     pub(super) keys: u32,
     /// When the requests are due. `None` means a closed loop.
     pub(super) pace: Option<Pace>,
-    /// The time at the beginning that is not measured. Requests that are due in
-    /// this time do not count.
+    /// The length of the warm-up at the start of the run. Requests that are due during the warm-up
+    /// are not measured.
     pub(super) warm_up: Duration,
     pub(super) length: Length,
 }
@@ -68,8 +67,8 @@ pub(super) struct Next {
     pub(super) key: u32,
     /// When the request is due. The time counts from the beginning of the run.
     pub(super) due: Duration,
-    /// The same time, counted from the end of the warm-up. `None` if the request is
-    /// not measured.
+    /// When the request is due, counted from the end of the warm-up. This is `None` for a warm-up
+    /// request, which is not measured.
     pub(super) at: Option<Duration>,
 }
 
@@ -78,15 +77,15 @@ pub(super) struct Next {
 #[derive(Debug)]
 pub(super) struct Course {
     plan: Plan,
-    /// After this time, no request is due.
+    /// The end of the run. No request is due after this time.
     end: Option<Duration>,
     random: Random,
     taken: u64,
     measured: u64,
 }
 
-/// How long after the end of the run an overdue request can still be sent. After that,
-/// no request is sent, because the backlog can be arbitrarily large.
+/// How long after the end of the run an overdue request can still be sent. There must be a limit,
+/// because the backlog of overdue requests can be arbitrarily large.
 const LATE_MAX: Duration = Duration::from_millis(100);
 
 impl Course {
@@ -121,7 +120,8 @@ impl Course {
     /// the longest waits would be missing from the results.
     pub(super) fn take_unsent(&mut self) -> Option<Next> {
         let due = self.plan.pace?.due(self.taken);
-        // Without an end time, the run stopped only after all requests were sent.
+        // If there is no end time, the run ended only after it had sent all requests. Then no
+        // request is unsent.
         (self.end.is_some() && self.is_planned(due)).then(|| self.next(due))
     }
 
@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(fast.batch, 200);
         assert_eq!(fast.due(199), Duration::ZERO);
         assert_eq!(fast.due(200), Duration::from_micros(200));
-        // These are the requests of a whole day.
+        // This sequence number is reached after a whole day.
         assert_eq!(fast.due(86_400_000_000), SECOND * 86_400);
         // The last batch of one second also contains requests of the next second.
         let odd = Pace::new(5_001);
@@ -238,15 +238,14 @@ mod tests {
         let mut course = Course::new(plan(Some(10), Length::Time(SECOND)));
         let due = |next: Option<Next>| next.unwrap().due.as_millis();
         assert_eq!(due(course.take(Duration::ZERO)), 0);
-        // The node does not react for 1.5 s.
+        // The node stalls for 1.5 s. The requests that were due meanwhile are sent late.
         for number in 1..15 {
             let now = Duration::from_millis(1_500);
             assert_eq!(due(course.take(now)), number * 100);
         }
         // This request is a little late, but it is still sent.
         assert_eq!(due(course.take(SECOND * 2)), 1_500);
-        // The node does not react until the end. So the last four requests are not
-        // sent.
+        // The node stalls until after the end of the run. So the last four requests are not sent.
         assert_eq!(course.take(SECOND * 3), None);
         for number in 16..20 {
             assert_eq!(due(course.take_unsent()), number * 100);

@@ -1,8 +1,8 @@
 //! Recorder: counts the results of requests.
 //!
-//! The latency of a request is recorded if the node executed the request, or if the
-//! request timed out. Without the timeouts, the node would look faster than it is. If a
-//! request was refused at once, its latency is not recorded.
+//! The latency of a request is recorded if the node executed the request, or if the request timed
+//! out. If timeouts were left out, the node would look faster than it is. If a request was refused
+//! at once, its latency is not recorded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -114,8 +114,8 @@ impl Recorder {
     }
 }
 
-/// A stable identifier for the cause of an error. It is the error code of the API. If
-/// the request got no response, it is a word such as `timeout`.
+/// Returns a stable identifier for the cause of an error. Normally, this is the error code of the
+/// API. If the request got no response, the identifier is a word such as `timeout`.
 fn code(error: &Error) -> &str {
     error.code().unwrap_or(match error {
         Error::Timeout { .. } => "timeout",

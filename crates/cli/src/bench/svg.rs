@@ -18,7 +18,8 @@ const MARKS_MAX: f64 = 10.0;
 /// A curve: its name, its colour, and a function that selects its value from a point.
 type Curve = (&'static str, &'static str, fn(&Point) -> f64);
 
-/// People who are colour-blind can also distinguish these colours (Okabe and Ito).
+/// The curves of the plot. Their colours come from the palette of Okabe and Ito, so colour-blind
+/// people can distinguish them.
 const CURVES: [Curve; 3] = [
     ("longest", "#d55e00", |point| point.longest),
     ("99 %", "#0072b2", |point| point.p99),
@@ -136,7 +137,7 @@ fn step(seconds: f64) -> f64 {
     let least = seconds / MARKS_MAX;
     let power = 10f64.powf(least.log10().floor());
     let steps = [1.0, 2.0, 5.0].map(|times| times * power);
-    // The calculated power of ten can be a little too small.
+    // Allow a tolerance of 0.1 %, because rounding can make `power` slightly too small.
     let fitting = steps.into_iter().find(|step| *step > 0.999 * least);
     fitting.unwrap_or(10.0 * power)
 }

@@ -102,8 +102,8 @@ mod tests {
         }
         let points = timeline.points();
         assert!((100..=200).contains(&points.len()), "{}", points.len());
-        // The first slice has the latencies of the first seconds, and the last
-        // slice those of the last seconds.
+        // After merging, the first slice has the latencies of the first seconds, and the last slice
+        // has the latencies of the last seconds.
         assert!(points[0].longest < 20.0, "{points:?}");
         let last = points[points.len() - 1];
         assert!(last.seconds > 980.0 && last.median > 980.0, "{last:?}");

@@ -64,7 +64,7 @@ pub(crate) fn names() -> Vec<String> {
 }
 
 fn made(added: ContextAdd) -> Result<(String, Context), Failure> {
-    // This returns an error if an address is not valid.
+    // Create a client only to validate the addresses.
     Client::of(&added.addr)?;
     let path = |path: Option<PathBuf>| path.map(whole).transpose();
     let context = Context {

@@ -1,8 +1,8 @@
 //! Store: reads and writes the file with the contexts of a user.
 //!
-//! The file contains no tokens, only the paths of token files. But if other users could
-//! change the file, they could make a command send its token to their own host. So the
-//! file is refused if other users can write it.
+//! The file contains no tokens, only the paths of token files. But if other users could change the
+//! addresses in the file, they could make a command send its token to their own host. So the file
+//! is refused if other users can write it.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -98,7 +98,7 @@ impl Contexts {
             .map_err(|error| Failure::usage(format!("{name} is not valid: {error}")))
     }
 
-    /// Writes the contexts to the file. It replaces the old one.
+    /// Writes the contexts to `path`, and replaces the existing file.
     pub(super) fn store(&self, path: &Path) -> Result<(), Failure> {
         let mut bytes = serde_json::to_vec_pretty(self)?;
         bytes.push(b'\n');

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-/// The maximum number of changes. etcd accepts 128 operations in a transaction, and one
-/// operation is needed to write the migration's progress note.
+/// The maximum number of changes in a batch. etcd accepts 128 operations in a transaction, and one
+/// of them is needed to write the progress marker of the migration (`Note`).
 const CHANGES_MAX: usize = 127;
 /// The maximum size of a batch in bytes, with the values encoded as base64. etcd
 /// accepts 1.5 MiB of decoded data.
 const BYTES_MAX: usize = 1 << 20;
 
-/// Changes of different keys. A change without a value deletes the key.
+/// Changes with at most one change per key. A change without a value deletes the key.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     changes: BTreeMap<Vec<u8>, Option<String>>,
@@ -23,8 +23,8 @@ impl Batch {
         self.changes.insert(key, value);
     }
 
-    /// Whether these changes also fit into the batch. Any changes fit into an empty
-    /// batch.
+    /// Whether `changes` fit into the batch in addition to its current changes. An empty batch
+    /// accepts any changes, even if they exceed the limits.
     pub(super) fn has_room<'a>(
         &self,
         changes: impl Iterator<Item = (&'a [u8], Option<&'a str>)>,

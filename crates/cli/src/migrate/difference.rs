@@ -1,8 +1,9 @@
-//! Difference: finds the changes that make the entries of the destination equal to
-//! those of the source.
+//! Difference: finds the changes that make the entries of the destination equal to those of the
+//! source.
 //!
-//! Both sides list their entries, sorted by key. So one pass over both lists finds all changes.
-//! Entries that are the same on both sides need no write. So an interrupted copy resumes quickly.
+//! Both sides list their entries, sorted by key. So one pass over both lists finds all changes. An
+//! entry that is the same on both sides is not written again, which lets an interrupted copy resume
+//! quickly.
 
 use std::collections::VecDeque;
 
@@ -14,10 +15,11 @@ use super::side::{Entry, Side};
 /// the entries is not known yet. Later requests read up to `MOST` entries.
 const FIRST: usize = 32;
 const MOST: usize = 10_000;
-/// How many bytes one request should read. The number of entries is estimated from the
-/// entry sizes in the previous page. The gateway of etcd 3.4 cannot send more than 4
-/// MiB. For each request, etcd 3.4 scans all keys from the first requested key to the
-/// end of the range, and writes have to wait meanwhile. So there should be few requests.
+/// The target size of one response in bytes. The number of entries to request is estimated from the
+/// entry sizes in the previous page. The target must stay below 4 MiB, because the gateway of etcd
+/// 3.4 cannot send more. But it should be large, so that few requests are needed. For each request,
+/// etcd 3.4 scans all keys from the first requested key to the end of the range, and writes have to
+/// wait meanwhile.
 const PAGE_BYTES: usize = 3 << 20;
 /// The gRPC code `RESOURCE_EXHAUSTED`: the answer would be too large.
 const TOO_LARGE: i32 = 8;

@@ -34,10 +34,11 @@ use crate::text::Text;
 
 /// How long to wait for the last changes, after the programs have stopped.
 const REST_MAX: Duration = Duration::from_secs(30);
-/// If there is no change for this long, the connection may be broken. Then the
-/// command opens another watch.
+/// If the watch reports no change for this long, its connection may be broken. The command then
+/// opens a new watch.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-/// How many revisions are collected before they are written.
+/// The maximum number of revisions that are collected from the watch before they are written to the
+/// new side.
 const STEPS_MAX: usize = 1_000;
 /// The gRPC code `OUT_OF_RANGE`: the store no longer has the entries of this
 /// revision.
@@ -67,7 +68,7 @@ enum Report {
     Follows { revision: i64 },
     /// All changes are copied, so the programs can use the new side.
     Moved { revision: i64, to_revision: i64 },
-    /// At the end, both sides have the same entries.
+    /// The final comparison found the same entries on both sides.
     Equal { keys: u64, hash: String },
 }
 
@@ -98,8 +99,8 @@ pub(crate) async fn etcd(args: EtcdArgs) -> Result<(), Failure> {
                 return migration.end().await;
             }
         }
-        // Some changes are no longer stored on the old side, so all entries are copied
-        // again.
+        // The old side has compacted some changes that were not copied yet. So start again with a
+        // full copy.
         migration.note.revision = 0;
     }
 }
@@ -120,8 +121,8 @@ impl Migration {
         };
         let cluster = from.header().await?.cluster_id;
         if to.header().await?.cluster_id == cluster {
-            // Each write of the note would be a new change to copy, so the migration
-            // would loop forever.
+            // Source and destination are the same cluster. Each write of the note would be a new
+            // change to copy, so the migration would loop forever.
             return Err(Failure::usage(
                 "both addresses lead to the same cluster: pass the address of etcd, and with \
                  --addr the address of a node",
@@ -151,9 +152,9 @@ impl Migration {
             from: cluster,
             revision,
         };
-        // After this write, earlier migrations can no longer write to the new side. If
-        // this migration is interrupted, the next start finds the note. The note shows
-        // that the existing entries were written by a migration.
+        // Write the note before any entries. After this write, earlier migrations can no longer
+        // write to the new side. Also, if this migration is interrupted, the next start finds the
+        // note. The note then shows that a migration wrote the existing entries.
         let mut noted = None;
         to.write(&Batch::default(), Some(&note), &mut noted).await?;
         Ok(Self {
@@ -170,8 +171,9 @@ impl Migration {
         loop {
             let revision = self.from.header().await?.revision;
             match self.copy_at(revision).await {
-                // The old side has compacted this revision meanwhile. The next attempt
-                // is faster, because the entries that are already copied need no write.
+                // The old side has compacted this revision meanwhile, so try again with a newer
+                // revision. The next attempt is faster, because it skips the entries that are
+                // already copied.
                 Err(Error::Etcd {
                     code: COMPACTED, ..
                 }) => {}
@@ -201,7 +203,8 @@ impl Migration {
         }
         bar.clear();
         let keys = difference.count;
-        // Set `self.note` only after the last entries are written.
+        // The last batch carries the note with the new revision. Update `self.note` only after that
+        // batch is written.
         let note = Note {
             revision,
             ..self.note.clone()
@@ -269,7 +272,8 @@ impl Migration {
                 Some(told) => told,
                 None => match timeout(SILENCE_MAX, watch.next()).await {
                     Ok(told) => told?,
-                    // The connection may be broken.
+                    // The watch was silent for too long, so its connection may be broken. The
+                    // caller opens a new watch.
                     Err(_) => return Ok(false),
                 },
             };
@@ -301,8 +305,8 @@ impl Migration {
     /// Writes the changes of whole revisions. Each transaction holds as many revisions as fit.
     async fn write(&mut self, steps: Vec<Step>) -> Result<(), Error> {
         let mut batch = Batch::default();
-        // Set `self.note` only after the entries are written, because this future
-        // may be dropped before that.
+        // Work on a copy of the note. `self.note` must change only after the entries are written,
+        // because this future may be dropped before the write.
         let mut note = self.note.clone();
         for Step { revision, changes } in steps {
             let new = changes.iter();
@@ -330,7 +334,8 @@ impl Migration {
         Ok(())
     }
 
-    /// Removes the note, because all changes are copied. Then compares both sides.
+    /// Finishes the migration after all changes are copied: removes the note, and then compares
+    /// both sides.
     async fn end(&mut self) -> Result<(), Failure> {
         let nothing = Batch::default();
         self.to.write(&nothing, None, &mut self.noted).await?;
@@ -340,8 +345,8 @@ impl Migration {
             revision,
             to_revision,
         })?;
-        // Use the newest revision of the old side. If a program wrote there after the
-        // last copied change, that write is missing on the new side.
+        // Compare with the newest revision of the old side. This detects a program that wrote to
+        // the old side after the last copied change. Such a write is missing on the new side.
         let now = self.from.header().await?.revision;
         let mut difference = Difference::new((&self.from, now), (&self.to, to_revision));
         let mut differ = 0_u64;
@@ -410,7 +415,8 @@ fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
             }),
         }
     }
-    // The last revision may only have changed keys that are not copied.
+    // Revision `last` may have changed only keys that are not copied. Add an empty step for it, so
+    // that the note still advances to this revision.
     if last > steps.last().map_or(0, |step| step.revision) {
         steps.push(Step {
             revision: last,
@@ -488,8 +494,8 @@ mod tests {
         String::from_utf8(body).unwrap()
     }
 
-    /// Without the pause, a store that closes each watch at once would get thousands of
-    /// requests a second.
+    /// Checks the pause before a watch is opened again. Without this pause, a store that closes
+    /// each watch at once would get thousands of requests a second.
     #[tokio::test]
     async fn a_watch_that_ends_before_the_last_change_is_opened_again_after_a_pause() {
         let change = r#"{"result":{"events":[{"kv":{"key":"YQ==","mod_revision":"2"}}]}}"#;

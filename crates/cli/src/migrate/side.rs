@@ -19,10 +19,10 @@ const NOTES: &str = "dui/migration/";
 const REFUSED: i32 = 9;
 /// The retry delay after a transient error.
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
-/// How long a request is retried. A leader change takes less time.
+/// The maximum total time for retrying a request. This time is longer than a leader change takes.
 const REPEAT_MAX: Duration = Duration::from_secs(10);
 
-/// One of the two stores. Keys without the prefix are ignored.
+/// One of the two stores of a migration. Keys that do not begin with `prefix` are ignored.
 #[derive(Clone, Debug)]
 pub(super) struct Side {
     client: Client,
@@ -112,7 +112,7 @@ pub(super) struct Page {
     pub(super) entries: Vec<Entry>,
     /// The key at which the next page begins. `None` after the last page.
     pub(super) next: Option<Vec<u8>>,
-    /// The size of the largest entry in bytes. It is at least 1.
+    /// The size in bytes of the largest entry on this page. The value is at least 1.
     pub(super) bytes: usize,
 }
 
@@ -127,16 +127,16 @@ pub(super) struct Changed {
 pub(super) struct Watch {
     messages: Messages,
     prefix: String,
-    /// The first changes of a revision whose remaining changes have not arrived yet.
+    /// The changes received so far for a revision that continues in the next message.
     incomplete: Vec<Event>,
 }
 
 /// A report of a watch.
 pub(super) enum Told {
-    /// Some changes, and the revision up to which they are complete. The revision is 0
-    /// if there are no changes. Changes of keys without the prefix are left out.
+    /// A list of changes, and a revision. All changes up to that revision have been received. The
+    /// revision is 0 if there are no changes. Changes of keys without the prefix are left out.
     Changes(Vec<Changed>, i64),
-    /// The next changes are no longer stored.
+    /// The store has compacted the revisions that the watch needs next.
     Compacted,
 }
 
@@ -233,11 +233,12 @@ impl Side {
         Ok(signed.map(|signed| signed.note))
     }
 
-    /// Writes changes and a note in one revision. If `note` is `None`, deletes the stored note.
+    /// Writes the changes in `batch` and the note in one transaction. If `note` is `None`, deletes
+    /// the stored note.
     ///
-    /// `noted` is the revision at which the last note was written. If the stored note
-    /// has another revision, nothing is written. Without this check, a delayed request
-    /// or an earlier migration could undo newer changes.
+    /// `noted` is the revision at which this migration last wrote its note. If the stored note has
+    /// a different revision, nothing is written. Without this check, a delayed request or an
+    /// earlier migration could undo newer changes.
     pub(super) async fn write(
         &self,
         batch: &Batch,
@@ -268,10 +269,11 @@ impl Side {
                 return Ok(());
             }
             match written.there() {
-                // An earlier attempt has already removed the note, but its answer
-                // was lost.
+                // An earlier attempt has already removed the note, but its response was lost. So
+                // the write is done.
                 None if note.is_none() => return Ok(()),
                 // An earlier write of this process stored this note, but its response was lost.
+                // Retry with the revision of the stored note.
                 Some(there) if there.signed().is_some_and(|signed| signed.by == by) => {
                     *noted = Some(there.mod_revision);
                 }
@@ -292,10 +294,12 @@ impl Side {
 
     /// Watches all keys, beginning with the changes of this revision.
     pub(super) async fn watch(&self, revision: i64) -> Result<Watch, Error> {
-        // Each revision changes at least one key. So a watch on all keys reports every
-        // revision. When a watch catches up after an interruption, etcd sends a
-        // thousand revisions in one message. Without fragments, such a message can be
-        // too large for etcd's gateway and for this client.
+        // Watch all keys, not only the prefix. Each revision changes at least one key, so such a
+        // watch reports every revision.
+        //
+        // Allow fragments. When a watch catches up after an interruption, etcd sends a thousand
+        // revisions in one message. Without fragments, such a message can be too large for etcd's
+        // gateway and for this client.
         let create = json!({
             "key": encoded([0]), "range_end": encoded([0]), "start_revision": revision,
             "fragment": true,
@@ -322,7 +326,8 @@ impl Side {
         let began = Instant::now();
         loop {
             match self.client.gateway(method, request).await {
-                // Most likely, the address is wrong. So report this at once.
+                // If the store is unreachable, the address is most likely wrong. So report the
+                // error at once, without a retry.
                 Err(error @ Error::Unreachable { .. }) => return Err(error),
                 Err(error) if error.may_pass() && began.elapsed() < REPEAT_MAX => {
                     sleep(PAUSE).await;
@@ -336,7 +341,7 @@ impl Side {
     fn end(&self) -> Vec<u8> {
         let mut end = self.prefix.as_bytes().to_vec();
         match end.last_mut() {
-            // This cannot overflow, because no byte of UTF-8 is 255.
+            // The addition cannot overflow, because UTF-8 never contains the byte 255.
             Some(last) => *last += 1,
             None => end.push(0),
         }
@@ -349,7 +354,8 @@ impl Side {
 }
 
 impl Watch {
-    /// Waits for the next report. `None` if the watch has ended. Safe to cancel.
+    /// Waits for the next report. Returns `None` if the watch has ended. This method is
+    /// cancellation safe.
     pub(super) async fn next(&mut self) -> Result<Option<Told>, Error> {
         let watched: Option<Watched> = self.messages.next().await?;
         let Some(Events {
@@ -368,7 +374,8 @@ impl Watch {
         self.incomplete.extend(events);
         let mut events = std::mem::take(&mut self.incomplete);
         if fragment {
-            // The next message may have more changes of the last revision.
+            // The next message may have more changes of the last revision. So hold back the changes
+            // of that revision.
             let last = last(&events);
             let whole = events.partition_point(|event| event.kv.mod_revision < last);
             self.incomplete = events.split_off(whole);
@@ -383,7 +390,8 @@ impl Watch {
 }
 
 impl Written {
-    /// The stored note. The response has it only if the transaction wrote nothing.
+    /// Returns the stored note from the response. The response contains the note only if the
+    /// condition of the transaction failed.
     fn there(self) -> Option<Kv> {
         let mut found = self.responses.into_iter();
         let found = found.find_map(|found| found.response_range)?;

@@ -7,8 +7,9 @@ use super::source::Source;
 use super::table::{Setting, Settings, TABLE};
 use super::value::Shape;
 
-/// The variables for the flags in `problem`, written as arguments for `docker run`. Returns
-/// `None` if the message mentions no flag, or if the bind address does not come from a variable.
+/// Returns a hint that shows the flags in `problem` as environment variables for `docker run`.
+/// Returns `None` if `problem` mentions no flag, or if the bind address does not come from a
+/// variable.
 pub(crate) fn as_variables(settings: &Settings, problem: &str) -> Option<String> {
     if !matches!(settings.bind.source, Source::Environment(_)) {
         return None;

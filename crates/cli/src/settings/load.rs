@@ -1,11 +1,10 @@
 //! Load: decides which source of a setting is used.
 //!
-//! Flags have the highest priority. After them come the `DUI_*` variables, the
-//! file, and the default. An empty variable counts as not set, because compose
-//! files also pass variables that the user has not set. The source is stored
-//! together with the value. `--print-config` shows it. It also decides whether a
-//! port may be replaced by another one: a port that the user has set must not
-//! change.
+//! Flags have the highest priority, followed by the `DUI_*` variables, the file, and the default.
+//! An empty variable counts as not set, because compose files also pass variables that the user has
+//! not set. The source is stored together with the value, and `--print-config` shows both. The
+//! source also decides whether the node may fall back to another port: a port that the user has set
+//! must not change.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -49,8 +48,8 @@ impl clap::FromArgMatches for Flags {
 
     fn update_from_arg_matches(&mut self, matches: &clap::ArgMatches) -> Result<(), clap::Error> {
         for setting in TABLE {
-            // A flag that the user did not type might not be defined. In that case,
-            // `try_get_many` returns an error.
+            // `augment_with_typed` defines only the flags that the user typed. For any other flag,
+            // `try_get_many` returns an error, which is ignored.
             let typed = matches.try_get_many::<String>(setting.name);
             if let Ok(Some(texts)) = typed {
                 let texts: Vec<&str> = texts.map(String::as_str).collect();
@@ -80,8 +79,8 @@ fn argument(setting: &'static Setting) -> clap::Arg {
     }
     help.push(']');
     let check = |text: &str| {
-        // An empty list is valid. Any other empty value probably comes from a
-        // script in which a variable is not set. So it is an error.
+        // An empty list is valid. Any other empty value is rejected, because it probably comes from
+        // an unset variable in a script.
         if text.is_empty() && setting.shape != Shape::List {
             return Err(format!(
                 "expected {}: leave the flag out where there is none",
@@ -123,10 +122,10 @@ pub(crate) struct Loaded {
     pub(crate) unknown: Vec<(String, String)>,
 }
 
-/// Reads all settings from the flags, the variables of this process, and a file.
+/// Reads all settings from the flags, the environment of this process, and a file.
 ///
-/// `cli` creates the definition of the whole command line. The variables in that
-/// definition are not reported as unknown.
+/// `cli` creates the definition of the whole command line. A variable that any command in this
+/// definition reads is not reported as unknown.
 ///
 /// # Errors
 /// The same as for [`load`].

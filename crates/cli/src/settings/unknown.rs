@@ -7,7 +7,7 @@ use std::ffi::OsString;
 
 use super::table::TABLE;
 
-/// Variables with secrets. They are not in the table of settings, because
+/// The environment variables that contain secrets. They are not in the table of settings, because
 /// `--print-config` prints all settings in that table.
 const SECRETS: [&str; 2] = ["DUI_KEY", "DUI_TOKEN"];
 
@@ -40,8 +40,8 @@ pub(super) fn variables(
     });
     let mut unknown: Vec<String> = ours.collect();
     if !unknown.is_empty() {
-        // Create the definition only if it is needed. It takes more time than
-        // everything else here.
+        // Build the command-line definition only if there are unknown variables. Building it takes
+        // longer than the rest of this function.
         let mut cli = cli();
         cli.build();
         let read = variables_of(&cli);
@@ -67,8 +67,8 @@ fn variables_of(command: &clap::Command) -> Vec<String> {
     own.chain(inner).collect()
 }
 
-/// Whether Kubernetes has set this variable. It sets variables for each Service. If
-/// a Service is called dui, one of them is `DUI_SERVICE_HOST`.
+/// Whether Kubernetes has set this variable. Kubernetes sets several variables for each Service.
+/// For example, it sets `DUI_SERVICE_HOST` for a Service with the name dui.
 fn is_of_kubernetes(name: &str, value: &OsString) -> bool {
     let port = name.split_once("_PORT_").map(|(_, rest)| rest);
     name.ends_with("_SERVICE_HOST")

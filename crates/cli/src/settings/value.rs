@@ -91,8 +91,8 @@ impl Value for Duration {
     }
 }
 
-/// How much clocks may differ. It must not be 0, because then the node would refuse
-/// the timestamps of all peers.
+/// The value of `--clock-ahead-max`: how much the clocks of nodes may differ. The value must not be
+/// 0, because the node would then refuse the timestamps of all peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ahead(pub(crate) Duration);
 
@@ -107,7 +107,7 @@ impl Value for Ahead {
     }
 }
 
-/// How long something is stored.
+/// The value of `--tombstone-life`: how long a node remembers a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Life(pub(crate) Duration);
 
@@ -143,8 +143,8 @@ impl Value for Size {
     }
 }
 
-/// The memory limit for the consistent entries, in bytes. It can be very small, because
-/// tests of clients need that.
+/// The memory limit for the consistent entries, in bytes. Very small limits are allowed, because
+/// tests of client programs need them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Quota(pub(crate) u64);
 
@@ -182,7 +182,7 @@ impl Value for Expected {
     }
 }
 
-/// A limit on requests: either per second, or concurrent requests.
+/// The type of the two request limits: requests per second, and concurrent requests.
 impl Value for NonZeroU32 {
     const SHAPE: Shape = Shape::Number;
     const EXPECTED: &'static str = "a whole number from 1 to 1000000";
@@ -303,7 +303,7 @@ one_of!(AlarmClears: "auto" => AlarmClears::Auto, or "manual" => AlarmClears::Ma
 /// Whether the leader removes old history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compaction {
-    /// The leader removes it by itself.
+    /// The leader removes old history automatically.
     Auto,
     /// History is removed only when a client requests a compaction.
     Off,
@@ -320,8 +320,8 @@ impl Value for BindAddress {
 
     fn parse(text: &str) -> Result<Self, String> {
         match text.parse() {
-            // 127 is ALTIFNAMSIZ without the final NUL byte. In addition to its normal
-            // name, an interface can have alternative names of this length.
+            // An interface name has at most 127 bytes. This is ALTIFNAMSIZ without the final NUL
+            // byte, the limit for the alternative names that an interface can have.
             Ok(Place::Named(name)) if name.len() > 127 => Err(unlike(Self::EXPECTED, text)),
             Ok(place) => Ok(Self(place)),
             Err(_) => Err(unlike(Self::EXPECTED, text)),
@@ -403,7 +403,8 @@ impl Value for Discovery {
                 Some(("file", path)) if !path.is_empty() => Provider::File(path.into()),
                 Some(("static", first)) => Provider::Static(vec![peer(first)?]),
                 _ => match found.last_mut() {
-                    // In static:A,B, the comma is between two addresses.
+                    // An item after a `static:` provider is a further address of that provider, as
+                    // `B` is in `static:A,B`.
                     Some(Provider::Static(peers)) => {
                         peers.push(peer(item)?);
                         continue;

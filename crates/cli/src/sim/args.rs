@@ -107,7 +107,8 @@ impl SimArgs {
             ..Scale::default()
         };
         for constant in &self.set {
-            // This cannot fail, because the constant was already checked.
+            // This cannot fail, because the argument parser has already applied the same value
+            // once.
             let _ = constant.apply(&mut scale);
         }
         scale

@@ -57,8 +57,8 @@ struct Line {
 impl Child {
     /// Starts a node of this cluster, with free ports on loopback.
     ///
-    /// The node runs in its own process group. So Ctrl-C only reaches this process,
-    /// which then stops the node. If this process dies, the node leaves.
+    /// The node runs in its own process group. So Ctrl-C reaches only `dui up`, which then stops
+    /// the node. If `dui up` dies, the node leaves the cluster.
     pub(super) fn spawn(
         index: usize,
         cluster: &str,
@@ -89,7 +89,7 @@ impl Child {
                 listen(index, stderr, &report).await;
             }
             let status = process.wait().await.ok().and_then(|status| status.code());
-            // This fails only if this process is also exiting.
+            // Ignore the error. The send fails only if `dui up` itself is exiting.
             let _ = report.send(Event::Exited { index, status }).await;
         });
         Ok(Self {

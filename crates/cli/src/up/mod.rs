@@ -72,11 +72,12 @@ struct Cluster {
     name: String,
     children: Vec<Child>,
     screen: Screen,
-    /// What was printed last. Only used if the output is not a terminal.
+    /// The state that was printed last. It is used only if the output is not a terminal.
     shown: Option<Summary>,
 }
 
-/// The state that is compared to decide whether to print the table again. Ages are ignored.
+/// The part of the cluster state that decides whether the table is printed again. It leaves out the
+/// ages of the members' states.
 #[derive(PartialEq, Eq)]
 struct Summary {
     states: Vec<(String, MemberState)>,
@@ -176,7 +177,8 @@ impl Cluster {
 
     /// Suggests commands that the user can try in another terminal.
     fn suggestions(&self) -> Text {
-        // `make run` starts the binary by its path. Then there may be no `dui` in the PATH.
+        // Suggest the path by which the user started this binary. `make run` starts it by its path,
+        // so there may be no `dui` in the PATH.
         let typed = std::env::args_os().next().unwrap_or_else(|| "dui".into());
         let dui = typed.to_string_lossy();
         let mut lines = Text::line("");
@@ -199,8 +201,8 @@ impl Cluster {
 
     /// Lets all nodes leave, and waits for that. Returns the exit code.
     async fn leave(&mut self, events: &mut mpsc::Receiver<Event>) -> u8 {
-        // The other members notice a killed node earlier than this process. So first
-        // wait briefly for exit events.
+        // If a node was just killed, its exit event might not have arrived yet, although the other
+        // members have already noticed the failure. So first wait briefly for exit events.
         let exits = async {
             while let Some(event) = events.recv().await {
                 self.handle(event);
@@ -244,7 +246,8 @@ impl Cluster {
     }
 }
 
-/// Writes to stdout in another thread. If nobody reads stdout, only this function waits.
+/// Writes to stdout in a separate thread. If nobody reads stdout, the write blocks only that
+/// thread, and not the async runtime.
 async fn print(text: String) -> io::Result<()> {
     let written = spawn_blocking(move || Screen::stdout().write(text.as_bytes())).await;
     written.unwrap_or_else(|error| Err(io::Error::other(error)))

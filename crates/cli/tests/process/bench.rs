@@ -65,7 +65,8 @@ fn consistent_entries_are_measured_and_deleted_in_the_same_way() {
     assert_eq!(figures["all"]["done"], 500, "{figures}");
     assert_eq!(figures["failures"], serde_json::json!({}));
     assert_eq!(figures["consistent"], true);
-    // Each put of the measurement has made a revision.
+    // Each measured put has created a revision. So the next revision is higher than the number of
+    // puts.
     let next = ann.ask(&[&put[..], &["--json"]].concat());
     let next: Value = serde_json::from_slice(&next.stdout).unwrap();
     assert!(next["revision"].as_u64() > figures["requests"]["put"]["done"].as_u64());

@@ -65,7 +65,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(story: &str) -> Self {
-        // The kernel gives each test a different port.
+        // Bind port 0, so that the kernel gives each test a different discovery port.
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let discovery_port = socket.local_addr().unwrap().port();
         Self {
@@ -212,7 +212,7 @@ impl Node {
         });
     }
 
-    /// Changes the reader of the log. This takes effect with the next line.
+    /// Changes what the reader of the node's log does. The change takes effect after the next line.
     pub(crate) fn set_reader(&self, reader: Reader) {
         *self.log.reader.lock().unwrap() = reader;
     }
@@ -244,7 +244,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // This only fails if the process has already ended.
+        // Ignore the error. `kill` fails only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -259,7 +259,7 @@ fn collect(stderr: impl Read, log: &Log) {
         match *log.reader.lock().unwrap() {
             Reader::Reads => {}
             Reader::GoesAway => return,
-            // The pipe stays open until the process of the test ends.
+            // Leak the reader, so that the pipe stays open until the test process exits.
             Reader::Sleeps => return std::mem::forget(lines),
         }
     }

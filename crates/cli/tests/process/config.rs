@@ -1,4 +1,4 @@
-//! Config: every error in the settings is reported before anything starts.
+//! Config: tests that every error in the settings is reported before anything starts.
 
 use crate::cluster::{dui, output, stderr, stdout};
 

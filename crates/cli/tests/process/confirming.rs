@@ -1,4 +1,4 @@
-//! Confirming: if a command cannot be undone, it first asks the user to confirm.
+//! Confirming: tests that a command asks the user to confirm an action that cannot be undone.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
@@ -65,7 +65,7 @@ fn a_reset_asks_and_everything_but_yes_is_no() {
     let dir = dirs.path().join("ann");
     let ann = cluster.start("ann", &["--data-dir", dir.to_str().unwrap()]);
 
-    // These inputs also mean no: an empty line, EOF (Ctrl-D), and a closed terminal.
+    // All of these inputs mean "no", including an empty line, EOF (Ctrl-D), and a closed terminal.
     let no = [b"no\n".as_slice(), b"\n", b"yesterday\n", b"\x04", b""];
     for keys in no {
         let refused = answered(&ann, keys);

@@ -54,7 +54,7 @@ fn one_of_two_takes_a_job_and_the_other_learns_of_it() {
     assert_eq!(late.status.code(), Some(1));
     assert!(stderr(&late).contains("does not hold"), "{}", stderr(&late));
     assert_eq!(done(&bo, &["get", "job", "--consistent"]), "ann");
-    // There is no shared entry with this key.
+    // Without `--consistent`, `get` looks for a shared entry, and there is none with this key.
     assert_eq!(bo.ask(&["get", "job"]).status.code(), Some(1));
 
     let entry = json(&done(&bo, &["get", "job", "--consistent", "--json"]));
@@ -123,7 +123,8 @@ fn an_entry_lives_as_long_as_its_lease_is_renewed() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    // Without renewals, the lease would expire before the fifth line.
+    // `keep-alive` prints one line per renewal. Five renewals take longer than the TTL of the
+    // lease.
     let lines = BufReader::new(keeper.stdout.take().unwrap()).lines();
     let renewed: Vec<String> = lines.take(5).map(Result::unwrap).collect();
     assert_eq!(renewed.len(), 5);
@@ -138,8 +139,8 @@ fn an_entry_lives_as_long_as_its_lease_is_renewed() {
     assert!(stderr(&late).contains("no such lease"), "{}", stderr(&late));
 }
 
-/// The watched node dies. The watch continues at the other node, and misses
-/// nothing.
+/// The test kills the watched node. The watch must continue on another node, and must not miss a
+/// change.
 #[test]
 fn a_watch_shows_each_change_once_through_the_loss_of_a_node() {
     let cluster = Cluster::new("agreed-watch");

@@ -9,14 +9,14 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, Node, dui, output, stderr, stdout};
 
-/// Two consecutive ports. The kernel never assigns them to other programs as ephemeral
-/// ports. They are derived from the process id, so each test gets different ports.
+/// Returns two consecutive ports outside the kernel's range of ephemeral ports. The ports are
+/// derived from the process id, so each test gets different ports.
 pub(crate) fn ports() -> [u16; 2] {
     let story = (std::process::id() % 5_000) as u16;
     [0, 1].map(|next| 20_000 + 2 * story + next)
 }
 
-/// Creates a command for the node with this port.
+/// Creates a command that uses `port` as the default client port.
 pub(crate) fn near(port: u16, arguments: &[&str]) -> Command {
     let mut command = dui();
     command.args(arguments);
@@ -80,7 +80,8 @@ fn a_watch_tells_everything_once_although_its_node_is_killed() {
     assert_eq!(stdout(&members), "bo\ncy\n");
     let note = stderr(&members);
     assert!(note.contains(&format!("port {second}")), "{note}");
-    // `dui leave` uses only the default port, and the node at that port was killed.
+    // `dui leave` uses only the default port, and the node at that port was killed. So the command
+    // must fail, and must not make another node leave.
     let leave = output(&mut near(first, &["leave"]));
     assert!(!leave.status.success());
     bo.sees("cy", "alive");

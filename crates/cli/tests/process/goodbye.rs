@@ -37,7 +37,8 @@ fn the_second_signal_does_not_wait() {
     let mut ann = Cluster::new("second").start("ann", &["--drain", "1h"]);
     ann.signal(Signal::SIGTERM);
     ann.says("leaving", |_| true);
-    // If the second signal arrives too soon, it does not count. So send it again.
+    // A second signal is ignored if it arrives too soon after the first signal. So repeat it until
+    // the process exits.
     let status = eventually("a second signal ends it", || {
         ann.signal(Signal::SIGINT);
         ann.ended()

@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 pub(crate) const HOSTILE: &str = "x\x1b[2J\x1b]0;t\x07\r\nFORGED\t\u{9b}3J\u{202e}\u{2066}\u{2028}\
     \u{2029}\u{200b}\u{feff}y";
 
-/// The number of members. It is higher than the number of lines of the terminal.
+/// The number of members that the fake server reports. It is higher than the number of lines of the
+/// test terminal.
 pub(crate) const MEMBERS: usize = 30;
 
 /// Starts the server, and returns its address. It answers until the test ends.
@@ -46,7 +47,7 @@ fn answer(stream: TcpStream) -> Option<()> {
         line.clear();
     }
     if is_chunked {
-        // These tests use chunked encoding only for empty files.
+        // These tests use chunked encoding only for empty files. So just skip the final chunk.
         while reader.read_line(&mut line).ok()? > 2 {}
     }
     reader.read_exact(&mut vec![0; body_bytes]).ok()?;
@@ -129,7 +130,7 @@ fn told(method: &str, path: &str) -> Value {
             "cluster_id": HOSTILE, "recovered_from": HOSTILE, "revision_before": 1, "revision": 2,
             "records_unknown": 3,
         }),
-        // The paths `/v1/self` and `forget`.
+        // The remaining requests are for `/v1/self` and for `forget`.
         _ => this(),
     }
 }

@@ -69,7 +69,7 @@ pub(crate) fn command(addresses: &str, arguments: &[&str]) -> Command {
     command
 }
 
-/// Waits for the process id in this file.
+/// Waits until `file` contains a process id, and returns that id.
 fn pid(file: &Path) -> String {
     eventually("the command runs", || {
         let pid = read_to_string(file).ok()?;
@@ -78,7 +78,7 @@ fn pid(file: &Path) -> String {
 }
 
 fn is_gone(pid: &str) -> Option<()> {
-    // An ended process is a zombie until its parent has waited for it.
+    // A zombie also counts as gone. An exited process is a zombie until its parent reaps it.
     let stat = read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     (stat.is_empty() || stat.contains(") Z ")).then_some(())
 }
@@ -167,7 +167,7 @@ fn others_see_who_has_a_lock_and_get_it_when_that_process_is_stopped() {
     eventually("the second one has it", || {
         (lock(&ann)? == ("second".into(), 0)).then_some(())
     });
-    // When a waiting process ends, its place in the queue disappears.
+    // When a waiting process exits, it is removed from the queue of the lock.
     let third = hold("third");
     eventually("the third one waits", || (lock(&ann)?.1 == 1).then_some(()));
     third.signal(Signal::SIGTERM);
@@ -188,8 +188,8 @@ fn a_command_ends_with_the_process_that_watches_its_lock() {
     );
     // This program does not handle signals, so SIGTERM ends it.
     let plain = format!("echo $$ >{}; exec sleep 60", file.display());
-    // This program suspends itself, as the kernel suspends a background program that
-    // reads from the terminal.
+    // This script suspends itself. That simulates a background program that the kernel suspends
+    // because it reads from the terminal.
     let stopped = format!(
         "trap 'exit 6' TERM; echo $$ >{}; kill -STOP $$; while :; do sleep 0.01; done",
         file.display()
@@ -218,10 +218,10 @@ fn nothing_of_a_command_runs_on_if_its_process_is_killed_or_stopped() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("pid");
     let sleep = format!("sleep 60 & echo $! >{}; wait", file.display());
-    // `timeout` starts its own process group.
+    // `timeout` starts its own process group, so this child is outside the group of the command.
     let apart = format!("timeout 60 {sleep}");
-    // Each case uses its own lock. Otherwise, it would wait until the lease of the
-    // previous case has expired.
+    // Each case uses its own lock. With a shared lock, a case would have to wait until the lease of
+    // the previous case has expired.
     for (name, script, signal) in [
         ("a", &sleep, Signal::SIGKILL),
         ("b", &sleep, Signal::SIGSTOP),
@@ -270,7 +270,7 @@ fn a_command_that_ignores_sigterm_is_gone_before_its_lease_ends() {
     let arguments = ["lock", "job", "--ttl", "3s", "--", "sh", "-c", &stubborn];
     let running = Running::start(&ann.field("client"), &arguments);
     let command = pid(&file);
-    // The node does not answer any more, but the lease still exists.
+    // Suspend the node. It no longer answers renewals, but the lease has not expired yet.
     ann.signal(Signal::SIGSTOP);
     let ended = running.end();
     assert_eq!(is_gone(&command), Some(()));
@@ -364,7 +364,8 @@ fn the_token_of_another_cluster_guards_no_write() {
     );
     let arguments = ["lock", "db", "--", "sh", "-c", &write];
     let refused = command(&one, &arguments).output().unwrap();
-    // Each new cluster begins with the same token.
+    // Every new cluster begins with the same token. So both locks have equal tokens here, but the
+    // write must still be refused.
     let token = &listed["locks"][0]["holders"][0]["token"];
     assert_eq!(stdout(&refused), token.to_string());
     assert_eq!(refused.status.code(), Some(1));

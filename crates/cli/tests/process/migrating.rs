@@ -122,8 +122,8 @@ fn entries_follow_to_the_other_side_and_back_also_after_an_interruption() {
     let deleted = stdout(&old.ask(&["delete", "a/9", "--consistent", "--json"]));
     let deleted: Value = serde_json::from_str(&deleted).unwrap();
 
-    // The migration continues, and does not copy all entries again. It prints `follows`
-    // when no change is missing.
+    // Start the migration again. It resumes without a new full copy, and prints `follows` when it
+    // has copied all missed changes.
     let mut migration = Migration::start(&old, &new, &[]);
     let follows = migration.reports("follows");
     assert_eq!(follows["revision"], deleted["revision"]);

@@ -126,7 +126,8 @@ fn a_name_of_nobody_is_refused_and_an_empty_one_is_wrong_usage() {
         assert_eq!(refused.status.code(), Some(1));
         assert!(stderr(&refused).contains(said), "{}", stderr(&refused));
     }
-    // This may be the id of a node that is no longer in the member list.
+    // An unknown full id may belong to a node that is no longer in the member list. So `forget`
+    // accepts such an id, but only with `--force`.
     let id = "f".repeat(32);
     let refused = ann.ask(&["forget", &id]);
     assert_eq!(refused.status.code(), Some(1));

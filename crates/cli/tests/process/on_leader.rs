@@ -10,8 +10,8 @@ use nix::unistd::Pid;
 use crate::cluster::{Cluster, Node, dui, eventually};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/on-leader.sh");
-/// The command that the script runs. When it starts, it writes its name and its token
-/// to a file. When it gets SIGTERM, it writes its name and `ends`.
+/// The command that the script runs. When the command starts, it appends the node's name and the
+/// fencing token to a file. When it gets SIGTERM, it appends the node's name and `ends`.
 const WORK: &str = "echo \"$0 $DUI_FENCING_TOKEN\" >>work
     trap 'echo \"$0 ends\" >>work; exit' TERM
     while :; do sleep 0.05; done";
@@ -35,8 +35,7 @@ impl Script {
 
 impl Drop for Script {
     fn drop(&mut self) {
-        // Use a signal that the script can handle, because it must stop its
-        // command.
+        // Use SIGTERM instead of SIGKILL, so that the script can stop its command.
         let _ = kill(
             Pid::from_raw(i32::try_from(self.0.id()).unwrap()),
             Signal::SIGTERM,

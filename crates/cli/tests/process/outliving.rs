@@ -1,5 +1,5 @@
-//! Outliving: tests what clients of consistent entries notice when the managers are
-//! restarted, replaced, recovered or restored.
+//! Outliving: tests that clients of consistent entries outlive the managers. The tests check what
+//! the clients notice when the managers are restarted, replaced, recovered or restored.
 //!
 //! All clients connect to one worker node, which runs during the whole test.
 
@@ -130,8 +130,8 @@ impl Clients {
         serde_json::from_str(&line.unwrap()).unwrap()
     }
 
-    /// Checks that nothing has changed for the clients, and that the watch shows
-    /// the next write once.
+    /// Checks that the lock and the lease of the clients are still valid. Also writes `value`, and
+    /// checks that the watch reports this write next.
     fn go_on(&mut self, value: &str) {
         let held = queue(&self.worker, "job", 2)["holders"][0].clone();
         for field in ["value", "key", "token"] {
@@ -222,7 +222,8 @@ fn clients_go_on_when_the_last_manager_recovers_their_cluster() {
     let recovered = cy.ask(&["recover", "--quorum", "--yes"]);
     assert!(recovered.status.success(), "{}", stderr(&recovered));
 
-    // The watch reports a gap: this manager might have missed changes, and the others are lost.
+    // The watch reports a gap (`compacted`), because Cy might have missed changes that only the
+    // lost managers had.
     assert_eq!(clients.told()["event"], "compacted");
     clients.go_on("after");
     assert!(clients.revision > RAISE);
@@ -251,7 +252,8 @@ fn clients_go_on_from_a_backup_unless_they_came_after_it() {
     assert!(clients.revision > RAISE);
     let refused = write(&clients.worker, &late_place, "late");
     assert!(stderr(&refused).contains("is lost"), "{}", stderr(&refused));
-    // The process learns that its lock is lost when it renews its lease.
+    // `late` got its lock after the backup, so the restored cluster does not know this lock. The
+    // process notices the loss at its next lease renewal, and exits.
     assert_eq!(late.end().status.code(), Some(1));
     assert!(clients.next_token() > RAISE);
 }

@@ -1,4 +1,5 @@
-//! Shared entries: acknowledged writes are never lost, even if the node is killed.
+//! Shared entries: tests the commands for shared entries. In particular, acknowledged writes are
+//! never lost, even if the node is killed.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -75,8 +76,8 @@ fn entries_are_listed_deleted_and_missed_with_a_reason() {
     );
 }
 
-/// Writes increasing numbers to one key, as fast as possible, until `stop` is set.
-/// Returns the last acknowledged number, and the last one that was sent.
+/// Writes increasing numbers to one key, as fast as possible, until `stop` is set. Returns the last
+/// number that was acknowledged, and the last number that was sent.
 fn write_numbers(address: &str, from: u64, stop: &AtomicBool) -> (u64, u64) {
     let (mut acknowledged, mut next) = (from, from);
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -160,7 +161,8 @@ fn a_full_disk_refuses_writes_keeps_what_is_there_and_recovers() {
     let cluster = Cluster::new("full");
     let directory = tempfile::tempdir().unwrap();
     let ann = node_on_a_small_disk(&cluster, directory.path());
-    // The path through which other processes reach the directory in the node's mount namespace.
+    // The tmpfs is mounted only in the node's mount namespace. This path lets the test reach it
+    // through `/proc`.
     let seen = format!("/proc/{}/root{}", ann.pid(), directory.path().display());
     let ballast = format!("{seen}/ballast");
     let file = tempfile::NamedTempFile::new().unwrap();

@@ -1,4 +1,4 @@
-//! Sim: with the same arguments, `dui sim` always has the same output.
+//! Sim: tests that `dui sim` always prints the same output for the same arguments.
 
 use std::process::{Command, Output};
 

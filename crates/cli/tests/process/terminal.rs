@@ -14,7 +14,8 @@ use crate::impostor::{HOSTILE, MEMBERS, impostor};
 
 const ROWS: u16 = 10;
 
-/// What the command writes to a terminal with [`ROWS`] lines. stderr is included.
+/// Runs the command on a terminal with [`ROWS`] lines. Returns everything that the command writes,
+/// including stderr.
 fn on_a_terminal(command: &mut Command) -> String {
     let size = Winsize {
         ws_row: ROWS,
@@ -31,7 +32,8 @@ fn on_a_terminal(command: &mut Command) -> String {
     // Close this process's copies of the terminal. Otherwise, the read below would never return.
     command.stdout(Stdio::null()).stderr(Stdio::null());
     let mut seen = Vec::new();
-    // On Linux, this returns EIO when no other process has the terminal open.
+    // Ignore the error. On Linux, the read ends with EIO when no other process has the terminal
+    // open.
     let _ = File::from(ends.master).read_to_end(&mut seen);
     child.wait().unwrap();
     String::from_utf8(seen).unwrap()
@@ -120,8 +122,8 @@ const ASKING: &[&[&str]] = &[
     &["elect", "refused"],
 ];
 
-/// These commands print no text of other nodes. `bench`, `health` and `import` only
-/// print their errors. `backup` does not write to a terminal.
+/// The commands that `ASKING` does not cover, because they print no text from other nodes. `bench`,
+/// `health` and `import` print only their errors. `backup` does not write to a terminal.
 const OTHERS: &[&str] = &[
     "bench",
     "context",
@@ -156,7 +158,8 @@ fn no_command_lets_a_terminal_act_on_what_others_wrote() {
             let what = format!("{command:?}, json: {json}: {seen:?}");
             let mut rest = without_our_own(&seen);
             if command.starts_with(&["get", "key"]) && !json {
-                // A value can have several lines, and a terminal shows all of them.
+                // `dui get` keeps the line breaks and tabs of a value, even on a terminal. So
+                // remove them before the check.
                 rest = rest.replace('\t', "").replace("\nFORGED", "");
             }
             assert!(!rest.contains(acts_on_a_terminal), "{what}");
@@ -196,7 +199,7 @@ fn a_value_is_raw_in_a_pipe_and_readable_on_a_terminal() {
     let client = ann.field("client");
     let seen = on_a_terminal(dui().args(["get", "config", "--addr", &client]));
     let lines: Vec<&str> = seen.split("\r\n").collect();
-    // The terminal does not change tabs.
+    // On a terminal, line breaks and tabs are kept, but ESC is escaped.
     assert_eq!(lines[0], "a: 1");
     assert!(lines[1].starts_with("\tb: x\\u{1b}[2J"), "{seen:?}");
     let json = ann.ask(&["get", "config", "--json"]).stdout;

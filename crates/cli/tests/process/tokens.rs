@@ -167,7 +167,8 @@ fn a_command_finds_its_token_in_the_environment_and_not_in_the_list_of_a_node() 
     for (variables, served) in [
         (&[("DUI_TOKEN", &*token)][..], true),
         (&[("DUI_TOKEN_FILE", &*file)], true),
-        // In a node's container, `DUI_TOKEN_FILE` points to the node's own token file, as here.
+        // In a node's container, `DUI_TOKEN_FILE` points to the node's own token file. That file
+        // has no token, so the request is refused.
         (&[list], false),
         (&[list, ("DUI_TOKEN", &*token)], true),
         (&[("DUI_TOKEN", "guess")], false),

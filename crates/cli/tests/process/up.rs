@@ -27,7 +27,8 @@ impl Up {
         let (shown, lines) = channel();
         std::thread::spawn(move || {
             let mut lines = stdout.lines().map_while(Result::ok);
-            // The thread ends when the test ends.
+            // Forward lines until a send fails. That happens when the test ends and drops the
+            // receiver.
             lines.all(|line| shown.send(line).is_ok())
         });
         Self { child, lines }
@@ -100,7 +101,7 @@ fn no_node_outlives_a_killed_parent() {
     up.signal(Signal::SIGKILL);
     up.exit_code();
     eventually("the node is gone", || {
-        // An ended process is a zombie until its parent has waited for it.
+        // A zombie also counts as gone. An exited process is a zombie until its parent reaps it.
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
         (stat.is_empty() || stat.contains(") Z ")).then_some(())
     });

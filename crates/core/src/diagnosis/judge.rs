@@ -1,9 +1,9 @@
 //! Judge: the rules that turn observations into findings.
 //!
-//! The peer's own report is the strongest evidence. For example, a peer can report by
-//! stream that our packets do not arrive. If a peer does not answer, only three results
-//! are possible: a reset, a refusal, or nothing. If one problem hides others, this module
-//! does not guess, and marks the hidden checks as skipped.
+//! The peer's own report is the strongest evidence. For example, a peer can report by stream that
+//! our packets do not arrive. If a peer does not answer, this node can observe only three things: a
+//! reset, a refusal, or silence. If one problem makes other checks impossible, this module does not
+//! guess their results. It marks these checks as skipped.
 
 use std::collections::BTreeMap;
 
@@ -48,8 +48,8 @@ pub(super) const HIDDEN: [&str; 7] = [
     "address",
 ];
 
-/// Finds problems in the results of an examination and in the facts from the
-/// shell.
+/// Finds problems in the examination results (`seen`) and in the facts that the shell has
+/// collected about this host (`local`).
 pub fn diagnose(seen: &Examination, local: &Local) -> Diagnosis {
     let mut judge = Judge::default();
     for (check, why) in &local.skipped {
@@ -211,19 +211,20 @@ impl Judge {
         }
     }
 
-    /// Reports nodes that were refused recently and not examined.
+    /// Reports the nodes that this node has refused recently, but has not examined.
     fn strangers(&mut self, seen: &Examination) {
         let mut told = Vec::new();
         for refusal in &seen.refusals {
-            // The check of clocks covers refusals without an address.
+            // A refusal without an address is about a wrong clock. The clock check
+            // handles that problem.
             let Some(from) = refusal.from() else {
                 continue;
             };
             let known = seen.peers.iter().any(|peer| {
                 peer.address.ip() == from.ip() && (peer.answered() || peer.refusal.is_some())
             });
-            // Each stream and each beacon comes from another port, so only the
-            // IP address counts.
+            // The source port differs for each stream and each beacon. So compare only
+            // the IP address, to report each host once.
             let kind = (from.ip(), std::mem::discriminant(refusal));
             if known || told.contains(&kind) {
                 continue;
@@ -239,9 +240,9 @@ impl Judge {
         }
     }
 
-    /// Checks multicast and broadcast if no peer answers, but refused nodes are
-    /// on the local network. Refused nodes send beacons, too. So if no beacon
-    /// arrives on a link, the link does not work.
+    /// Checks multicast and broadcast in a special case: no peer answers, but this node
+    /// has refused some nodes on the local network. These nodes send beacons, too. So if
+    /// no beacon arrives by multicast or by broadcast, that link does not work.
     fn silent_links(&mut self, seen: &Examination, local: &Local) {
         let strangers: Vec<&PeerSeen> = seen
             .peers
@@ -271,7 +272,8 @@ impl Judge {
         let ours = seen.peers.iter().filter(|peer| !seen.is_foreign(peer));
         let told = ours.filter_map(|peer| Some((peer, peer.clock_ahead_ms?)));
         let mut told: Vec<(&PeerSeen, i64)> = told.collect();
-        // The clock of a node with another key is not authenticated.
+        // The time from a node with another key is not authenticated. So if any peers
+        // have answered, use only their clocks.
         if told.iter().any(|(peer, _)| peer.answered()) {
             told.retain(|(peer, _)| peer.answered());
         }
@@ -428,8 +430,8 @@ impl Judge {
     }
 }
 
-/// Adds a subject to a finding. Each finding is reported once, with all of its
-/// subjects.
+/// Adds `subject` to the finding `point`. So each finding is reported once, with all of
+/// its subjects.
 fn add(points: &mut Points, point: Point, subject: String) {
     match points.iter_mut().find(|(known, _)| *known == point) {
         Some((_, subjects)) if subjects.contains(&subject) => {}
@@ -466,7 +468,7 @@ pub(super) fn label(peer: &PeerSeen) -> String {
     }
 }
 
-/// Whether beacons can reach the peer.
+/// Whether the peer is on our local network, so that beacons can reach it.
 pub(super) fn near(seen: &Examination, local: &Local, peer: &PeerSeen) -> bool {
     let (own, theirs) = (seen.own.ip(), peer.address.ip());
     own.is_loopback() && theirs.is_loopback()

@@ -25,17 +25,17 @@ use crate::wire::{Way, Ways};
 pub struct Examination {
     /// Our own peer address, as advertised.
     pub own: SocketAddr,
-    /// Whether the examination runs in a running node, and not in a standalone
-    /// examiner. If so, every peer that answers should be a member.
+    /// `true` if a running node made the examination, and `false` if a standalone
+    /// examiner made it. A running node should list every peer that answers as a member.
     pub member: bool,
     /// The examined peers.
     pub peers: Vec<PeerSeen>,
     /// The number of peers left out because there were too many.
     pub left_out: usize,
-    /// Recent refusals whose sender is a node.
+    /// The recent refusals of messages that came from dui nodes.
     pub refusals: Vec<Refusal>,
-    /// The links on which anything has arrived, even from nodes of other
-    /// clusters.
+    /// The links (multicast, broadcast) on which any packet has arrived. Packets from
+    /// other clusters count, too.
     pub heard: Ways,
 }
 
@@ -68,8 +68,9 @@ impl Examination {
         self.left_out == 0 && senders.any(|from| !examined.contains(&from.ip()))
     }
 
-    /// Drops each refusal whose cause is the key of an intentionally separate cluster. The nodes of
-    /// that cluster take turns to send beacons. So an examination cannot know all of these nodes.
+    /// Drops each refusal that was caused by the key of an intentionally separate
+    /// cluster. The nodes of that cluster take turns to send beacons, so an examination
+    /// cannot find all of them. This method recognizes them by their key instead.
     pub fn drop_explained(&mut self) {
         let foreign = self.peers.iter().filter(|peer| self.is_foreign(peer));
         let refusals = foreign.filter_map(|peer| peer.refusal.as_ref());
@@ -105,7 +106,8 @@ pub struct PeerSeen {
     pub there: Ways,
     /// The transports over which the peer's messages reached us.
     pub back: Ways,
-    /// The links on which the peer listens. Empty until the peer has answered.
+    /// The links (multicast, broadcast) on which the peer listens. The set is empty until
+    /// the peer has answered.
     pub links: Ways,
     /// The result of our stream to the peer.
     pub stream: StreamSeen,
@@ -158,7 +160,7 @@ pub struct Local {
     pub network: Option<Network>,
     /// The largest IP packet that our interface can send.
     pub mtu: Option<u32>,
-    /// Each configured provider, and what prevents it from working.
+    /// Each configured discovery provider, with its error if it does not work.
     pub providers: Vec<Provider>,
     /// Ports that a new node could not use now.
     pub taken: Vec<Taken>,
@@ -173,9 +175,9 @@ pub struct Local {
 pub struct Provider {
     /// `multicast`, `static` and so on.
     pub name: String,
-    /// The names, addresses or file that it uses.
+    /// The names, addresses or file that the provider uses.
     pub detail: String,
-    /// What prevents it from working.
+    /// The error that prevents the provider from working, if any.
     pub error: Option<String>,
 }
 
@@ -186,7 +188,7 @@ pub struct Taken {
     pub what: &'static str,
     /// The address on which we would listen.
     pub address: SocketAddr,
-    /// The program, written as `python3 (pid 42)`.
+    /// The program that uses the port, in the form `python3 (pid 42)`.
     pub holder: Option<String>,
 }
 
@@ -290,7 +292,7 @@ macro_rules! codes {
                 match self { $(Self::$name => $word),* }
             }
 
-            /// The check that finds this code.
+            /// The name of the check that reports findings with this code.
             pub fn check(self) -> &'static str {
                 match self { $(Self::$name => $check),* }
             }

@@ -10,7 +10,8 @@ impl Judge {
     pub(super) fn peer(&mut self, seen: &Examination, local: &Local, peer: &PeerSeen) {
         let label = label(peer);
         if seen.is_foreign(peer) {
-            // For a foreign cluster, other problems do not matter.
+            // The peer belongs to an intentionally separate cluster, so its other
+            // problems do not matter.
             return match &peer.refusal {
                 Some(Refusal::OtherCluster { theirs, .. }) => self.foreign(&label, theirs),
                 _ => self.foreign_by_key(&label),
@@ -29,8 +30,8 @@ impl Judge {
         }
         if peer.answered() {
             self.pass("answers", label.clone());
-            // A refused peer answers if we ask under the name of its cluster.
-            // So these checks pass for any peer that answers.
+            // The peer has answered, so these three checks pass. (A refused peer also
+            // answers if the request contains the name of its own cluster.)
             for check in ["cluster", "key", "version"] {
                 self.pass(check, label.clone());
             }
@@ -51,8 +52,8 @@ impl Judge {
         }
     }
 
-    /// Adds a note about a peer whose cluster is intentionally separate.
-    /// `theirs`: the name of that cluster.
+    /// Adds a note about a peer whose cluster is intentionally separate. `theirs` is the
+    /// name of that cluster.
     pub(super) fn foreign(&mut self, label: &str, theirs: &str) {
         let detail = format!("it belongs to another cluster, '{theirs}'");
         self.note(Code::OtherCluster, label, detail, APART);
@@ -104,7 +105,8 @@ impl Judge {
             let what = "it turns streams away for their key, and packets bring no such answer";
             self.find(Code::UdpBlocked, label, what, udp_remedy(seen, peer));
         }
-        // A peer without a key does not send this answer on streams.
+        // A peer without a key reports the key mismatch only by packet. So expect this
+        // report on a stream only if the peer has a key.
         let keyed = matches!(peer.refusal, Some(Refusal::OtherKey { .. }));
         if keyed && !streams {
             let what = "it turns packets away for their key, and streams bring no such answer";
@@ -124,7 +126,7 @@ impl Judge {
             (false, true) => Some("packets from here do not arrive there; those from there do"),
             (true, false) => Some("packets from here arrive there; those from there do not"),
         };
-        // If our own firewall blocks the packets, that was reported above.
+        // If our own firewall blocks the packets, `peer()` has already reported that.
         if let Some(what) = what.filter(|_| !peer.denied) {
             self.find(Code::UdpBlocked, label, what, udp_remedy(seen, peer));
         }
@@ -293,7 +295,7 @@ impl Judge {
     }
 }
 
-/// The remedy for a foreign cluster.
+/// The remedy for a peer that belongs to an intentionally separate cluster.
 const APART: &str = "if the two clusters are separate, do nothing; if not, start both nodes with \
     the same --cluster and --key-file";
 

@@ -132,7 +132,8 @@ fn long_packets_that_vanish_are_told_by_direction_and_size() {
         "{told}"
     );
 
-    // For our own interface, we know the name and the MTU.
+    // If our own interface has the small MTU, the finding is about this host and contains
+    // the exact MTU.
     let mut peer = well(2);
     peer.back = without(peer.back, &long);
     let narrow = Local {
@@ -175,7 +176,8 @@ fn who_turns_us_away_shows_by_which_ways_we_reached_it() {
     assert_eq!(found(no_packets), ["other_key", "udp_blocked"]);
     let no_streams = vec![outsider(2, &both[..1]), well(3)];
     assert_eq!(found(no_streams), ["other_key", "tcp_blocked"]);
-    // Without a key there is no handshake that could refuse a stream.
+    // A peer without a key has no handshake that could refuse a stream. So the missing
+    // refusal on the stream does not mean that TCP is blocked.
     let mut open = outsider(2, &both[..1]);
     open.refusal = Some(Refusal::NotSealed {
         ours: "07070707".into(),
@@ -257,8 +259,8 @@ fn a_foreign_cluster_beside_ours_is_a_note_and_nothing_wrong() {
     );
     assert!(diagnosis.notes[1].detail.contains("'blue'"));
 
-    // If a provider has found the peer, or no node of our cluster answers, our
-    // own cluster name may be wrong.
+    // If a provider has found the peer, or no node of our cluster answers, our own
+    // cluster name may be wrong. Then the other name is a finding, not only a note.
     same_key.expected = true;
     let named = diagnose(&seen(vec![well(2), same_key.clone()]), &here());
     assert!(codes(&named).contains(&"other_cluster"), "{named:?}");
@@ -373,8 +375,8 @@ fn whoever_answers_nothing_is_told_by_what_came_back_instead() {
     };
     assert_eq!(found(vec![refused]), ["not_running"]);
     assert_eq!(found(vec![mute(2, StreamSeen::Silent)]), ["unknown"]);
-    // The peer's packets arrive, so its address is wrong or the path to it is
-    // blocked.
+    // The peer's packets arrive, so the peer is running. Its address is wrong, or the
+    // path to it is blocked.
     for stream in [StreamSeen::Refused, StreamSeen::Broken, StreamSeen::Silent] {
         let peer = PeerSeen {
             speaks: true,
@@ -382,7 +384,7 @@ fn whoever_answers_nothing_is_told_by_what_came_back_instead() {
         };
         assert_eq!(found(vec![peer]), ["unreachable"]);
     }
-    // An address that was only a guess does not have to answer.
+    // If the address was only a guess, a missing answer is not a finding.
     for stream in [StreamSeen::Refused, StreamSeen::Broken, StreamSeen::Silent] {
         let peer = PeerSeen {
             expected: false,
@@ -399,7 +401,7 @@ fn a_peer_that_answers_by_every_way_and_is_no_member_is_a_riddle() {
         ..well(2)
     };
     assert_eq!(found(vec![peer.clone()]), ["unknown"]);
-    // An examination without a running node has no members.
+    // A standalone examiner has no member list, so it does not expect the peer to be a member.
     let examiner = Examination {
         member: false,
         ..seen(vec![peer])

@@ -3,7 +3,7 @@
 use super::Code;
 use crate::wire::Way;
 
-/// `a`, `a and b`, `a, b and 3 more`.
+/// Formats a list as `a`, `a and b`, or `a, b and 3 more`.
 pub(super) fn list(items: &[String]) -> String {
     match items {
         [] => String::new(),
@@ -14,7 +14,7 @@ pub(super) fn list(items: &[String]) -> String {
     }
 }
 
-/// `a` for one item, `2 peers` for more.
+/// Returns the item itself if there is only one. Otherwise returns a count, such as `2 peers`.
 pub(super) fn crowd(items: &[String]) -> String {
     match items {
         [] | [_] => items.concat(),
@@ -22,7 +22,7 @@ pub(super) fn crowd(items: &[String]) -> String {
     }
 }
 
-/// `10 min 2 s`, `61 s` or `3 h 20 min`.
+/// Formats a duration, for example as `10 min 2 s`, `61 s` or `3 h 20 min`.
 pub(super) fn span(ms: u64) -> String {
     let s = (ms + 500) / 1_000;
     let (big, unit, small, small_unit) = match s {

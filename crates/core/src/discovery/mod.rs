@@ -22,15 +22,15 @@ use crate::types::{Known, ProviderInfo, Timer};
 use plans::Plans;
 use trickle::Trickle;
 
-/// Maximum number of remembered peers. The latest ones are kept.
+/// Maximum number of remembered peers. The peers with the most recent contact are kept.
 pub(crate) const KNOWN_MAX: usize = 1_024;
 /// Average number of nodes that answer a newcomer's beacon.
 const ANSWERS: u64 = 3;
-/// Longest wait before a node answers a newcomer. Meanwhile another node may
-/// answer.
+/// Longest random delay before a node answers a newcomer's beacon. During this delay,
+/// another node may answer first.
 const ANSWER_DELAY: Duration = Duration::from_millis(10);
-/// If a beacon shows another view, wait this long before a comparison: the
-/// missing rumor may arrive meanwhile.
+/// If a member's beacon shows a different view, this node waits this long before it
+/// starts a comparison. The missing rumor may arrive during the wait.
 const DIFFERENCE_OUTLASTS: Duration = Duration::from_millis(200);
 /// An unanswered greeting is repeated after this time. Each further wait is
 /// twice as long.
@@ -38,13 +38,13 @@ const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 /// A node that knows no member repeats its greeting after this time.
 const RETRY_ALONE: Duration = Duration::from_millis(250);
-/// For a greeting that is not repeated.
+/// A special retry delay, which means that the greeting is sent only once.
 const ONCE: Duration = Duration::MAX;
-/// Once per interval, each node tries to reach a lost peer. It does so with the
-/// probability (number of lost peers) / (number of live members).
+/// Once per interval, each node may try to reach one lost peer. The probability of an
+/// attempt is (number of lost peers) / (number of live members).
 const LOST_INTERVAL: Duration = Duration::from_secs(1);
-/// On average, one of this many attempts to reach a lost peer also uses a
-/// stream.
+/// On average, one in `STREAM_TRIES` attempts to reach a lost peer uses a stream in
+/// addition to a packet.
 const STREAM_TRIES: u32 = 4;
 /// The first search for other nodes ends after this time, even if it found
 /// none.
@@ -54,10 +54,11 @@ const LATEST: usize = 8;
 /// Maximum number of addresses from one provider.
 const NAMED_MAX: usize = 1_024;
 /// Rate limits for the greetings and comparisons that packets of other nodes can trigger.
-/// The first limit is per address, and the second is for all addresses together. Anybody
-/// can trigger greetings by replaying a recorded beacon. Without a cluster key, forged
-/// beacons trigger them, too. The limits leave room for a normal start: a newcomer sends
-/// three beacons, and thousands of nodes may start at once.
+/// The first limit is per address, and the second is for all addresses together. The
+/// limits are needed because anybody can trigger greetings by replaying a recorded
+/// beacon. Without a cluster key, forged beacons trigger greetings, too. The limits are
+/// high enough for a normal start: a newcomer sends three beacons, and thousands of nodes
+/// may start at once.
 const CAUSED: [Rate; 2] = [
     Rate {
         per_second: 2,
@@ -98,10 +99,11 @@ enum Plan {
     /// A newcomer has sent a beacon. Greet it, unless it has become a member
     /// meanwhile.
     Newcomer,
-    /// A member's beacon showed another view. Compare, if the views still
-    /// differ.
+    /// A member's beacon showed a view that differs from ours. Compare the two views if
+    /// they still differ.
     Difference(NodeId),
-    /// A provider reported the address. Greet it until a member is there.
+    /// A provider reported the address. Repeat the greeting until a live member has this
+    /// address.
     Candidate { wait: Duration },
 }
 
@@ -110,7 +112,8 @@ struct Catch {
     found: BTreeSet<SocketAddr>,
     heard: u64,
     last_ms: Option<u64>,
-    /// Whether a live member had one of the addresses, or a beacon has arrived.
+    /// Whether a live member had one of the addresses in `found`, or a beacon has arrived
+    /// through this provider.
     answered: bool,
 }
 
@@ -120,7 +123,7 @@ pub(crate) struct Discovery {
     me: SocketAddr,
     trickle: Trickle,
     plans: Plans<Plan>,
-    /// Known peers, the latest contact last.
+    /// Known peers, sorted by the time of contact. The most recent peer is at the back.
     known: VecDeque<Known>,
     known_changed: bool,
     /// The addresses that each provider currently reports.
@@ -193,7 +196,7 @@ impl Discovery {
         now >= self.started + WINDOW
     }
 
-    /// Known peers, the latest first.
+    /// Returns the known peers. The peer with the most recent contact comes first.
     pub(crate) fn known(&self) -> impl Iterator<Item = &Known> {
         self.known.iter().rev()
     }
@@ -227,7 +230,8 @@ impl Discovery {
 
     // --- inputs ---
 
-    /// A beacon has arrived.
+    /// Handles a beacon from another node. May schedule a greeting if the sender is
+    /// unknown, or a comparison if its view differs from ours.
     pub(crate) fn sighted(
         &mut self,
         now: Now,
@@ -244,9 +248,10 @@ impl Discovery {
             self.plans.remove(sighting.address);
             return;
         }
-        // Each receiver answers with probability 3 / (number of receivers), so
-        // only a few answer. A node that has just started knows few members. So
-        // it also counts the other nodes that are starting now.
+        // Only a few nodes should answer a beacon, so each receiver answers with
+        // probability 3 / (number of receivers). A node that has just started knows few
+        // members, and would underestimate the number of receivers. So the estimate also
+        // uses the number of recent beacons from unknown nodes.
         let strangers = self.strangers.heard(now.mono, !sighting.known);
         let hearers = members.max(strangers).max(1) as u64;
         let chosen = rng.next_u64() % hearers < ANSWERS;
@@ -270,15 +275,15 @@ impl Discovery {
         }
     }
 
-    /// Whether a packet of another node may cause a greeting now. If so, the
-    /// greeting counts toward the limits. The limits do not apply to lost
-    /// peers, nor to addresses from an operator.
+    /// Whether the rate limits allow a greeting to `address` that another node's packet
+    /// has triggered. If so, the greeting counts toward the limits. The limits do not
+    /// apply to lost peers, or to addresses from an operator.
     pub(crate) fn may_greet(&mut self, now: Mono, address: SocketAddr) -> bool {
         self.caused.admit(now, address)
     }
 
-    /// This node has a new address. It announces the address at once, as after
-    /// a start.
+    /// Sets the new address of this node. Announces the address at once with beacons and
+    /// greetings, as after a start.
     pub(crate) fn readdressed(&mut self, now: Mono, me: SocketAddr) {
         self.me = me;
         self.trickle = Trickle::new(now);
@@ -286,8 +291,8 @@ impl Discovery {
         self.greet_latest(now);
     }
 
-    /// A provider reports its complete current list of addresses. The node stops greeting
-    /// addresses that are no longer in the list.
+    /// Replaces the list of addresses from `provider`. The node greets new addresses, and
+    /// stops greeting addresses that are no longer in the list.
     pub(crate) fn candidates(
         &mut self,
         now: Now,
@@ -314,7 +319,7 @@ impl Discovery {
         }
     }
 
-    /// This node has had contact with a member, and remembers it.
+    /// Records a contact with a member, and adds the member to the known peers.
     pub(crate) fn met(&mut self, peer: Known) {
         self.trickle.met();
         self.plans.remove(peer.address);
@@ -335,15 +340,15 @@ impl Discovery {
         }
         self.known.push_back(peer);
         self.known_changed = true;
-        // A new peer is alive, so it adds no lost address. But if an older
-        // contact was replaced or dropped, the list of lost addresses is out of
-        // date.
+        // A new peer is alive, so the cached list of lost addresses stays valid. But if
+        // an older peer was replaced or dropped, the cached list must be computed again.
         if again || full {
             self.seen_lost = None;
         }
     }
 
-    /// A member has left or was forgotten, so this node stops looking for it.
+    /// Removes a member from the known peers, so that this node stops looking for it.
+    /// Called when the member has left or was forgotten.
     pub(crate) fn unmeet(&mut self, id: NodeId) {
         let before = self.known.len();
         self.known.retain(|peer| peer.id != id);
@@ -353,8 +358,8 @@ impl Discovery {
 
     // --- time ---
 
-    /// When the next call of [`Discovery::on_time`] is due, and for which
-    /// timer. If no peer is lost, the node does not wake up to try one.
+    /// Returns when to call [`Discovery::on_time`] next, and which timer is due then. If
+    /// no peer is lost, the timer for lost peers is ignored.
     pub(crate) fn deadline(&self, departures: u64) -> (Mono, Timer) {
         let plan = self.plans.deadline().map(|at| (at, Timer::Greeting));
         let beacon = (self.trickle.deadline(), Timer::Beacon);
@@ -385,8 +390,8 @@ impl Discovery {
                 _ if lives(address) => {}
                 Plan::Newcomer => {
                     calls.push(Call::Greet(address));
-                    // If we know no member, repeat the greeting: the packet may
-                    // get lost.
+                    // If we know no other member, schedule a retry, because the greeting
+                    // may get lost.
                     if alive == 1 {
                         self.plans.insert(
                             address,
@@ -399,7 +404,8 @@ impl Discovery {
                 }
                 Plan::Candidate { wait } => {
                     calls.push(Call::Greet(address));
-                    // After the longest wait, `try_lost` continues.
+                    // The retries end when `wait` reaches `RETRY_MAX`. After that,
+                    // `try_lost` keeps trying this address.
                     if wait == RETRY_MAX {
                         calls.push(Call::GreetByStream(address));
                     } else if wait < RETRY_MAX {
@@ -411,8 +417,9 @@ impl Discovery {
             }
         }
         if now >= self.lost_at {
-            // Each node keeps its own offset within the interval. One beacon wakes up
-            // many nodes, and they must not all try lost peers at the same time.
+            // Keep this node's random offset within the interval, even if the call is
+            // late. One beacon wakes up many nodes, and they must not all try lost peers
+            // at the same time.
             let late = (now - self.lost_at).as_nanos() % LOST_INTERVAL.as_nanos();
             self.lost_at = now + LOST_INTERVAL - Duration::from_nanos(late as u64);
             calls.extend(self.try_lost(departures, alive, lives, rng));
@@ -422,8 +429,9 @@ impl Discovery {
 
     // --- helpers ---
 
-    /// Tries each lost peer about once a second, for any cluster size: each of
-    /// `alive` nodes tries one of `lost` peers with probability lost / alive.
+    /// Chooses at most one lost peer to greet. Each of the `alive` nodes greets a random
+    /// lost peer with probability (number of lost peers) / `alive`. So each lost peer is
+    /// tried about once a second, for any cluster size.
     fn try_lost(
         &mut self,
         departures: u64,
@@ -446,7 +454,8 @@ impl Discovery {
         if chosen {
             let pick = lost[(rng.next_u64() % lost.len() as u64) as usize];
             calls.push(Call::Greet(pick));
-            // Packets may be blocked although streams work.
+            // Sometimes try a stream, too: UDP packets may be blocked although streams
+            // work.
             if rng.next_u32().is_multiple_of(STREAM_TRIES) {
                 calls.push(Call::GreetByStream(pick));
             }
@@ -521,7 +530,7 @@ mod tests {
     #[test]
     fn at_a_start_the_peers_that_were_met_last_are_greeted() {
         let mut rng = ChaCha12Rng::seed_from_u64(1);
-        // The latest peer comes first, as in the data directory.
+        // The most recently met peer comes first, as in the data directory.
         let known = (2..60).map(|n| Known {
             id: NodeId(n.into()),
             address: at(n),
@@ -553,8 +562,8 @@ mod tests {
         assert!(wakes_for_lost(1, false) > 4);
     }
 
-    /// Otherwise each node would search its whole view once a second while
-    /// others start.
+    /// If each join invalidated the list of lost peers, every node would search its whole
+    /// view once a second while other nodes start.
     #[test]
     fn members_that_join_cause_no_further_search_for_lost_peers() {
         let mut rng = ChaCha12Rng::seed_from_u64(1);
@@ -592,8 +601,9 @@ mod tests {
         }
     }
 
-    /// Otherwise a DNS name with changing addresses would leave more and more
-    /// old addresses to try.
+    /// A node must drop the addresses that a provider no longer reports. Otherwise, if
+    /// the addresses of a DNS name keep changing, the node would try more and more old
+    /// addresses.
     #[test]
     fn what_a_provider_names_no_more_is_not_looked_for_and_others_keep_theirs() {
         let mut rng = ChaCha12Rng::seed_from_u64(1);

@@ -7,8 +7,8 @@
 //! startup, a node sends a burst of beacons. The burst ends when the node receives a
 //! beacon or meets a member.
 //!
-//! A node does not wake up only to begin an interval. It begins the interval when
-//! the next beacon arrives, or when its own beacon could be due.
+//! A node does not wake up only to begin an interval. It begins the interval when the
+//! next beacon arrives, or at the earliest time at which its own beacon could be due.
 //!
 //! Source: RFC 6206. In the RFC, a message with different content shortens the interval.
 //! In dui, a beacon with a different view does not shorten it, because the receivers
@@ -26,7 +26,8 @@ const INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// Longest interval. If somebody connects two networks, their nodes find each
 /// other within about this time.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// If a timer runs this late, the process has not read the latest beacons yet.
+/// If the timer fires more than this late, unread beacons may be waiting in the socket.
+/// Then the node postpones its own beacon once, so that it can read them first.
 const LATE: Duration = Duration::from_millis(20);
 /// If this many beacons arrive in an interval, our own beacon is not needed.
 const ENOUGH: u32 = 2;
@@ -76,13 +77,14 @@ impl Trickle {
         }
     }
 
-    /// A beacon has arrived.
+    /// Counts a beacon that has arrived from another node.
     pub(crate) fn heard(&mut self, now: Mono, rng: &mut ChaCha12Rng) {
         self.advance(now, rng);
         self.heard += 1;
     }
 
-    /// This node has met a member, so it does not need the rest of the burst.
+    /// Records that this node has met a member. The node then skips the rest of the
+    /// startup burst.
     pub(crate) fn met(&mut self) {
         self.met = true;
     }
@@ -114,8 +116,9 @@ impl Trickle {
         true
     }
 
-    /// Whether this interval needs no further beacon. If so, the node does not
-    /// wake up for one.
+    /// Whether this node has already sent its beacon in this interval, or has received
+    /// enough beacons to skip it. If so, the node does not wake up again in this
+    /// interval.
     fn is_over(&self) -> bool {
         self.spoken || (self.in_burst().is_none() && self.heard >= ENOUGH)
     }
@@ -124,8 +127,9 @@ impl Trickle {
         (self.interval * 2).min(INTERVAL_MAX)
     }
 
-    /// Begins the next interval if this one has ended. If the node runs late, the
-    /// interval begins late enough that its beacon is not overdue.
+    /// Begins the next interval if the current interval has ended. If this call comes
+    /// late, the start of the new interval is shifted so that its beacon is not already
+    /// overdue.
     fn advance(&mut self, now: Mono, rng: &mut ChaCha12Rng) {
         if self.is_over() && now >= self.ends_at {
             let interval = self.next_interval();
@@ -220,14 +224,16 @@ mod tests {
             now = trickle.ends_at + INTERVAL_MIN / 2;
             assert!(trickle.deadline() > now);
         }
-        // Without further beacons, the node sends its own in the next interval.
+        // If no further beacons arrive, the node sends its own beacon in the next
+        // interval.
         let latest = trickle.ends_at + INTERVAL_MAX;
         assert!(!trickle.on_time(trickle.deadline(), &mut rng));
         assert!(trickle.deadline() < latest);
         assert!(trickle.on_time(trickle.deadline(), &mut rng));
     }
 
-    /// The beacons that arrived meanwhile are still in the socket.
+    /// If a timer fires late, beacons from other nodes may still be waiting in the
+    /// socket. The node must read them before it decides whether to send its own beacon.
     #[test]
     fn a_process_that_runs_late_reads_before_it_speaks() {
         let mut rng = ChaCha12Rng::from_seed([1; 32]);
@@ -240,8 +246,8 @@ mod tests {
             let now = late(&trickle);
             assert!(!trickle.on_time(now, &mut rng));
             (0..others).for_each(|_| trickle.heard(now, &mut rng));
-            // If the node runs late again, it sends the beacon. Otherwise other
-            // nodes would never find a slow machine.
+            // A beacon is postponed only once, even if the timer fires late again.
+            // Otherwise other nodes would never find a slow machine.
             assert_eq!(trickle.on_time(late(&trickle), &mut rng), speaks);
         }
     }

@@ -16,27 +16,28 @@ use crate::wire::{self, Given, NAME_BYTES, Part, PartOf, Path, Span, section};
 
 /// Maximum number of frames in one answer. Their 256 KiB take a few milliseconds.
 const ANSWER_FRAMES: usize = 4;
-/// Frames that a node sends without a request. A peer that needs more asks for
-/// it.
+/// Maximum number of frames with entries that a node sends without a request. If the peer
+/// needs more entries, it requests them.
 const PUSHED_FRAMES: usize = 1;
 /// Maximum number of packets with entries that answer one received packet.
 const ANSWER_PACKETS: usize = 24;
-/// Entries in one frame: a list has at most 1,024 items.
+/// Maximum number of entries in one frame. A list in a message can have at most 1,024
+/// items.
 const FRAME_ENTRIES: usize = 1_000;
 /// Bytes in one part of a large entry.
 const PART_BYTES: usize = 60 * 1024;
 /// Bytes of one contact in a list.
 const CONTACT_BYTES: usize = 32;
 
-/// The packets or frames of one answer, and the name where the next answer
-/// continues.
+/// The packets or frames of one answer. If some entries did not fit, `next` is the name
+/// of the first such entry.
 struct Load {
     packets: Vec<(Vec<Entry>, Vec<Key>)>,
     next: Option<Key>,
 }
 
-/// Sends ranges and wanted names in as many messages as needed. The last
-/// message ends the answer.
+/// Sends the ranges in `reply`, and requests the entries in `wanted`. Uses as many
+/// messages as needed. The last message marks the end of the answer.
 pub(super) fn give_ranges(
     state: &mut State,
     now: Now,
@@ -66,8 +67,8 @@ pub(super) fn give_ranges(
     }
     let says = !section.ranges.is_empty() || !section.offers.is_empty();
     if says || to.asks {
-        // Mark the end of the answer in packets, too. Otherwise the receiver
-        // would treat the answer as the start of a comparison.
+        // Set `given` even if the answer is sent in packets and not on a stream. Without
+        // `given`, the receiver would treat the answer as the start of a new comparison.
         section.given = Some(Given { next: None });
         state.send(to.path, to.from, section);
     }
@@ -176,7 +177,7 @@ pub(super) fn is_opening(ranges: &[Range]) -> bool {
     (*lo, *hi) == (LOWEST, HIGHEST) && matches!(body, RangeBody::Fingerprint(_))
 }
 
-/// Packs as many entries as one answer on this path may have.
+/// Packs entries into packets or frames, up to the size limit for one answer on `path`.
 fn pack(
     room: usize,
     path: Path,

@@ -6,12 +6,12 @@
 //! a ttl also reserves memory for its future tombstone, because the node cannot refuse
 //! the expiry.
 //!
-//! The writes of peers were already acknowledged. If this node refused them, it would
-//! differ from all other nodes. So it accepts them even if both budgets are full, up to
-//! one overall limit. This limit is large enough to merge two sides of a partition that
-//! have both filled their tombstone budget. A tombstone that replaces a value frees
-//! memory, so it is always accepted. So a lack of memory never keeps a deleted value in
-//! the store.
+//! Writes from peers are treated differently, because they were already acknowledged. If
+//! this node refused them, its entries would differ from those of all other nodes. So it
+//! accepts them even if both budgets are full, up to one overall limit. This limit is
+//! large enough to merge two sides of a partition that have both filled their tombstone
+//! budget. A tombstone that replaces a value frees memory, and is always accepted. So a
+//! lack of memory never keeps a deleted value in the store.
 
 use std::time::Duration;
 
@@ -23,7 +23,8 @@ use crate::types::Event;
 /// Shortest time between two reports to the application that a budget is full.
 const TELL_EVERY: Duration = Duration::from_secs(60);
 
-/// Both budgets, and when the application last got a report that one is full.
+/// The limits of the two budgets. Also stores when each budget was last reported as full
+/// to the application.
 #[derive(Debug)]
 pub(super) struct Budget {
     values_max: u64,
@@ -50,9 +51,9 @@ impl Budget {
         self.tombstones_max
     }
 
-    /// Checks whether a write of this node fits. `used`: memory of all entries,
-    /// including writes of this node that are not durable yet. `before`: the
-    /// entry that the write replaces.
+    /// Checks whether a write of this node fits into the budgets. `used` is the memory of
+    /// all entries, including writes of this node that are not durable yet. `before` is
+    /// the cost of the replaced entry, and `after` is the cost of the new entry.
     ///
     /// # Errors
     /// The error says which budget is full.
@@ -95,7 +96,8 @@ impl Budget {
         (fits, told.flatten())
     }
 
-    /// Whether this node refuses almost all entries of peers.
+    /// Whether memory use is so high that this node refuses almost all entries from
+    /// peers.
     pub(super) fn is_overfull(&self, used: Cost) -> bool {
         self.values_overfull(used) || used.total() > self.bound()
     }

@@ -13,9 +13,10 @@ use crate::clock::{HybridClock, Mono, Now, Timestamp};
 use crate::entry::Version;
 use crate::id::NodeId;
 
-/// How long a restarted node waits for a peer to send its time.
+/// How long a restarted node suspends the expiry of entries while it waits for a peer to
+/// send its time.
 const DOUBT: Duration = Duration::from_secs(60);
-/// Number of members that are asked for the time at the first contact.
+/// Maximum number of members that this node asks for their time when it first meets them.
 const ASK_TIME_MAX: usize = 3;
 
 /// See the [module](self).
@@ -28,14 +29,14 @@ pub(crate) struct ClockGate {
     clocks: Clocks,
     /// Detects jumps of the clock that is used for the expiry of entries.
     steady: Steady,
-    /// Before this time, no loaded or received entry expires, because our own
-    /// clock may be wrong. The wait ends early if a peer sends its time.
+    /// Until this time, loaded and received entries do not expire, because our own clock
+    /// may be wrong. This suspension ends early if a peer sends its time.
     doubt_until: Option<Mono>,
-    /// This node's latest timestamp in the data directory. Writes of this run have later
-    /// timestamps.
+    /// The latest timestamp that this node created, among the entries loaded from the
+    /// data directory. Writes of this run have later timestamps.
     loaded: Timestamp,
     started: Mono,
-    /// Number of members that were asked for the time at the first contact.
+    /// Number of members that this node has asked for their time when it first met them.
     asked: usize,
 }
 
@@ -71,7 +72,7 @@ impl ClockGate {
         self.clocks.is_empty()
     }
 
-    /// The median of all clocks. `None`: no peer has sent its time yet.
+    /// Returns the median of all clocks, or `None` if no peer has sent its time yet.
     pub(crate) fn median_ms(&self, now: Now) -> Option<u64> {
         self.clocks.median_ms(now)
     }
@@ -94,8 +95,8 @@ impl ClockGate {
         self.ahead(now).filter(|ahead| *ahead > self.ahead_max)
     }
 
-    /// Whether a timestamp is too far ahead of our clock and of the median. No
-    /// node with a right clock makes such a timestamp.
+    /// Whether a timestamp is too far ahead of both our clock and the median of all
+    /// clocks. A node with a correct clock never creates such a timestamp.
     pub(crate) fn is_ahead(&self, now: Now, timestamp: Timestamp) -> bool {
         timestamp.ms() > self.bound_ms(now)
     }
@@ -117,8 +118,9 @@ impl ClockGate {
         self.clock.ms(now).min(bound_ms)
     }
 
-    /// The time that decides when entries expire. It excludes a jump of the
-    /// clock until [`Self::jumped`] has handled the jump.
+    /// Returns the time that decides when entries expire. If the clock has jumped
+    /// forward, the result does not include the jump until [`Self::jumped`] has handled
+    /// it.
     pub(super) fn life_ms(&self, now: Now) -> u64 {
         let (at_ms, most_ms) = (self.sober_ms(now), self.jump_ms());
         self.steady.bound(now.mono, at_ms, most_ms)
@@ -177,17 +179,17 @@ impl ClockGate {
         self.clock.has_reached(timestamp)
     }
 
-    /// A timestamp was received and accepted.
+    /// Advances the hybrid clock to a timestamp that was received and accepted.
     pub(crate) fn resume(&mut self, now: Now, timestamp: Timestamp) {
         self.clock.resume(now, timestamp);
     }
 
-    /// A live member has sent its wall clock in answer to our probe.
+    /// Records the wall clock that a live member has sent in answer to our probe.
     pub(crate) fn handle_clock(&mut self, now: Now, from: NodeId, wall_ms: u64) {
         self.clocks.heard(now, from, wall_ms);
     }
 
-    /// A member is gone, or runs as a new process.
+    /// Forgets the clock of a member. Called when the member is gone or has restarted.
     pub(crate) fn forget(&mut self, id: NodeId) {
         self.clocks.forget(id);
     }
@@ -207,14 +209,16 @@ impl ClockGate {
     }
 
     /// Resets the hybrid clock to the wall clock, if the hybrid clock is too far ahead
-    /// and the wall clock is right. Then returns the latest acceptable time. All data to
-    /// which this node gave a later timestamp needs a new timestamp.
+    /// and the wall clock is correct. After a reset, returns the latest acceptable time
+    /// in ms. If this node has given a later timestamp to any data, that data needs a new
+    /// timestamp.
     pub(crate) fn rewind(&mut self, now: Now) -> Option<u64> {
         let bound_ms = self.bound_ms(now);
         if self.clock.ms(now) <= bound_ms {
             return None;
         }
-        // Without peers, this node cannot know which clock was wrong.
+        // Without the time of a peer, this node cannot know whether its hybrid clock or
+        // its wall clock is wrong. Then it does not reset the hybrid clock.
         let median_ms = self.clocks.median_ms(now)?;
         if now.wall_ms.abs_diff(median_ms) > self.ahead_max_ms() {
             return None;
@@ -230,8 +234,8 @@ impl ClockGate {
         self.steady.jumped(now.mono, at_ms, most_ms)
     }
 
-    /// The data directory was read. `last`: the latest timestamp of this node
-    /// in it.
+    /// Records `last`, the latest timestamp of this node's own writes in the data
+    /// directory.
     pub(super) fn loaded(&mut self, last: Timestamp) {
         self.loaded = last;
     }
@@ -242,15 +246,15 @@ impl ClockGate {
         self.steady = Steady::reckoned(now, ms);
     }
 
-    /// Entries were loaded, and no node has sent its time yet. So no loaded
-    /// entry expires for a while.
+    /// Suspends the expiry of loaded entries for a while. Called after entries were
+    /// loaded, when no peer has sent its time yet and our own clock may be wrong.
     pub(super) fn doubt(&mut self, now: Mono) {
         self.doubt_until = Some(now + DOUBT);
         self.steady = Steady::default();
     }
 
-    /// An entry came from another node. Like loaded entries, such entries do not expire
-    /// for a while after the start.
+    /// Called when an entry arrives from another node. Suspends the expiry of such
+    /// entries until `DOUBT` has passed since the start, as for loaded entries.
     pub(super) fn doubt_foreign(&mut self) {
         self.doubt_until.get_or_insert(self.started + DOUBT);
     }

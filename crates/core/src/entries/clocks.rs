@@ -8,9 +8,10 @@
 //! no node knows which one is right. Then the node uses the earlier time, because that
 //! does less harm.
 //!
-//! A clock counts only if a live member has sent its time in answer to our own
-//! probe. Otherwise anybody with the key could send times under many ids. A
-//! clock counts for [`AGE_MAX`] after its last answer.
+//! A peer's clock is used only if the peer is a live member and has sent its time in
+//! answer to our own probe. Otherwise anybody with the cluster key could move the median
+//! by sending times under many ids. A clock is used for [`AGE_MAX`] after the peer's last
+//! answer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,7 +45,7 @@ struct Told {
 }
 
 impl Clocks {
-    /// A live member has sent its wall clock in answer to our probe.
+    /// Records the wall clock that a live member has sent in answer to our probe.
     pub(crate) fn heard(&mut self, now: Now, from: NodeId, wall_ms: u64) {
         if self.told.len() >= CLOCKS_MAX && !self.told.contains_key(&from) {
             let oldest = self.told.iter().min_by_key(|(_, told)| told.at);
@@ -58,14 +59,14 @@ impl Clocks {
         self.judge();
     }
 
-    /// A member is gone, or runs as a new process.
+    /// Forgets the clock of a member. Called when the member is gone or has restarted.
     pub(crate) fn forget(&mut self, id: NodeId) {
         if self.told.remove(&id).is_some() {
             self.judge();
         }
     }
 
-    /// Forgets clocks whose last answer is too old.
+    /// Forgets the clocks of peers that have not sent their time for `AGE_MAX`.
     pub(crate) fn tend(&mut self, now: Mono) {
         if self.ages_at.is_some_and(|at| at <= now) {
             self.told.retain(|_, told| now < told.at + AGE_MAX);
@@ -78,9 +79,9 @@ impl Clocks {
         self.told.is_empty()
     }
 
-    /// The median of all clocks, including our own. If their number is even,
-    /// the lower of the two middle values. `None`: no peer has sent its time
-    /// yet.
+    /// Returns the median of all clocks, including our own. For an even number of clocks,
+    /// this is the lower of the two middle values. Returns `None` if no peer has sent its
+    /// time yet.
     pub(crate) fn median_ms(&self, now: Now) -> Option<u64> {
         let own = signed(now.wall_ms).saturating_sub(mono_ms(now.mono));
         let below = self.sorted.partition_point(|offset| *offset < own);

@@ -4,14 +4,14 @@
 //! entries that were deleted meanwhile, and would bring them back. Such a node is *lost*.
 //! This node exchanges no entries with a lost node until an operator has chosen which
 //! side keeps its entries. If this node has never had contact with a node, that node is
-//! not lost, because it holds nothing that was deleted here. A node without entries has
-//! nothing to bring back. A newcomer copies the entries of the node through which it
-//! joins, so it copies that node's list of lost nodes, too.
+//! not lost, because it holds nothing that was deleted here. A node without entries
+//! cannot bring any entries back. When a new node joins, it copies the entries of an
+//! existing member. So it also copies that member's list of lost nodes.
 //!
 //! An operator can make a node drop its entries and join the other side. The nodes of its
 //! former side still hold these entries, and would send them all back. So the node treats
-//! those nodes as lost. They stay lost until they also drop their entries, or until they
-//! hold the same entries as this node.
+//! the nodes of its former side as lost. Each of them stays lost until it also drops its
+//! entries, or until it holds the same entries as this node.
 
 use std::collections::BTreeMap;
 
@@ -31,8 +31,8 @@ const RENOUNCED_MS: u64 = 0;
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Contacts {
-    /// The time of the last contact with each node. For this node itself: the
-    /// time of an operator's decision.
+    /// The time of the last contact with each node. The item with this node's own id is
+    /// special: it holds the time at which an operator last chose which entries to keep.
     at_ms: BTreeMap<NodeId, u64>,
     life_ms: u64,
     me: NodeId,
@@ -76,16 +76,17 @@ impl Contacts {
         true
     }
 
-    /// An operator has decided at `at_ms` which entries the peer `by` keeps. If
-    /// that was after our last contact, this node needs no decision of its own.
+    /// Handles the report of peer `by` that its operator chose at `at_ms` which entries
+    /// to keep. If that choice was made after our last contact with `by`, it also settles
+    /// the conflict for this node. Then `by` no longer counts as lost.
     pub(crate) fn decided(&mut self, now_ms: u64, by: NodeId, at_ms: u64) {
         if self.at_ms.get(&by).is_some_and(|last| *last < at_ms) {
             self.at_ms.insert(by, now_ms);
         }
     }
 
-    /// A peer reports its last contact with a third node. If this node has had
-    /// no contact with the third node itself, it stores the reported one.
+    /// Stores a peer's last contact with a third node as if it were our own contact. Does
+    /// nothing if we already have a contact time for the third node.
     pub(crate) fn inherit(&mut self, contact: Contact) {
         if contact.id != self.me && self.at_ms.len() < CONTACTS_MAX {
             self.at_ms.entry(contact.id).or_insert(contact.at_ms);
@@ -100,7 +101,8 @@ impl Contacts {
             at_ms: *at_ms,
         });
         let long_ago = |at_ms| now_ms.saturating_sub(at_ms) >= self.life_ms / 2;
-        // Send the time of our operator's decision only as long as a peer may need it.
+        // Send our own id only if our operator's decision is recent, because only then
+        // can a peer need it. Send other ids only if the contact was long ago.
         lost.filter(|contact| (contact.id == self.me) != long_ago(contact.at_ms))
             .take(LOST_MAX)
             .collect()
@@ -111,9 +113,9 @@ impl Contacts {
         self.at_ms.iter().map(|(id, at_ms)| (*id, *at_ms)).collect()
     }
 
-    /// An operator has decided which entries stay, so this node forgets all
-    /// contacts. After `Discard`, it treats all members of its former side as
-    /// lost. `live` has all members that are alive now.
+    /// Applies an operator's choice of which entries to keep, and forgets all contacts.
+    /// After `Discard`, this node treats all members of its former side as lost. `live`
+    /// contains all members that are alive now.
     pub(crate) fn settle(&mut self, now_ms: u64, choice: SharedChoice, live: &[NodeId]) {
         let known = self.at_ms.keys().chain(live).copied();
         let side: Vec<NodeId> = known.filter(|id| !self.is_lost(now_ms, *id)).collect();
@@ -168,7 +170,7 @@ mod tests {
         };
         ann.decided(2_010, id, at_ms);
         assert!(!ann.is_lost(2_010, NodeId(2)));
-        // If the nodes lose contact again, they need a new decision.
+        // If the two nodes later lose contact again, the old decision no longer applies.
         assert!(bo.lost(9_000).is_empty());
         ann.decided(9_000, id, at_ms);
         assert!(ann.is_lost(9_000, NodeId(2)));
@@ -183,7 +185,8 @@ mod tests {
         for lost in [friend, newcomer] {
             assert!(ann.is_lost(2_010, lost) && ann.has_renounced(lost));
         }
-        // The friend drops its entries, too.
+        // The operator of `friend` also discards its entries, so `friend` is no longer
+        // lost.
         ann.decided(2_020, friend, 2_015);
         assert!(!ann.is_lost(2_030, friend) && !ann.has_renounced(friend));
     }

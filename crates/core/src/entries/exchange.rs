@@ -1,5 +1,5 @@
-//! Exchange: the requests that this node sends to one peer to get its entries, one at a
-//! time.
+//! Exchange: the sequence of requests with which this node fetches entries from one peer.
+//! The requests are sent one at a time.
 //!
 //! The node that opened the stream sends the requests. The other node answers from the
 //! entries that it holds at that moment, and keeps no state. So an interrupted exchange
@@ -49,7 +49,7 @@ pub(crate) struct Exchange {
     spans: VecDeque<Span>,
     names: BTreeSet<Key>,
     large: BTreeSet<Key>,
-    /// The large entry that is arriving, with the bytes so far.
+    /// The name of the large entry that is being received, and the bytes received so far.
     part: Option<(Key, Vec<u8>)>,
     asked: Option<(Ask, Mono)>,
     /// Whether the last answer brought another part of the large entry.
@@ -161,15 +161,15 @@ impl Exchange {
 
     // --- answers ---
 
-    /// A part of the answer has arrived. Restarts the timeout.
+    /// Restarts the timeout of the request. Called when a part of the answer arrives.
     pub(crate) fn heard(&mut self, now: Mono) {
         if let Some((_, since)) = &mut self.asked {
             *since = now;
         }
     }
 
-    /// A part of a large entry has arrived. Returns the whole encoding when it
-    /// is complete.
+    /// Appends a received part to the large entry. Returns the whole encoded entry if
+    /// this was the last part.
     pub(crate) fn take_part(&mut self, part: &Part, total_max: usize) -> Option<Vec<u8>> {
         let (name, bytes) = self.part.as_mut()?;
         let total = part.total as usize;
@@ -189,9 +189,10 @@ impl Exchange {
         self.part.take().map(|(_, bytes)| bytes)
     }
 
-    /// The answer is complete. `next` is the name at which the next request continues. If
-    /// a requested span has now been received completely, returns this span. The caller
-    /// should compare it again.
+    /// Finishes the current request after its answer is complete. `next` is the name at
+    /// which the next request continues. If a requested span has now been received
+    /// completely, returns this span. The caller should then compare the span with the
+    /// peer again.
     pub(crate) fn given(&mut self, next: Option<Key>) -> Option<Span> {
         let (ask, _) = self.asked.take()?;
         match ask {
@@ -235,7 +236,7 @@ mod tests {
         assert_eq!(exchange.given(Some(name(4))), None);
         let rest = Span { lo: name(4), hi };
         assert_eq!(exchange.ask(Mono::ZERO), Some(Ask::Span(rest)));
-        // If a peer repeats the same `next`, it has no more to send.
+        // If the peer returns the same `next` twice, the span counts as complete.
         assert_eq!(exchange.given(Some(name(4))), Some(rest));
         assert!(exchange.is_idle());
     }

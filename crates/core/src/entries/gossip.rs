@@ -24,7 +24,7 @@ use crate::wire::{self, EntryNews, ITEMS_MAX, NAME_BYTES, RUMOR_BYTES, Rumor, se
 /// After this node has sent a rumor with writes, further writes wait this long, so that
 /// they are batched into one rumor.
 const BATCH: Duration = Duration::from_micros(500);
-/// To get n missing acknowledgements, this node asks n members plus this many.
+/// If n acknowledgements are missing, this node asks n + `ASK_SPARE` members.
 const ASK_SPARE: usize = 2;
 
 /// Writes of this node that have not been sent yet.
@@ -42,14 +42,14 @@ impl Gossip {
         self.fresh_at
     }
 
-    /// Spreads a write of this node.
+    /// Queues a write of this node for the next rumor.
     pub(super) fn tell(&mut self, now: Mono, entry: Entry, confirm: bool) {
         self.fresh.push((entry, confirm));
         let at = self.told_at.map_or(now, |told| now.max(told + BATCH));
         self.fresh_at.get_or_insert(at);
     }
 
-    /// Makes rumors of the waiting writes.
+    /// Packs the queued writes into rumors, if their batching delay is over.
     pub(super) fn tell_fresh(&mut self, now: Mono, state: &mut State) {
         if self.fresh_at.is_none_or(|at| at > now) {
             return;
@@ -60,15 +60,15 @@ impl Gossip {
         let mut news: Vec<EntryNews> = Vec::new();
         let mut used = usize::MAX;
         for (entry, confirm) in std::mem::take(&mut self.fresh) {
-            // Another write may have replaced this one meanwhile.
+            // Skip this write if another write has replaced it in the store meanwhile.
             let name = entry.name();
             if !state.store.has(&name) {
                 continue;
             }
             let len = wire::entry_len(&entry);
             let large = len > room;
-            // A large entry has a rumor of its own, so that no other entry
-            // waits for it.
+            // A large entry gets its own rumor. Receivers forward that rumor only after
+            // they have fetched the entry, and other entries should not wait for that.
             let fits = !large && used.saturating_add(len) <= room;
             let joins = news.last().is_some_and(|last| last.confirm == confirm) && fits;
             if !joins {
@@ -159,8 +159,8 @@ pub(super) fn tend_tickets(state: &mut State, at: Moment<'_>, rng: &mut ChaCha12
                 continue;
             }
         };
-        // Ask about the key's current version: a member that stores a newer
-        // one satisfies the ack.
+        // Ask about the current version of the key, which may be newer than the write. If
+        // a member has stored a newer version, that also counts as an ack for the write.
         let current = state.store.get(&missing.key);
         let Some(name) = current.as_ref().map(Entry::name) else {
             continue;

@@ -2,12 +2,12 @@
 //! less space than values.
 //!
 //! Tombstones exist longer than values. For example, if programs write and delete entries
-//! all day, the store holds the tombstones of a month. A tombstone contains its key and
-//! not a hash of the key, because the previous version of dui and all data directories
-//! need the key. There are many tombstones, but only few nodes that write them. So the id
-//! of each origin (the writing node) is stored once in a table, and a tombstone contains
-//! only an index into this table. Listings never show tombstones, so tombstones are
-//! sorted only by name, and not by key.
+//! all day, the store holds all tombstones of the last month. A tombstone contains its
+//! key and not a hash of the key, because the previous version of dui and all data
+//! directories need the key. There are many tombstones, but only few nodes that write
+//! them. So the id of each origin (the writing node) is stored once in a table, and a
+//! tombstone contains only an index into this table. Listings never show tombstones, so
+//! tombstones are sorted only by name (a hash of key and version), and not by key.
 //!
 //! ```text
 //! in the tree   name 24 │ kind, number of the origin, pointer, length 24
@@ -42,7 +42,7 @@ pub(crate) enum Held {
     Gone(Gone),
 }
 
-/// A tombstone or a stub.
+/// A tombstone, or a stub. A stub is the marker that an expired value leaves.
 #[derive(Clone, Debug)]
 pub(crate) struct Gone {
     kind: Kind,
@@ -59,7 +59,8 @@ const _: () = assert!(size_of::<Held>() == 24, "a tombstone is counted so");
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
     by_id: BTreeMap<NodeId, u32>,
-    /// For each index: the node id, and how many tombstones this node has written.
+    /// For each index: the node id, and the number of stored tombstones and stubs that
+    /// use the index.
     known: Vec<(NodeId, u32)>,
     free: Vec<u32>,
 }
@@ -244,8 +245,8 @@ impl Cost {
         }
     }
 
-    /// A deleted entry costs as much as an expired one, so one can replace the
-    /// other.
+    /// A tombstone has the same cost as the stub of an expired value, so each can replace
+    /// the other without needing more budget.
     fn of_tombstone(key_bytes: usize) -> Self {
         Self {
             values: 0,
@@ -253,7 +254,7 @@ impl Cost {
         }
     }
 
-    /// The sum of both.
+    /// The memory of values plus the memory of tombstones.
     pub(crate) fn total(self) -> u64 {
         self.values.saturating_add(self.tombstones)
     }

@@ -54,8 +54,8 @@ pub(crate) struct Entries {
     state: State,
     gossip: Gossip,
     sync: Sync,
-    /// This node is leaving the cluster. It accepts no writes, and exchanges no
-    /// entries.
+    /// Whether this node is leaving the cluster. If so, it accepts no writes, and
+    /// exchanges no entries.
     leaving: bool,
 }
 
@@ -104,7 +104,7 @@ impl Entries {
         entry.map_or(at_ms, |entry| self.state.store.time_of(at_ms, entry))
     }
 
-    /// A summary.
+    /// Returns a summary of the shared entries: counts, memory use and fingerprint.
     pub(crate) fn info(&self, now: Now) -> SharedInfo {
         let (store, budget) = (&self.state.store, &self.state.budget);
         SharedInfo {
@@ -126,8 +126,8 @@ impl Entries {
         self.state.store.fingerprint()
     }
 
-    /// For each node: when this node last exchanged entries with it. To be
-    /// persisted.
+    /// Returns, for each other node, when this node last exchanged entries with it. The
+    /// caller persists this list.
     pub(crate) fn contacts(&self) -> Vec<(NodeId, u64)> {
         self.state.parting.contacts()
     }
@@ -183,8 +183,8 @@ impl Entries {
             .map(|version| version.timestamp)
             .max();
         if let Some(last) = last_own {
-            // This node uses no timestamp twice, even if the wall clock went
-            // back.
+            // Advance the hybrid clock past our last stored write. Then this node never
+            // uses a timestamp twice, even if the wall clock went back.
             gate.resume(now, last);
         }
         gate.loaded(last_own.unwrap_or_default());
@@ -212,11 +212,13 @@ impl Entries {
         writes::accept(&mut self.state, now, write, wanted)
     }
 
-    /// An operator decides which entries stay after two sides had no contact
-    /// for a long time. Returns how many entries this node kept or dropped.
+    /// Applies an operator's choice of which entries to keep, after two sides of the
+    /// cluster had no contact for a long time. Returns how many entries this node kept or
+    /// dropped.
     ///
     /// # Errors
-    /// [`NotParted`]: no decision is needed.
+    /// Returns [`NotParted`] if this node is not parted from any member, so no choice is
+    /// needed.
     pub(crate) fn recover(
         &mut self,
         at: Moment<'_>,
@@ -237,7 +239,8 @@ impl Entries {
         Ok(held)
     }
 
-    /// This node is leaving the cluster.
+    /// Stops accepting writes and exchanging entries, because this node is leaving the
+    /// cluster.
     pub(crate) fn leave(&mut self) {
         self.leaving = true;
     }
@@ -255,12 +258,12 @@ impl Entries {
 
     // --- inputs ---
 
-    /// The shell has made this batch durable, and all earlier batches.
+    /// Handles the shell's report that this batch and all earlier batches are durable.
     pub(crate) fn handle_stored(&mut self, at: Moment<'_>, batch: u64) {
         writes::handle_stored(&mut self.state, &mut self.gossip, at, batch);
     }
 
-    /// The shell has failed to store a batch.
+    /// Handles the shell's report that it could not store a batch.
     pub(crate) fn handle_store_failed(&mut self, now: Now, batch: u64, reason: &str, full: bool) {
         writes::handle_failed(&mut self.state, now.mono, batch, reason, full);
     }
@@ -284,8 +287,8 @@ impl Entries {
         is_news
     }
 
-    /// A peer acknowledges writes of this node, or asks whether this node has
-    /// stored its writes.
+    /// Handles a peer's acks for writes of this node. Also handles the peer's requests
+    /// for acks of its own writes.
     pub(crate) fn handle_acks(&mut self, at: Moment<'_>, from: NodeId, said: &section::Entries) {
         gossip::handle_stored(&mut self.state, from, &said.stored);
         if self.leaving || !self.state.shares_with(at, from) {
@@ -298,7 +301,8 @@ impl Entries {
         }
     }
 
-    /// A peer compares its entries with ours, asks for entries, or sends some.
+    /// Handles a message in which a peer compares its entries with ours, requests
+    /// entries, or sends entries.
     pub(crate) fn handle_section(
         &mut self,
         at: Moment<'_>,
@@ -329,12 +333,13 @@ impl Entries {
         self.state.shares_with(at, id)
     }
 
-    /// The answer to [`Act::Open`]; `None`: no stream could be opened.
+    /// Handles the result of [`Act::Open`]. `stream` is `None` if no stream could be
+    /// opened.
     pub(crate) fn handle_opened(&mut self, peer: NodeId, stream: Option<crate::StreamId>) {
         self.sync.handle_opened(peer, stream);
     }
 
-    /// A stream has ended.
+    /// Drops the exchange that used this stream. Called when the stream has ended.
     pub(crate) fn handle_stream_end(&mut self, stream: crate::StreamId) {
         self.sync.handle_end(stream);
     }

@@ -15,8 +15,8 @@ use crate::wire::Contact;
 #[derive(Debug)]
 pub(super) struct Parting {
     contacts: Contacts,
-    /// The nodes with which this node exchanges no entries. They were reported
-    /// to the application.
+    /// The nodes with which this node exchanges no entries. Each of these nodes has
+    /// already been reported to the application.
     parted: BTreeSet<NodeId>,
     /// The parted nodes whose latest digest was equal to ours.
     seemed_equal: BTreeSet<NodeId>,
@@ -73,7 +73,7 @@ impl Parting {
         self.contacts.touch(at_ms, id)
     }
 
-    /// The digest of another node differs from ours.
+    /// Records that the digest of node `id` differs from ours.
     pub(super) fn differs(&mut self, id: NodeId) {
         self.seemed_equal.remove(&id);
     }
@@ -84,13 +84,13 @@ impl Parting {
         !self.seemed_equal.insert(id)
     }
 
-    /// Another node has the same entries as this one.
+    /// Marks node `id` as no longer parted, because it has the same entries as this node.
     pub(super) fn agrees(&mut self, id: NodeId) {
         self.seemed_equal.remove(&id);
         self.parted.remove(&id);
     }
 
-    /// A peer has reported a decision of its operator; see
+    /// Handles a peer's report that its operator has chosen which entries to keep; see
     /// [`Contacts::decided`].
     pub(super) fn decided(&mut self, at_ms: u64, by: NodeId, decided_ms: u64) {
         self.contacts.decided(at_ms, by, decided_ms);
@@ -101,8 +101,8 @@ impl Parting {
         self.contacts.inherit(contact);
     }
 
-    /// An operator has decided which entries stay. `live`: all members that are
-    /// alive now.
+    /// Applies an operator's choice of which entries to keep, and clears the set of
+    /// parted nodes. `live` contains all members that are alive now.
     pub(super) fn settle(&mut self, at_ms: u64, choice: SharedChoice, live: &[NodeId]) {
         self.contacts.settle(at_ms, choice, live);
         self.parted.clear();

@@ -30,7 +30,8 @@ pub(crate) struct Batch {
     own: Vec<Taken>,
     foreign: Vec<Entry>,
     gone: Vec<Entry>,
-    /// Nodes that want to know when a write is durable here.
+    /// Acks to send when this batch is durable. Each has the node that waits for the ack,
+    /// and the name of the write.
     confirm: Vec<(NodeId, Key)>,
 }
 
@@ -38,7 +39,8 @@ pub(crate) struct Batch {
 #[derive(Debug, Default)]
 pub(crate) struct Durable {
     pub(crate) own: Vec<Taken>,
-    /// Nodes that want to know that these writes are durable.
+    /// Acks that can be sent now. Each has the node that waits for the ack, and the name
+    /// of the write.
     pub(crate) confirm: Vec<(NodeId, Key)>,
 }
 
@@ -81,7 +83,7 @@ impl Pending {
         self.bytes
     }
 
-    /// When to repeat a failed store.
+    /// When to retry the disk writes that have failed.
     pub(crate) fn deadline(&self) -> Option<Mono> {
         self.retry_at
     }
@@ -105,8 +107,8 @@ impl Pending {
         self.next.foreign.push(entry);
     }
 
-    /// Node `to` wants an ack when a write is durable on this node. The ack is sent after
-    /// the next batch, because all earlier batches are durable by then.
+    /// Queues an ack to node `to` for the write `name`. The ack is sent when the next
+    /// batch is durable, because all earlier batches are durable by then.
     pub(crate) fn confirm(&mut self, to: NodeId, name: Key) {
         self.next.confirm.push((to, name));
     }
@@ -118,9 +120,9 @@ impl Pending {
     }
 
     /// Returns the next batch, if there is one: its sequence number, the entries to
-    /// store, and the entries to remove. `held` returns whether the store still holds an
-    /// entry. A failed entry is retried only if it is still held, so that it cannot
-    /// overwrite a newer entry.
+    /// store, and the entries to remove. `held` returns whether the in-memory store still
+    /// holds an entry. If an entry could not be written to disk, it is retried only if it
+    /// is still held. Otherwise the retry could overwrite a newer entry.
     pub(crate) fn next_batch(
         &mut self,
         now: Mono,
@@ -150,7 +152,8 @@ impl Pending {
         Some((self.batches, entries, gone))
     }
 
-    /// Called when this batch and all earlier batches are durable.
+    /// Marks this batch and all earlier batches as durable. Returns this node's own
+    /// writes from these batches, and the acks that can be sent now.
     pub(crate) fn stored(&mut self, batch: u64) -> Durable {
         let mut durable = Durable::default();
         for done in self.up_to(batch) {
@@ -167,8 +170,8 @@ impl Pending {
         durable
     }
 
-    /// Called when this batch and all earlier pending batches have failed. Returns this
-    /// node's own writes from these batches.
+    /// Marks this batch and all earlier pending batches as failed. Returns this node's
+    /// own writes from these batches. The other entries are retried later.
     pub(crate) fn failed(&mut self, now: Mono, batch: u64) -> Vec<Taken> {
         let mut lost = Vec::new();
         for done in self.up_to(batch) {

@@ -42,15 +42,16 @@ pub(crate) enum Act {
     Open(NodeId, Box<section::Entries>),
     /// Send the next request on an open stream.
     Ask(StreamId, NodeId, Box<section::Entries>),
-    /// This stream is in use.
+    /// Mark this stream as still in use.
     Use(StreamId),
-    /// This stream is no longer needed.
+    /// Close this stream, because it is no longer needed.
     Close(StreamId),
     /// Start a rumor.
     Spread(EntryNews),
     /// Pass on a rumor, but not to the member that sent it.
     PassOn(Rumor, NodeId),
-    /// A node has made a timestamp that is too far ahead.
+    /// Report that a timestamp from this node id was refused, because it is too far
+    /// ahead.
     RefuseAhead(NodeId, Timestamp),
     /// Persist the [record](crate::Record) soon.
     Persist,
@@ -103,10 +104,11 @@ pub(super) struct State {
     pub(super) gate: ClockGate,
     pub(super) parting: Parting,
     pub(super) acts: VecDeque<Act>,
-    /// Rumors whose large entry has not arrived yet, and the member that sent
-    /// each.
+    /// Rumors that wait for their large entry to arrive. Each rumor is stored with the
+    /// member that sent it.
     large: BTreeMap<Key, (Rumor, NodeId)>,
-    /// Names of refused entries whose timestamps (ms) are too far ahead.
+    /// Entries that were refused because their timestamps are too far ahead. Maps the
+    /// name of each entry to its timestamp in ms.
     ahead: BTreeMap<Key, u64>,
 }
 
@@ -172,8 +174,8 @@ impl State {
         !self.store.has(name) && !self.ahead.contains_key(name)
     }
 
-    /// A rumor has only the name of an entry. The node asks for the entry, and
-    /// passes the rumor on when the entry has arrived.
+    /// Stores a rumor that contains only the name of a large entry. The caller requests
+    /// the entry. The rumor is forwarded when the entry has arrived.
     pub(super) fn await_large(&mut self, name: Key, rumor: &Rumor, told_by: NodeId) {
         if self.large.len() >= LARGE_MAX {
             self.large.pop_first();
@@ -221,8 +223,8 @@ impl State {
         news
     }
 
-    /// Merges an entry, and reports the change to the application. `found`: the
-    /// result of the search for its key.
+    /// Merges an entry into the store, and reports the change to the application. `found`
+    /// is the result of `Store::search` for the entry's key.
     pub(super) fn take_in(&mut self, now: Now, found: Found, entry: Entry) -> Merged {
         let at_ms = self.gate.running_out_ms(now);
         let merged = self.store.merge(at_ms, found, entry);
@@ -246,8 +248,9 @@ impl State {
 
     // --- which nodes share entries ---
 
-    /// Whether this node may exchange entries with node `id`. It must not if their last
-    /// contact was too long ago, because deleted entries could come back.
+    /// Whether this node may exchange entries with node `id`. The result is `false` if
+    /// the last contact with that node was too long ago, because deleted entries could
+    /// come back.
     pub(super) fn shares_with(&mut self, at: Moment<'_>, id: NodeId) -> bool {
         if !self.is_parted_from(self.gate.sober_ms(at.now), id) {
             self.parting.meet(id);
@@ -299,13 +302,14 @@ impl State {
 
     // --- room ---
 
-    /// Whether this node refuses almost all entries of peers.
+    /// Whether memory use is so high that this node refuses almost all entries from
+    /// peers.
     pub(super) fn is_overfull(&self) -> bool {
         self.budget.is_overfull(self.store.cost())
     }
 
-    /// Whether there is memory for a peer's entry in place of `before`. If not, the
-    /// application gets a report.
+    /// Whether there is enough memory to replace `before` with a peer's `entry`. A full
+    /// budget is reported to the application.
     fn has_room_for(&mut self, now: Mono, before: Option<&Entry>, entry: &Entry) -> bool {
         let before = before.map(Cost::of).unwrap_or_default();
         let (used, after) = (self.store.cost(), Cost::of(entry));

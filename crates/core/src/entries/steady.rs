@@ -36,7 +36,7 @@ pub(crate) struct Steady {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Jump {
     pub(crate) by_ms: i64,
-    /// The latest timestamp before the jump, ms.
+    /// An upper bound, in ms, for the timestamps that were created before the jump.
     pub(crate) stamped_ms: u64,
 }
 
@@ -54,17 +54,17 @@ impl Steady {
         self.reckoned.get_or_insert((at, ms));
     }
 
-    /// A reading of the monotonic clock, and the wall time at that moment. The pair comes
-    /// from the first accepted clock reading. If the clock later jumps back behind the
-    /// time that this pair predicts, the first reading was wrong. Then the new reading
-    /// replaces the pair.
+    /// Returns a reading of the monotonic clock, and the wall time at that moment.
+    /// Normally this is the first accepted reading. If the wall clock later jumps back to
+    /// an earlier time than this pair predicts, the first reading counts as wrong. Then
+    /// the new reading replaces it.
     pub(crate) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.reckoned
     }
 
-    /// The clock shows `ms` now. Returns a jump if this differs by more than
-    /// `most_ms` from the expected time. Small steps add up until their sum is
-    /// a jump.
+    /// Checks the current clock reading `ms`. Returns a jump if `ms` differs from the
+    /// expected time by more than `most_ms`. Several small steps count as a jump when
+    /// their sum exceeds `most_ms`.
     pub(crate) fn jumped(&mut self, now: Mono, ms: u64, most_ms: u64) -> Option<Jump> {
         let Some(expected) = self.expected(now) else {
             self.begin(now, ms);

@@ -27,10 +27,10 @@ const ENCODING_MAX: usize = VALUE_BYTES_MAX + KEY_BYTES_MAX + 1_024;
 /// If more bytes than this are not durable yet, the node asks for no more
 /// entries.
 const UNSTORED_MAX: u64 = 16 << 20;
-/// Wait before this node starts another reconciliation with the same peer.
+/// Minimum time between the starts of two reconciliations with the same peer.
 const OPEN_AGAIN: Duration = Duration::from_millis(800);
 const OPENED_MAX: usize = 256;
-/// How often a node without free memory still asks for entries.
+/// A node without free memory still requests entries, but only once per this interval.
 const ASK_OVERFULL: Duration = Duration::from_secs(5);
 
 /// The exchanges that this node has open.
@@ -39,7 +39,8 @@ pub(super) struct Sync {
     open: BTreeMap<StreamId, Exchange>,
     /// Exchanges whose stream is not open yet.
     opening: Vec<Exchange>,
-    /// When a comparison with each peer began. `true`: this node began it.
+    /// When the latest comparison with each peer began. The flag is `true` if this node
+    /// began it.
     begun: BTreeMap<NodeId, (Mono, bool)>,
     /// When this node last sent a request although it had no free memory.
     asked_overfull: Option<Mono>,
@@ -52,7 +53,8 @@ impl Sync {
 
     // --- comparing ---
 
-    /// Sends a fingerprint of all our entries.
+    /// Starts a comparison with the peer `with` by sending it a fingerprint of all our
+    /// entries.
     pub(super) fn begin_with(&mut self, state: &mut State, at: Moment<'_>, with: NodeId) {
         let busy = self.searches_elsewhere(with)
             || self.begun(at.now.mono, with).is_some()
@@ -69,8 +71,8 @@ impl Sync {
         state.send_to(with, section);
     }
 
-    /// Handles a section about entries from a live member, except its
-    /// acknowledgements.
+    /// Handles the entries section of a message from a live member. The acks in the
+    /// section are handled elsewhere.
     pub(super) fn handle_section(
         &mut self,
         state: &mut State,
@@ -130,8 +132,8 @@ impl Sync {
             && let Some(exchange) = self.open.get_mut(&stream)
             && let Some(span) = exchange.given(given.next)
         {
-            // This node has now received the whole span, so only a few
-            // differences can remain.
+            // This node has now received the whole span. Compare the span again to find
+            // the few differences that may remain.
             exchange.compare([answer::describe(state, span)]);
         }
     }
@@ -151,9 +153,10 @@ impl Sync {
         let lacking: Vec<Key> = large.into_iter().filter(|name| state.lacks(name)).collect();
         if !lacking.is_empty() {
             self.ask_for(state, at, from, |exchange| {
-                // On an exchange stream, the peer sends only the name if the entry is too
-                // large for a frame. On other paths, it does so if the entry is too large
-                // for a packet.
+                // The peer has sent only the names of these entries. On an exchange
+                // stream, this means that they are too large for a frame, so request them
+                // in parts. On other paths, it means only that they are too large for a
+                // packet.
                 if on_exchange {
                     exchange.want_large(lacking);
                 } else {
@@ -168,8 +171,8 @@ impl Sync {
         }
     }
 
-    /// A peer has sent ranges. Finds what to send, what to ask for, and which
-    /// ranges to compare further.
+    /// Compares the ranges from a peer with our entries. Decides which entries to send,
+    /// which entries to request, and which ranges to compare further.
     fn compare(
         &mut self,
         state: &mut State,
@@ -191,8 +194,8 @@ impl Sync {
             self.begin(now.mono, from, false);
         }
         let elsewhere = self.searches_elsewhere(from);
-        // If this node has almost nothing in a range and the peer has much, ask
-        // for the whole range. A search for differences would only take longer.
+        // If this node has very few entries in a range and the peer has many, request the
+        // whole range. A search for the differences would take longer.
         let (much, ranges): (Vec<&Range>, Vec<&Range>) =
             ranges.iter().partition(|range| lacks_most_of(state, range));
         let ranges: Vec<Range> = ranges.into_iter().cloned().collect();
@@ -283,7 +286,8 @@ impl Sync {
         self.opening.push(exchange);
     }
 
-    /// The shell has opened the stream to this peer. `None`: it could not.
+    /// Attaches the waiting exchange with `peer` to its newly opened stream. If `stream`
+    /// is `None`, the stream could not be opened, and the exchange is dropped.
     pub(super) fn handle_opened(&mut self, peer: NodeId, stream: Option<StreamId>) {
         let opening = self.opening.iter().position(|one| one.peer() == peer);
         let exchange = opening.map(|place| self.opening.remove(place));
@@ -292,13 +296,13 @@ impl Sync {
         }
     }
 
-    /// A stream has ended.
+    /// Drops the exchange that used this stream. Called when the stream has ended.
     pub(super) fn handle_end(&mut self, stream: StreamId) {
         self.open.remove(&stream);
     }
 
-    /// Closes exchanges that have timed out, and sends the next request of each other
-    /// exchange.
+    /// Closes the exchanges that have timed out. Sends the next request for each
+    /// remaining exchange.
     pub(super) fn on_time(&mut self, state: &mut State, now: Mono) {
         let late = |exchange: &Exchange| exchange.deadline().is_some_and(|at| at <= now);
         let open = self.open.iter();
@@ -312,8 +316,8 @@ impl Sync {
         if state.pending.bytes() > UNSTORED_MAX {
             return;
         }
-        // Without free memory this node refuses most entries, but some of them
-        // may free memory.
+        // Without free memory, this node refuses most entries. It still sends a request
+        // now and then, because some entries (such as tombstones) may free memory.
         if state.is_overfull() && !self.asks_overfull(now) {
             return;
         }

@@ -1,4 +1,5 @@
-//! Tickets: writes of this node whose callers wait for an answer.
+//! Tickets: tracks the writes of this node whose callers are waiting for a result. Each
+//! such write has one ticket.
 //!
 //! A ticket is open until enough members have stored the write durably, or until it times
 //! out. Meanwhile the node requests acks from members that have not acknowledged the
@@ -34,7 +35,8 @@ pub(super) struct Tickets {
 struct Open {
     due: Mono,
     give_up_at: Mono,
-    /// `None`: the write is not durable on this node yet.
+    /// The state of the wait for acks. It is `None` until the write is durable on this
+    /// node.
     waiting: Option<Waiting>,
 }
 
@@ -47,7 +49,8 @@ struct Waiting {
     names: Vec<Key>,
     written: Written,
     wanted: usize,
-    /// Nodes that have to store the write. Empty: any nodes.
+    /// The nodes that must store the write. If the set is empty, an ack from any node
+    /// counts.
     from: BTreeSet<NodeId>,
     by: BTreeSet<NodeId>,
     since: Mono,
@@ -70,7 +73,7 @@ pub(super) struct Missing {
     pub(super) key: Box<str>,
     /// Number of members that still have to store the write.
     pub(super) more: usize,
-    /// The members to ask. Empty: any members except `by`.
+    /// The members to ask. If the list is empty, ask any members that are not in `by`.
     pub(super) from: Vec<NodeId>,
     pub(super) by: BTreeSet<NodeId>,
 }
@@ -104,8 +107,9 @@ impl Tickets {
         ticket
     }
 
-    /// A write has been answered, or has failed. Returns the number of members
-    /// that are known to have stored it. `None`: the ticket was already closed.
+    /// Closes the ticket of a write that has completed, failed or timed out. Returns the
+    /// number of members that are known to have stored the write. Returns `None` if the
+    /// ticket was already closed.
     pub(super) fn close(&mut self, ticket: Ticket) -> Option<usize> {
         let open = self.open.remove(&ticket)?;
         self.due.remove(&(open.due, ticket));
@@ -124,9 +128,9 @@ impl Tickets {
         Some(1 + waiting.by.len())
     }
 
-    /// A write is durable on this node. Its caller gets an answer when `wanted`
-    /// nodes have stored it, including this one. If `from` is not empty, only
-    /// nodes in `from` count.
+    /// Starts to wait for acks for a write that is now durable on this node. The write is
+    /// complete when `wanted` nodes have stored it, including this node. If `from` is not
+    /// empty, only acks from the nodes in `from` count.
     pub(super) fn wait(
         &mut self,
         now: Mono,
@@ -153,8 +157,8 @@ impl Tickets {
         self.asked(ticket, entry.name());
     }
 
-    /// Registers an entry name for this ticket. Members are asked about this name, so
-    /// their acks will contain it.
+    /// Records that members are asked about the entry `name` for this ticket. Their acks
+    /// will contain `name`, and `confirmed` uses it to find the ticket.
     pub(super) fn asked(&mut self, ticket: Ticket, name: Key) {
         let open = self.open.get_mut(&ticket);
         if let Some(waiting) = open.and_then(|open| open.waiting.as_mut())
@@ -165,8 +169,8 @@ impl Tickets {
         }
     }
 
-    /// A member has stored this entry durably. Returns the writes of this node
-    /// that are complete now.
+    /// Records that member `by` has durably stored the entry `name`. Returns the writes
+    /// of this node that now have enough acks.
     pub(super) fn confirmed(&mut self, name: &Key, by: NodeId) -> Vec<(Ticket, Written)> {
         let tickets = self.by_name.get(name).cloned().unwrap_or_default();
         let mut done = Vec::new();

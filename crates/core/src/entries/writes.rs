@@ -113,7 +113,8 @@ fn check(
     fits
 }
 
-/// A batch is durable, so readers can see its writes now.
+/// Handles a batch that has become durable. Makes this node's writes in the batch visible
+/// to readers, and sends the acks that waited for the batch.
 pub(super) fn handle_stored(state: &mut State, gossip: &mut Gossip, at: Moment<'_>, batch: u64) {
     let Durable { own, confirm } = state.pending.stored(batch);
     let mut own = own.into_iter();
@@ -127,7 +128,8 @@ pub(super) fn handle_stored(state: &mut State, gossip: &mut Gossip, at: Moment<'
     gossip::confirm(state, confirm);
 }
 
-/// A batch could not be stored, so its writes have no effect.
+/// Handles a batch that could not be stored. This node's writes in the batch have no
+/// effect, and their callers get an error.
 pub(super) fn handle_failed(state: &mut State, now: Mono, batch: u64, reason: &str, full: bool) {
     for Taken { ticket, .. } in state.pending.failed(now, batch) {
         if state.tickets.close(ticket).is_none() {
@@ -163,7 +165,8 @@ fn publish(state: &mut State, gossip: &mut Gossip, at: Moment<'_>, taken: Taken)
             (1 + others.len(), others)
         }
     };
-    // A node that joins later compares all entries, so it needs no rumor.
+    // If this node is alone, it can skip the rumor. A node that joins later gets the
+    // write when it compares all entries.
     let is_heard = wanted > 1 || at.members.live().len() > 1;
     if merged != Merged::Old && is_heard {
         gossip.tell(now.mono, taken.entry.clone(), wanted > 1);

@@ -55,8 +55,8 @@ pub struct Version {
     pub origin: NodeId,
 }
 
-/// The strings sort in the same order as the versions, because they begin with the
-/// timestamp as sixteen hexadecimal digits.
+/// The formatted strings sort in the same order as the versions, because each string
+/// begins with the timestamp as sixteen hexadecimal digits.
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let digits = hex(self.timestamp.0.to_be_bytes());
@@ -65,7 +65,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// The result of a write.
+/// The kind of an entry: a value, a tombstone, or the stub of an expired value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// The key has a value.
@@ -73,7 +73,8 @@ pub enum Kind {
     /// The key was deleted. This tombstone is kept until no older write can
     /// come back.
     Tombstone = 1,
-    /// The value has expired. This stub counts as the same write, but the value is gone.
+    /// The value has expired. The entry is now a *stub*: it has the key and the version
+    /// of the original write, but no value.
     Expired = 2,
 }
 
@@ -167,8 +168,8 @@ impl Entry {
         Self::lay_out(Kind::Tombstone, key, version, 0, None, &[])
     }
 
-    /// Makes the stub of this entry. It counts as the same write, but has no
-    /// value.
+    /// Returns the stub that replaces this entry when it expires. The stub has the same
+    /// key and version, but no value.
     pub fn expired(&self) -> Self {
         Self::expired_of(self.key(), self.version(), self.ttl_ms())
     }
@@ -267,7 +268,7 @@ impl Entry {
         }
     }
 
-    /// The result of the write: a value, a tombstone or a stub.
+    /// The kind of the entry: a value, a tombstone or a stub.
     pub fn kind(&self) -> Kind {
         match self.0[1] {
             0 => Kind::Value,
@@ -287,7 +288,8 @@ impl Entry {
         (self.0[36] > 0).then(|| &self.0[start..start + self.type_len()])
     }
 
-    /// How long the value exists. `None`: until it is deleted or replaced.
+    /// The time to live of the value. Returns `None` if the value exists until it is
+    /// deleted or replaced.
     pub fn ttl(&self) -> Option<Duration> {
         let ttl_ms = self.ttl_ms();
         (ttl_ms > 0).then(|| Duration::from_millis(ttl_ms))
@@ -304,15 +306,16 @@ impl Entry {
         self.kind() == Kind::Value && self.expires_ms().is_none_or(|expires| at_ms < expires)
     }
 
-    /// The name of this write for [reconciliation](crate::reconcile). 16 bytes
-    /// depend on the key, and 8 on the version. So the names of two writes of
-    /// one key are next to each other. Names are part of the wire format.
+    /// Returns the *name* of this write: a hash that identifies it in
+    /// [reconciliation](crate::reconcile). The first 16 bytes depend on the key, and the
+    /// last 8 bytes depend on the version. So all writes of one key are adjacent in the
+    /// order of names. Names are part of the wire format.
     pub fn name(&self) -> reconcile::Key {
         self.name_within(names_of(self.key_bytes()).0)
     }
 
-    /// The same as [`Self::name`], but faster: `name` is any name of the same
-    /// key, see [`names_of`].
+    /// The same as [`Self::name`], but faster, because it copies the hash of the key from
+    /// `name`. `name` can be any name for the same key, see [`names_of`].
     pub(crate) fn name_within(&self, mut name: reconcile::Key) -> reconcile::Key {
         let version = self.0[2..].first_chunk::<24>();
         let version = version.expect("an entry has 37 bytes at least");

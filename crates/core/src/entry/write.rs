@@ -8,9 +8,9 @@ use crate::id::NodeId;
 /// The configuration of shared entries.
 #[derive(Clone, Debug)]
 pub struct SharedConfig {
-    /// Maximum memory for values, in bytes, including overhead. Default 256
-    /// MiB. A put that does not fit is refused with [`WriteError::Full`]. For
-    /// values that peers have accepted, the limit is a quarter higher.
+    /// Maximum memory for values, in bytes, including overhead. Default 256 MiB. A put
+    /// that does not fit is refused with [`WriteError::Full`]. For values that come from
+    /// peers, the limit is 25% higher.
     pub bytes_max: u64,
     /// Maximum memory for tombstones, including the future tombstones of values with a
     /// ttl. Default 128 MiB, which is enough for 1.2 million keys of 32 bytes. If the
@@ -22,13 +22,13 @@ pub struct SharedConfig {
     /// How long a tombstone is kept. If two nodes have no contact for this
     /// time, an operator has to decide which entries stay. Default 30 days.
     pub tombstone_life: Duration,
-    /// How far a clock may be ahead. This limits how far this node's clock is
-    /// ahead of its peers' median, and how far a received timestamp is ahead of
-    /// this node's clock. Default 60 s. The value must be some seconds larger
-    /// than the differences between the clocks in the cluster.
+    /// How far a clock may be ahead. The limit applies in two checks. This node's clock
+    /// is compared with the median of its peers' clocks, and each received timestamp is
+    /// compared with this node's clock. Default 60 s. The value must be some seconds
+    /// larger than the differences between the clocks in the cluster.
     pub ahead_max: Duration,
-    /// For each node: when an earlier run last exchanged entries with it, in ms
-    /// of the hybrid clock.
+    /// For each other node, the time at which an earlier run of this node last exchanged
+    /// entries with that node. The times are in ms of the hybrid clock.
     pub contacts: Vec<(NodeId, u64)>,
     /// The current time in ms, computed from the [reckoning](crate::Record::reckoning)
     /// that an earlier run has persisted. Set it only if a clock that cannot be set has
@@ -60,8 +60,8 @@ pub enum Write<'a> {
         value: &'a [u8],
         /// The content type: up to 254 bytes. Readers get the same bytes.
         content_type: Option<&'a [u8]>,
-        /// How long the value exists, at least 1 ms. `None`: until it is
-        /// deleted or replaced.
+        /// The time to live of the value, at least 1 ms. With `None`, the value exists
+        /// until it is deleted or replaced.
         ttl: Option<Duration>,
     },
     /// Deletes the value of a key.
@@ -109,13 +109,13 @@ pub enum Acks {
 pub struct Wanted {
     /// How many members have to store the write.
     pub acks: Acks,
-    /// After this time, the answer is
+    /// The timeout. If the acks have not arrived within this time, the caller gets
     /// [`Output::Unacknowledged`](crate::Output::Unacknowledged).
     pub within: Duration,
 }
 
 impl From<Acks> for Wanted {
-    /// Waits for 5 minutes.
+    /// Uses a timeout of 5 minutes.
     fn from(acks: Acks) -> Self {
         let within = Duration::from_secs(300);
         Self { acks, within }
@@ -156,7 +156,7 @@ pub struct Written {
 pub struct Lost {
     /// A human-readable reason from the shell.
     pub reason: String,
-    /// `true`: the disk is full. `false`: the disk failed, or is gone.
+    /// `true` if the disk is full. `false` if the disk has failed or is gone.
     pub full: bool,
 }
 
@@ -180,7 +180,7 @@ pub enum WriteError {
         /// Length in bytes.
         got: usize,
     },
-    /// There is no memory left for values. Tombstones do not count.
+    /// The memory budget for values is full. Tombstones do not count toward this budget.
     #[error(
         "shared entries take {bytes} of {max} bytes: delete some, or give all nodes more memory for them"
     )]
@@ -260,10 +260,10 @@ pub struct SharedInfo {
     pub tombstone_bytes: u64,
     /// The limit of `tombstone_bytes`.
     pub tombstone_bytes_max: u64,
-    /// A hash of all entries. It is equal on nodes that hold the same ones.
+    /// A hash of all entries. Two nodes with the same entries have the same hash.
     pub fingerprint: u64,
-    /// How far this node's clock is ahead of its peers' median. `None`: it is
-    /// not ahead, or no peer has sent its time.
+    /// How far this node's clock is ahead of the median of its peers' clocks. It is
+    /// `None` if the clock is not ahead, or if no peer has sent its time.
     pub clock_ahead: Option<Duration>,
     /// Members with which this node exchanges no entries, because the last contact is
     /// older than the lifetime of a tombstone.
@@ -285,8 +285,8 @@ pub enum SharedChoice {
     Discard,
 }
 
-/// No decision is needed: this node exchanges entries with every member that it
-/// has met. Nothing has changed.
+/// The error for an operator's choice that is not needed, because this node exchanges
+/// entries with every member that it has met. Nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("nothing to recover: this node exchanges shared entries with every member that it has met")]
 pub struct NotParted;

@@ -3,7 +3,8 @@
 //! A packet costs its receiver more time than the rumors in it. There are three cases:
 //!
 //! - A *storm* is many rumors of any kind. All rumors wait a short time.
-//! - A *wave* is many arrivals, one after another. Arrivals wait longer in a larger cluster.
+//! - A *wave* is many arrivals, one after another. (An *arrival* is the first rumor of a
+//!   node that has just started.) The larger the cluster is, the longer arrivals wait.
 //! - In a *mass start*, hundreds of nodes start each second. This does not count as a wave:
 //!   packets are full without a long wait, and the wait would only delay the last members.
 
@@ -21,18 +22,18 @@ const WAVE_SPAN: Duration = Duration::from_secs(1);
 /// In a wave, the delay for arrivals grows by one `batch` duration for every 40 members.
 const MEMBERS_FOR_BATCH: usize = 40;
 pub(super) const BATCHES_MAX: usize = 15;
-/// In a wave, the time that a newcomer may need to read the whole view. It is a multiple of the
-/// delay for arrivals.
+/// In a wave, a newcomer may be busy reading the whole view. This constant is the length
+/// of that busy time, as a multiple of the delay for arrivals.
 const BUSY_WAITS: u32 = 32;
-/// This many starts within [`MASS_SPAN`] are a mass start. The mass start then lasts for the same
-/// duration.
+/// If this many nodes start within [`MASS_SPAN`], that is a mass start. The mass start
+/// then lasts for another `MASS_SPAN`.
 const MASS_STARTS: usize = 512;
 const MASS_SPAN: Duration = Duration::from_secs(2);
 
-/// The times of the latest rumors and starts.
+/// Records when the latest rumors arrived, and how many nodes have started recently.
 #[derive(Debug)]
 pub(super) struct Batching {
-    /// The wait in a storm.
+    /// How long a rumor is delayed in a storm.
     batch: Duration,
     rumors: VecDeque<Mono>,
     arrivals: VecDeque<Mono>,
@@ -41,7 +42,7 @@ pub(super) struct Batching {
     starts: usize,
     starts_since: Mono,
     mass_start_until: Mono,
-    /// The time of the last arrival in a wave, and its wait.
+    /// The time of the last arrival in a wave, and how long that arrival was delayed.
     last_wave: (Mono, Duration),
 }
 
@@ -58,8 +59,8 @@ impl Batching {
         }
     }
 
-    /// How long arrivals are delayed for batching. `None` if there is no wave,
-    /// or if the last arrival is older than twice this delay.
+    /// Returns how long arrivals are delayed for batching. Returns `None` if there is no
+    /// wave, or if the last arrival is older than twice this delay.
     pub(super) fn wave(&self, now: Mono, members: usize) -> Option<Duration> {
         let wait = self.batch * BATCHES_MAX.min(members / MEMBERS_FOR_BATCH) as u32;
         let last = self.arrivals.back();
@@ -68,8 +69,9 @@ impl Batching {
         (goes_on && is_wave).then_some(wait)
     }
 
-    /// Whether many nodes are starting now. A newcomer sees this in the first member records that
-    /// it receives, even before it has received many arrivals. A mass start does not count.
+    /// Whether many nodes are starting now. A newcomer detects this from the first member
+    /// records that it receives, even before it has received many arrivals. Returns
+    /// `false` during a mass start.
     pub(super) fn many_start(&self, now: Mono) -> bool {
         let many_named = self.starts >= MANY && now < self.starts_since + WAVE_SPAN;
         (many_named || are_many(&self.arrivals, now, WAVE_SPAN)) && now >= self.mass_start_until
@@ -90,7 +92,8 @@ impl Batching {
         busy * u32::from(now < at + busy)
     }
 
-    /// Counts a new rumor, and returns how long to delay it. `arrives`: the rumor is an arrival.
+    /// Counts a new rumor, and returns how long to delay it. `arrives` is true if the
+    /// rumor is an arrival.
     pub(super) fn wait(&mut self, now: Mono, arrives: bool, members: usize) -> Duration {
         note(&mut self.rumors, now);
         let in_storm = self.batch * u32::from(are_many(&self.rumors, now, STORM_SPAN));
@@ -105,8 +108,9 @@ impl Batching {
         wave.unwrap_or(in_storm)
     }
 
-    /// Counts a new member if it has just started. Its incarnation shows the time of its
-    /// start. If the clocks differ, the only harm is that a mass start takes longer.
+    /// Counts a new member if it has just started. The incarnation contains the member's
+    /// start time. If the member's clock differs from ours, the only harm is that a mass
+    /// start takes longer.
     pub(super) fn appeared(&mut self, now: Now, incarnation: Incarnation) {
         if !incarnation.is_within(MASS_SPAN, now.wall_ms) {
             return;
@@ -129,7 +133,7 @@ fn note(latest: &mut VecDeque<Mono>, now: Mono) {
     }
 }
 
-/// Whether [`MANY`] of the latest rumors came within this time.
+/// Whether `latest` contains [`MANY`] timestamps that are all less than `span` old.
 fn are_many(latest: &VecDeque<Mono>, now: Mono, span: Duration) -> bool {
     let first = latest.front().filter(|_| latest.len() == MANY);
     first.is_some_and(|first| now.saturating_sub(*first) < span)
@@ -145,7 +149,8 @@ mod tests {
         wall_ms: 1_000_000,
     };
 
-    /// The wait of an arrival in a wave, after 600 members of this age have appeared.
+    /// Adds 600 members that started `age_ms` ago. After the time `later`, starts a wave
+    /// and returns the delay for an arrival.
     fn wait_after(age_ms: u64, later: Duration) -> Duration {
         let mut batching = Batching::new(BATCH);
         for _ in 0..600 {

@@ -5,10 +5,10 @@
 //! same ones. The sum of the events' hashes is part of the digest in probes,
 //! and shows whether two nodes have different events.
 //!
-//! A node that starts receives events from before its start. It recognizes them
-//! by their age. The age is sent with the event, because wall clocks differ
-//! between nodes. While a node holds an event, the node adds the time from its
-//! monotonic clock to the age.
+//! After its start, a node also receives events that were published before the start. It
+//! recognizes these events by their age. The age is sent with the event, because wall
+//! clocks differ between nodes. While a node stores an event, the node increases the age
+//! according to its monotonic clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,8 +38,8 @@ struct Held {
 }
 
 impl EventLog {
-    /// Adds an event of this age. Returns `false` if it is already in the log,
-    /// or too old.
+    /// Adds an event that is `age` old. Returns `false` if the event is already in the
+    /// log, or if the log is full and has only newer events.
     pub(crate) fn insert(&mut self, now: Mono, event: UserEvent, age: Duration) -> bool {
         let key = event_key(event.timestamp, event.origin);
         let full = self.events.len() >= EVENTS_MAX;
@@ -72,7 +72,7 @@ impl EventLog {
         Some((event, now.saturating_sub(*since).saturating_add(*age)))
     }
 
-    /// Removes the events with a later timestamp than this, and returns them.
+    /// Removes and returns the events whose timestamp is later than `ms`.
     pub(crate) fn take_ahead_of(&mut self, ms: u64) -> Vec<UserEvent> {
         let ahead = event_key(Timestamp::from_ms(ms.saturating_add(1)), NodeId(0));
         let ahead = self.events.split_off(&ahead);

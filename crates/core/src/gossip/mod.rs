@@ -6,10 +6,10 @@
 //! further rings. A node that lacks the rumor pulls it. This is called
 //! *repair*. There is no periodic gossip, so an idle cluster sends only probes.
 //!
-//! An arrival goes to fewer neighbours, and is not repaired here. Each node
-//! still gets several copies, and a probe shows if a node has missed it. While
-//! members arrive one after another, several arrivals
-//! [share a packet](batching).
+//! An *arrival* is the first rumor of a node that has just started. It goes to fewer
+//! neighbours, and gossip does not repair it. Each node still gets several copies, and a
+//! probe shows if a node has missed an arrival. While members join one after another,
+//! several arrivals [share a packet](batching).
 //!
 //! Sources: Kermarrec, Massoulié, Ganesh (TPDS 2003), for flooding on random
 //! regular graphs. Leitão, Pereira, Rodrigues (SRDS 2007), for the later
@@ -37,21 +37,22 @@ use window::Windows;
 
 /// How long a node keeps a rumor, so that others can pull it.
 const KEPT: Duration = Duration::from_secs(5);
-/// Maximum number and bytes of kept rumors. The oldest ones are dropped first.
+/// Maximum number of kept rumors, and their maximum total size in bytes. The oldest
+/// rumors are dropped first.
 const KEPT_MAX: usize = 1_024;
 const KEPT_BYTES_MAX: usize = 8 << 20;
-/// How many times an unanswered pull is repeated. Each repetition goes to the next node
-/// that has announced the rumor's id, because one node may be blocked or reachable only
-/// by stream. Waiting for the next announcement would take longer.
+/// How many times an unanswered pull is repeated. Each repetition goes to the next node that has
+/// announced the rumor's id, because the previous node may be blocked or reachable only by stream.
+/// Without these repetitions, this node would have to wait longer, until the id is announced again.
 const PULLS_AGAIN: u32 = 4;
-/// Maximum number of other nodes to pull a rumor from.
+/// Maximum number of alternative nodes that are remembered for one pull.
 const NAMERS_MAX: usize = 6;
 /// A pull by stream times out after this duration. Then the node may pull the rumor from another
 /// node.
 const PULL_BY_STREAM: Duration = Duration::from_millis(500);
 const PULLS_MAX: usize = 4_096;
-/// Limits the bytes of rumors sent in full: bytes per second, and the maximum
-/// in one burst.
+/// The rate limit for sending complete rumors: bytes per second, and the maximum bytes in
+/// one burst.
 const BUDGET_PER_SECOND: f64 = 8e6;
 const BUDGET_MAX: f64 = 2e6;
 
@@ -79,7 +80,7 @@ pub(crate) enum What {
     Full,
     /// Only the ids of the rumors. The member pulls the rumors that it lacks.
     Ids,
-    /// A request for these rumors, because an earlier one got no answer.
+    /// A repeated request for these rumors, because the previous request got no answer.
     Pull,
 }
 
@@ -107,7 +108,7 @@ pub(crate) struct Gossip {
     flush_at: Option<Mono>,
     repairs: BTreeMap<(Mono, RumorId), usize>,
     pulls: BTreeMap<RumorId, Pull>,
-    /// When each pull is repeated or ends.
+    /// The time at which each pending pull is repeated or abandoned.
     pulls_due: BTreeSet<(Mono, RumorId)>,
     batching: Batching,
     budget: f64,
@@ -138,7 +139,8 @@ impl Gossip {
 
     // --- getters ---
 
-    /// Number of kept rumors, their bytes, and number of windows.
+    /// Returns the number of kept rumors, their size in bytes, and the number of
+    /// duplicate-detection windows.
     pub(crate) fn held(&self) -> (usize, usize, usize) {
         (self.held.len(), self.bytes, self.windows.len())
     }
@@ -153,18 +155,19 @@ impl Gossip {
         self.held.get(&id).map(|held| &held.rumor)
     }
 
-    /// The bytes of a kept rumor in a packet.
+    /// The encoded size of a kept rumor, in bytes.
     pub(crate) fn bytes_of(&self, id: RumorId) -> usize {
         self.held.get(&id).map_or(0, |held| held.bytes)
     }
 
-    /// Whether this node sends rumors in full to this live member.
+    /// Whether the live member `id` is a neighbour that gets complete rumors from this node.
     pub(crate) fn is_neighbour(&mut self, id: NodeId, live: &[NodeId]) -> bool {
         self.rings.look(live);
         self.rings.full().contains(&id)
     }
 
-    /// How long arrivals are delayed for batching. `None` if there is no wave.
+    /// Returns how long arrivals are delayed for batching, or `None` if there is no wave
+    /// of arrivals.
     pub(crate) fn wave(&self, now: Mono) -> Option<Duration> {
         self.batching.wave(now, self.rings.members())
     }
@@ -175,7 +178,8 @@ impl Gossip {
         self.batching.busy_start(now)
     }
 
-    /// Whether many nodes are starting now. A mass start does not count.
+    /// Whether many nodes are starting now. Returns `false` during a mass start (hundreds
+    /// of starts each second).
     pub(crate) fn many_start(&self, now: Mono) -> bool {
         self.batching.many_start(now)
     }
@@ -187,7 +191,7 @@ impl Gossip {
 
     // --- members ---
 
-    /// A member is alive now.
+    /// Adds a member that has become alive to the rings.
     pub(crate) fn joined(&mut self, id: NodeId) {
         self.rings.joined(id);
     }
@@ -198,15 +202,14 @@ impl Gossip {
         self.batching.appeared(now, incarnation);
     }
 
-    /// A member is no longer alive.
+    /// Removes a member that is no longer alive from the rings.
     pub(crate) fn gone(&mut self, id: NodeId) {
         self.rings.gone(id);
     }
 
     // --- rumors ---
 
-    /// Notes that a rumor has arrived. Returns `false` if it had arrived
-    /// before.
+    /// Records that a rumor has arrived. Returns `false` if the rumor is a duplicate.
     pub(crate) fn receive(&mut self, id: RumorId, from: NodeId) -> bool {
         if let Some(pull) = self.pulls.remove(&id) {
             self.pulls_due.remove(&(pull.again_at, id));
@@ -215,7 +218,8 @@ impl Gossip {
         self.windows.insert(id)
     }
 
-    /// Spreads a rumor of this node, or a new one that `from` has sent.
+    /// Schedules a rumor for sending. `from` is the node that sent us the rumor, or
+    /// `None` if this node has created the rumor.
     pub(crate) fn spread(&mut self, now: Mono, rumor: Rumor, from: Option<NodeId>) {
         let id = rumor.id;
         let bytes = rumor.encoded_len();
@@ -242,7 +246,8 @@ impl Gossip {
         self.trim(now);
     }
 
-    /// A member has sent a rumor or its id, so the member has that rumor.
+    /// Records that the member `who` has this rumor. Call this when the member has sent
+    /// us the rumor or its id.
     pub(crate) fn had(&mut self, id: RumorId, who: NodeId) {
         if let Some(held) = self.held.get_mut(&id)
             && !held.had_by.contains(&who)
@@ -251,9 +256,9 @@ impl Gossip {
         }
     }
 
-    /// Whether to pull a rumor now. This is true if this node lacks the rumor, and no
-    /// other pull for it is pending. `wait`: when to repeat the pull if there is no
-    /// answer. If `wait` is `None`, the pull uses a stream, so it is not repeated.
+    /// Returns `true` if the caller must pull this rumor now: this node lacks the rumor,
+    /// and no other pull for it is pending. An unanswered pull is repeated after `wait`.
+    /// If `wait` is `None`, the pull uses a stream, so it is not repeated.
     pub(crate) fn wants(
         &mut self,
         now: Mono,
@@ -320,8 +325,8 @@ impl Gossip {
 
     // --- helpers ---
 
-    /// A member may have created several rumors about itself that still wait to
-    /// be sent. Drops all of them except the latest.
+    /// The send queue may contain several `Alive` or `Left` rumors of the same member. If
+    /// `newer` is such a rumor, this method drops the older ones from the queue.
     fn drop_outdated(&mut self, newer: RumorId) {
         let about_itself = |id: RumorId| {
             let body = self.held.get(&id).map(|held| &held.rumor.body);
@@ -347,8 +352,8 @@ impl Gossip {
         self.repairs.retain(|(_, id), _| !outdated.contains(id));
     }
 
-    /// Plans when to send the new rumor, together with all others that wait.
-    /// `arrives`: the rumor is an arrival.
+    /// Schedules the sending of a new rumor, together with all other queued rumors.
+    /// `arrives` is true if the new rumor is an arrival.
     fn schedule_flush(&mut self, now: Mono, arrives: bool) {
         let at = now + self.batching.wait(now, arrives, self.rings.members());
         self.flush_at = Some(self.flush_at.map_or(at, |planned| planned.min(at)));
@@ -362,7 +367,8 @@ impl Gossip {
         let fresh = std::mem::take(&mut self.fresh);
         for (place, id) in fresh.iter().enumerate() {
             if self.budget <= 0.0 {
-                // The limit is reached, so the other rumors wait. None is lost.
+                // The byte budget is used up. The remaining rumors stay in the queue for
+                // the next flush.
                 self.fresh = fresh[place..].to_vec();
                 self.flush_at = Some(now + self.tuning.storm_batch);
                 break;
@@ -500,7 +506,7 @@ mod tests {
         (gossip, live)
     }
 
-    /// The first rumor of the member with this number.
+    /// The arrival rumor of the member with the id `n`.
     fn arrival(n: u128) -> Rumor {
         let id = RumorId {
             origin: NodeId(n),
@@ -525,12 +531,13 @@ mod tests {
     /// Each packet wakes up its receiver, so fewer packets are better.
     #[test]
     fn members_that_arrive_one_after_another_share_packets_in_a_large_cluster() {
-        // In the large cluster, 13 members arrive during one wait.
+        // In the large cluster, 13 members arrive during one batching delay, so their
+        // rumors are sent together.
         for (members, sent) in [(30, 7 + 78), (600, 7 + 78 / 13)] {
             let (mut gossip, live) = gossip_among(members);
             let mut now = Mono::ZERO;
             let mut times = 0;
-            // The first seven arrivals are too few for a wave.
+            // The first seven arrivals are too few to count as a wave, so each is sent separately.
             for n in 0..7 + 78 {
                 now += Duration::from_millis(25);
                 gossip.spread(now, arrival(1_000 + n), None);

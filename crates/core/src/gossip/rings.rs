@@ -15,7 +15,8 @@
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// Number of rings for arrivals, which need no repair.
+/// Number of rings on which arrivals are sent. An arrival is the first rumor of a new
+/// node, and needs no repair.
 const FEW_RINGS: usize = 2;
 
 /// The neighbours of this node on each ring.
@@ -28,7 +29,7 @@ pub(crate) struct Rings {
     full_rings: usize,
     /// Number of live members at the last call of [`Rings::look`].
     members: usize,
-    /// Whether a neighbour has gone since the last search.
+    /// Whether a neighbour has failed or left since the last search for neighbours.
     outdated: bool,
     full: Vec<NodeId>,
     /// How many members at the start of `full` are neighbours on the first
@@ -50,7 +51,8 @@ impl Rings {
         }
     }
 
-    /// A member is alive now.
+    /// Makes a newly alive member a neighbour on each ring where it is nearer than the
+    /// current neighbour.
     pub(crate) fn joined(&mut self, id: NodeId) {
         let mut nearer = false;
         for (ring, next) in self.next.iter_mut().enumerate() {
@@ -61,12 +63,14 @@ impl Rings {
         }
     }
 
-    /// A member is no longer alive.
+    /// Records that a member is no longer alive. If it was a neighbour, the next call of
+    /// `look` replaces it.
     pub(crate) fn gone(&mut self, id: NodeId) {
         self.outdated |= self.next.iter().any(|next| next.has(id));
     }
 
-    /// Searches for new neighbours if one is gone. `live`: ids of live members.
+    /// Searches for new neighbours if a neighbour is gone. `live` contains the ids of the
+    /// live members.
     pub(crate) fn look(&mut self, live: &[NodeId]) {
         self.members = live.len();
         if !self.outdated {
@@ -94,7 +98,8 @@ impl Rings {
         &self.full
     }
 
-    /// The neighbours on the first two rings, at most four. They get arrivals.
+    /// The neighbours on the first two rings, at most four. Arrival rumors are sent only
+    /// to these neighbours.
     pub(crate) fn few(&self) -> &[NodeId] {
         &self.full[..self.few]
     }

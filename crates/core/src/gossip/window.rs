@@ -1,9 +1,9 @@
 //! Window: remembers which rumors of one origin and run have arrived.
 //!
-//! A window is a bitmap of the 256 counters up to the highest received one. Any
-//! lower counter counts as received. If such a rumor was missed, reconciliation
-//! finds it. Each run counts from 1 again, so each run has its own window.
-//! Otherwise the first rumors of a restarted node would seem old.
+//! A window is a bitmap for the 256 rumor counters that end at the highest received counter. Any
+//! lower counter counts as received. If the node has missed a rumor with such a low counter,
+//! reconciliation finds the missing data. Each run of a node counts from 1 again, so each run has
+//! its own window. Otherwise the first rumors of a restarted node would seem old.
 //!
 //! Any member can forge a rumor of another node. A forged rumor with a very high counter
 //! would make all later rumors of the real origin seem old. So a node drops a rumor whose
@@ -35,7 +35,8 @@ struct Window {
     highest: u64,
     /// Bit `n` is for the counter `highest - n`.
     recent: u64,
-    /// The bits of lower counters, if any of them is set.
+    /// The bits for the counters below those in `recent`. They are allocated only when
+    /// the first of them is set.
     older: Option<Box<[u64; OLDER_WORDS]>>,
     last_use: u64,
 }
@@ -112,8 +113,8 @@ impl Windows {
         id.counter.0 > COUNTER_MAX || window.is_some_and(|window| window.contains(id.counter.0))
     }
 
-    /// Notes a rumor. Returns `false` if it has arrived before, or has an
-    /// impossible counter.
+    /// Records that a rumor has arrived. Returns `false` if the rumor is a duplicate, or
+    /// has an impossible counter.
     pub(crate) fn insert(&mut self, id: RumorId) -> bool {
         if id.counter.0 > COUNTER_MAX {
             return false;
@@ -148,8 +149,8 @@ impl Windows {
     }
 }
 
-/// A short key for origin and run. Each of them has 128 random bits. A 128-bit
-/// mix of the two is as unique as the pair, and takes half the memory.
+/// Combines origin and run into one short map key. Each of them has 128 random bits. A
+/// 128-bit mix of the two is as unique as the pair, and takes half the memory.
 fn voice(id: RumorId) -> u128 {
     const ODD: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
     id.run.0.wrapping_mul(ODD).wrapping_add(id.origin.0)

@@ -10,17 +10,16 @@ use crate::wire::{MemberRecord, Subject, Verdict};
 /// A task for the caller.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Act {
-    /// Ping an address. `accused`: the target's record, if this node suspects
-    /// the target.
+    /// Ping an address. If this node suspects the target, `accused` is the target's record.
     Ping {
         to: SocketAddr,
         seq: u32,
-        /// Whether the first ping got no answer in time.
+        /// Whether this is a repeated ping, because the first ping got no answer in time.
         again: bool,
         target: Option<NodeId>,
         accused: Option<MemberRecord>,
     },
-    /// Ask the member `via` to ping for this node.
+    /// Ask the member `via` to ping `target` on behalf of this node.
     Relay {
         via: NodeId,
         seq: u32,
@@ -34,18 +33,17 @@ pub(crate) enum Act {
         target: NodeId,
         accused: Option<MemberRecord>,
     },
-    /// Pass an ack on to the node that asked for the relay.
+    /// Forward the target's ack to `asker`, which has requested an indirect probe.
     AckFor { asker: NodeId, seq: u32 },
-    /// Tell the node that asked for the relay that the target has not answered
-    /// yet.
+    /// Tell `asker`, which has requested an indirect probe, that the target has not answered yet.
     NackFor { asker: NodeId, seq: u32 },
-    /// Ask a witness about a crash.
+    /// Ask the member `who` to check whether `subject` has crashed.
     AskConfirm {
         who: NodeId,
         seq: u32,
         subject: Subject,
     },
-    /// Answer a node that asked this node as a witness.
+    /// Send our verdict to a node that has asked us whether a member has crashed.
     Report {
         to: NodeId,
         seq: u32,
@@ -55,10 +53,9 @@ pub(crate) enum Act {
     Accuse(Vec<Subject>),
     /// Spread the rumor that these members have failed, with the cause.
     Declare(Vec<Subject>, Cause),
-    /// Spread this node's new, higher incarnation. It must be durable first.
+    /// Spread this node's new, higher incarnation. The caller must persist the incarnation first.
     Refute,
-    /// This member has a new address. Forget everything about the path to the
-    /// old one.
+    /// This member has a new address. Discard all state about the path to its old address.
     Moved(NodeId),
     /// Pass this event on to the application.
     Tell(Event),
@@ -67,11 +64,12 @@ pub(crate) enum Act {
 /// How a received message has changed the view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Heard {
-    /// The message changed our view, or may change it soon. Pass it on.
+    /// The message changed our view, or may change it soon. The caller forwards the message.
     News,
     /// The message changed nothing.
     Old,
-    /// The id was forgotten. The node with this id must be informed.
+    /// An operator has removed this id permanently. The caller must inform the node that
+    /// uses the id.
     Forgotten,
     /// The incarnation is too far ahead of our clock.
     Ahead,

@@ -1,17 +1,16 @@
 //! Addresses: finds the members that are listed at an address.
 //!
-//! A node uses this index for each packet from or to an unknown address, and
-//! once a second for each lost peer. An index entry has 8 bytes: a 32-bit hash
-//! of the address, and the first 32 bits of an id. The entries are sorted. Two
-//! addresses may have the same hash, and two ids may begin with the same bytes.
-//! So the caller has to check the results.
+//! A node uses this index for each packet from or to an unknown address, and once a second for each
+//! lost peer. An index entry has 8 bytes: a 32-bit hash of the address, and the first 32 bits of an
+//! id. The entries are sorted. Two addresses may have the same hash, and two ids may begin with the
+//! same bytes. So the caller has to check that each result really has the address.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 
 use crate::id::NodeId;
 
-/// Number of bits of an id that an entry leaves out.
+/// Number of low bits of an id that an index entry does not store.
 const LEFT_OUT: u32 = 96;
 
 /// An index from addresses to ids.
@@ -33,7 +32,7 @@ impl Addresses {
         }
     }
 
-    /// The members at this address, as ranges of ids. The ranges are in
+    /// Returns ranges of ids that contain the members at this address. The ranges are in
     /// ascending order and do not overlap.
     pub(crate) fn at(&self, address: SocketAddr) -> impl Iterator<Item = (NodeId, NodeId)> {
         let hash = hash(address);

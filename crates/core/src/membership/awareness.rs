@@ -20,7 +20,7 @@ pub(crate) struct Awareness {
 }
 
 impl Awareness {
-    /// Starts with the score of a healthy node. `max`: the highest score.
+    /// Starts with the score 0, which means healthy. `max` is the highest possible score.
     pub(crate) fn new(max: u32) -> Self {
         Self { score: 0, max }
     }
@@ -30,12 +30,12 @@ impl Awareness {
         self.score
     }
 
-    /// An event suggests that this node is slow.
+    /// Raises the score. Call this when an event suggests that this node is slow.
     pub(crate) fn worse(&mut self) {
         self.score = (self.score + 1).min(self.max);
     }
 
-    /// An event suggests that this node is healthy.
+    /// Lowers the score. Call this when an event suggests that this node is healthy.
     pub(crate) fn better(&mut self) {
         self.score = self.score.saturating_sub(1);
     }

@@ -1,8 +1,7 @@
 //! Claims: tracks nodes that claim the address or the id of another node.
 //!
-//! A report from a third node never decides which node has an address. Each
-//! claim waits here until the node at the address has answered, or until the
-//! claim expires.
+//! A report from a third node is not enough to decide which node owns an address. So each claim is
+//! stored here until the node at that address answers a probe, or until the claim expires.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -66,8 +65,7 @@ impl Claims {
         self.newcomers.retain(|_, claim| claim.expires > now);
     }
 
-    /// Notes that another node may have our id. Returns the address of that
-    /// node.
+    /// Records that another node may have our id. Returns the address of that node.
     pub(super) fn set_rival(&mut self, info: MemberInfo) -> SocketAddr {
         self.rival.insert(info).address
     }

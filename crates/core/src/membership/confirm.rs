@@ -17,10 +17,10 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::wire::{Subject, Verdict};
 
-/// Ask two more witnesses after this time, because the first ones may have
+/// After this time, two more witnesses are asked, because the first witnesses may have
 /// crashed, too.
 const ASK_MORE_AFTER: Duration = Duration::from_millis(150);
-/// Begin an ordinary suspicion after this time.
+/// If the check has no result after this time, an ordinary suspicion begins.
 const GIVE_UP_AFTER: Duration = Duration::from_millis(1_000);
 
 /// The result of asking the witnesses.
@@ -28,7 +28,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_millis(1_000);
 pub(crate) enum Outcome {
     /// More answers are needed.
     Open,
-    /// The member has answered one of the nodes.
+    /// The member has answered this node or a witness.
     Alive,
     /// All needed witnesses agree that the member has crashed.
     Crashed,
@@ -37,7 +37,7 @@ pub(crate) enum Outcome {
     Undecided,
 }
 
-/// The state of the check whether one member has crashed.
+/// The state of one crash check.
 #[derive(Debug)]
 pub(crate) struct Confirmation {
     subject: Subject,
@@ -51,9 +51,9 @@ pub(crate) struct Confirmation {
 }
 
 impl Confirmation {
-    /// Starts a confirmation. `live`: number of live members, including the
-    /// subject. `witnesses`: how many other nodes have to agree. If there are
-    /// fewer, all of them have to agree.
+    /// Starts a crash check. `live` is the number of live members, including `subject`.
+    /// `witnesses` is the number of other nodes that have to agree. If the cluster has
+    /// fewer other nodes, all of them have to agree.
     pub(crate) fn new(now: Mono, subject: Subject, live: usize, witnesses: usize) -> Self {
         Self {
             subject,
@@ -81,7 +81,7 @@ impl Confirmation {
         self.give_up_at += by;
     }
 
-    /// The number of further members to ask now.
+    /// Returns how many more witnesses the caller must ask now.
     pub(crate) fn wants(&mut self, now: Mono) -> usize {
         if now < self.ask_more_at {
             return 0;
@@ -90,7 +90,7 @@ impl Confirmation {
         self.needed
     }
 
-    /// Notes that a member was asked, with this sequence number.
+    /// Records that the witness `who` was asked in a request with the sequence number `seq`.
     pub(crate) fn asked(&mut self, seq: u32, who: NodeId) {
         self.asked.insert(seq, who);
     }
@@ -106,13 +106,13 @@ impl Confirmation {
         self.own = Some(verdict);
     }
 
-    /// Whether the member's address refused this node.
+    /// Whether the member's address refused this node's ping.
     pub(crate) fn is_refused(&self) -> bool {
         self.own == Some(Verdict::Refused)
     }
 
-    /// A witness has reported its verdict. Returns `false` if that witness was
-    /// not asked with this sequence number.
+    /// Records the verdict of the witness `from`. Returns `false` if that witness was not
+    /// asked with this sequence number.
     pub(crate) fn report(&mut self, seq: u32, from: NodeId, verdict: Verdict) -> bool {
         if self.asked.get(&seq) != Some(&from) {
             return false;

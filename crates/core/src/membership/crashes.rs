@@ -17,8 +17,8 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::wire::{Subject, Verdict};
 
-/// Maximum number of members that are checked for a crash at the same time.
-/// Further silent members become suspects.
+/// Maximum number of members that are checked for a crash at the same time. If more
+/// members stop answering, they become ordinary suspects.
 const OPEN_MAX: usize = 128;
 
 /// The current result for a member that may have crashed.
@@ -26,7 +26,7 @@ const OPEN_MAX: usize = 128;
 pub(super) struct Judgement {
     pub(super) subject: Subject,
     pub(super) outcome: Outcome,
-    /// Whether the member's address refused this node.
+    /// Whether the member's address refused this node's ping.
     pub(super) refused: bool,
 }
 
@@ -66,8 +66,8 @@ impl Crashes {
         self.open.keys().copied().collect()
     }
 
-    /// The verdict on a member that did not answer our probe. `refused`: the
-    /// member's address refused us.
+    /// Returns the verdict on a member that did not answer our probe. `refused` is true
+    /// if the member's address refused the probe.
     pub(super) fn verdict_on_silence(&self, id: NodeId, refused: bool) -> Verdict {
         match (refused, self.streams_lost.contains(&id)) {
             (true, _) => Verdict::Refused,
@@ -78,13 +78,13 @@ impl Crashes {
 
     // --- evidence ---
 
-    /// A member's idle stream to this node has ended without a goodbye.
+    /// Records that a member's idle stream to this node has closed without a goodbye.
     pub(super) fn stream_lost(&mut self, id: NodeId) {
         self.streams_lost.insert(id);
     }
 
-    /// A member has answered. So it has not crashed, even if witnesses have not
-    /// reported yet.
+    /// Records that a member has answered. This proves that the member has not crashed,
+    /// even if the witnesses have not reported yet.
     pub(super) fn answered(&mut self, id: NodeId) {
         self.streams_lost.remove(&id);
         self.own_verdict(id, Verdict::Answered);
@@ -97,8 +97,8 @@ impl Crashes {
         }
     }
 
-    /// A witness has reported its verdict. Returns the member that the report
-    /// is about.
+    /// Passes the verdict of a witness to the matching crash check. Returns the member
+    /// that the verdict is about.
     pub(super) fn handle_report(
         &mut self,
         seq: u32,
@@ -111,7 +111,7 @@ impl Crashes {
 
     // --- commands ---
 
-    /// Begins to check whether a member has crashed. `live`: number of live
+    /// Begins to check whether a member has crashed. `live` is the number of live
     /// members, including this node.
     pub(super) fn question(&mut self, now: Mono, subject: Subject, live: usize) {
         let crash = Confirmation::new(now, subject, live, self.witnesses);
@@ -139,7 +139,8 @@ impl Crashes {
         witnesses.map(ask).collect()
     }
 
-    /// The current result of a check. If the result is final, the check ends.
+    /// Returns the current result of the crash check for this member. If the result is
+    /// final, removes the check.
     pub(super) fn judge(&mut self, now: Mono, id: NodeId) -> Option<Judgement> {
         let crash = self.open.get(&id)?;
         let judgement = Judgement {
@@ -153,7 +154,7 @@ impl Crashes {
         Some(judgement)
     }
 
-    /// Ends the check of this member, and forgets that it has lost a stream.
+    /// Removes the crash check for this member, and the record of its lost stream.
     pub(super) fn settled(&mut self, id: NodeId) {
         self.open.remove(&id);
         self.streams_lost.remove(&id);
@@ -164,8 +165,9 @@ impl Crashes {
         self.open.clear();
     }
 
-    /// This node has a new address. The change has closed its streams, so the
-    /// lost streams are not evidence of a crash.
+    /// Cancels all checks and discards the lost streams. Call this when this node has a
+    /// new address. The address change has closed the streams, so their loss is not
+    /// evidence of a crash.
     pub(super) fn clear(&mut self) {
         self.open.clear();
         self.streams_lost.clear();
@@ -186,9 +188,10 @@ impl Crashes {
     }
 }
 
-/// The witnesses to ask about a crash. The neighbours on the ring of ids come
-/// first, because they have an idle stream to the member. If the whole host is
-/// gone, only a lost stream proves the crash. Random members follow.
+/// Chooses the witnesses to ask about a crash. The member's neighbours on the ring of ids
+/// are chosen first, because they have an idle stream to the member. If the member's
+/// whole host is gone, only a lost stream proves the crash. If more witnesses are needed,
+/// they are chosen at random.
 fn witnesses(
     table: &Table,
     crash: &Confirmation,

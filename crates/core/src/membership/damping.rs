@@ -35,15 +35,15 @@ use crate::id::NodeId;
 /// been silent for this time. In a cluster of ten, each member probes each
 /// other member once in nine seconds.
 const WAIT_MIN: Duration = Duration::from_secs(10);
-/// The upper limit of that wait, after many contradictions. In a cluster of
-/// thousands, a member rarely sends packets to this node. So if a member has a
-/// wrong address, this node suspects it once a minute.
+/// The wait doubles with each contradiction, up to this limit. In a cluster of thousands,
+/// a member rarely sends packets to this node. So if a member has a wrong address, this
+/// node suspects it once a minute.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// After this many waits without a contradiction, the count begins again at
-/// zero.
+/// If this many waits (see `Damper::wait`) pass without a contradiction, the
+/// contradiction count is reset to zero.
 const WAITS_KEPT: u32 = 4;
-/// If a member comes back within this time after a refusal, that contradicts
-/// the refusal.
+/// If a member's address refuses a packet, and the member proves within this time that it
+/// is alive, that counts as a contradiction.
 const REFUSAL_KEPT: Duration = Duration::from_secs(60);
 
 /// A sign that a member may be dead.
@@ -55,7 +55,7 @@ pub(super) enum Evidence {
     Silence,
 }
 
-/// Counts the contradictions of one kind by one member.
+/// Counts how often one member has contradicted one kind of evidence.
 #[derive(Debug, Default)]
 struct Damper {
     /// Number of contradictions.
@@ -86,16 +86,15 @@ impl Damper {
 /// The damping state for one process at one address.
 #[derive(Debug, Default)]
 struct Voice {
-    /// When this node last received a packet from the process. This is noted
-    /// only after a refusal or a contradiction.
+    /// When this node last received a packet from the process. This time is recorded only
+    /// after a refusal or a contradiction.
     heard: Option<Mono>,
     /// The source address of the process's packets.
     from: Option<SocketAddr>,
     refused: Option<Mono>,
     refusals: Damper,
     silences: Damper,
-    /// Whether the application got the report that this address cannot be
-    /// reached.
+    /// Whether this node has already reported to the application that the address is unreachable.
     told: bool,
 }
 
@@ -112,8 +111,8 @@ impl Voice {
     }
 }
 
-/// Members whose address has refused a packet or stream, and members that came back after a
-/// suspicion.
+/// The damping state of members whose address has refused a packet or stream, and of
+/// members that have refuted a suspicion.
 #[derive(Debug, Default)]
 pub(super) struct Damping {
     /// Has at most one entry for each listed member.
@@ -121,13 +120,13 @@ pub(super) struct Damping {
 }
 
 impl Damping {
-    /// The member's address has refused a packet or a stream.
+    /// Records that the member's address has refused a packet or a stream.
     pub(super) fn refused(&mut self, now: Mono, id: NodeId) {
         self.voices.entry(id).or_default().refused = Some(now);
     }
 
-    /// A suspected process has announced a higher incarnation. Only the process
-    /// itself can have done this.
+    /// Counts a contradiction, because a suspected process has announced a higher
+    /// incarnation. Only the process itself can raise its incarnation, so it is alive.
     pub(super) fn came_back(&mut self, now: Mono, id: NodeId) {
         let voice = self.voices.entry(id).or_default();
         voice.heard = Some(now);
@@ -137,7 +136,8 @@ impl Damping {
         }
     }
 
-    /// The member has answered a node while it was being checked for a crash.
+    /// Call this if a crash check has found the member alive. If the member's address has
+    /// recently refused a packet, this counts as a contradiction.
     pub(super) fn survived(&mut self, now: Mono, id: NodeId) {
         if let Some(voice) = self.voices.get_mut(&id)
             && voice.was_refused(now)
@@ -146,7 +146,7 @@ impl Damping {
         }
     }
 
-    /// A packet or frame has arrived from the member itself.
+    /// Records that a packet or frame has arrived from the member itself.
     pub(super) fn heard(&mut self, now: Mono, id: NodeId, from: Option<SocketAddr>) {
         if let Some(voice) = self.voices.get_mut(&id) {
             voice.heard = Some(now);
@@ -154,16 +154,16 @@ impl Damping {
         }
     }
 
-    /// The member has acked a packet to its address, so its silence counts as
-    /// evidence again.
+    /// Call this when the member has acked a ping that was sent to its address. The
+    /// address works, so an unanswered probe counts as evidence again.
     pub(super) fn answered(&mut self, id: NodeId) {
         if let Some(voice) = self.voices.get_mut(&id) {
             voice.silences = Damper::default();
         }
     }
 
-    /// Whether to ignore new evidence of this kind, because the member still
-    /// sends packets. If so, the wait begins again.
+    /// Whether to ignore new evidence of this kind, because the member still sends packets. If the
+    /// evidence is ignored, the time until the contradictions expire starts again.
     pub(super) fn dismisses(&mut self, now: Mono, id: NodeId, evidence: Evidence) -> bool {
         let Some(voice) = self.voices.get_mut(&id) else {
             return false;
@@ -185,7 +185,7 @@ impl Damping {
         voice.is_some_and(|voice| !std::mem::replace(&mut voice.told, true))
     }
 
-    /// Whether this report was already made.
+    /// Whether this node has already reported that the member's address is unreachable.
     pub(super) fn is_told(&self, id: NodeId) -> bool {
         self.voices.get(&id).is_some_and(|voice| voice.told)
     }
@@ -201,8 +201,8 @@ impl Damping {
         self.voices.remove(&id);
     }
 
-    /// This node has a new address, so it knows nothing about the paths to
-    /// other members.
+    /// Drops the state of all members. Call this when this node has a new address,
+    /// because its paths to the other members have changed.
     pub(super) fn clear(&mut self) {
         self.voices.clear();
     }
@@ -257,7 +257,7 @@ mod tests {
                 assert!(!damping.dismisses(secs(100 + wait), ANN, evidence));
             }
         }
-        // The member continues to send packets.
+        // The member sends another packet, so the evidence is ignored for another 60 s.
         damping.heard(secs(159), ANN, None);
         assert!(damping.dismisses(secs(218), ANN, Evidence::Refusal));
     }

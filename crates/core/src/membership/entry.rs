@@ -1,7 +1,7 @@
 //! Entry: the record of one member on this node.
 //!
-//! In a cluster of thousands, each node has thousands of entries. So an entry
-//! has to be small. The last test checks this.
+//! In a cluster of thousands, each node has thousands of entries. So an entry has to be
+//! small. The test `an_entry_is_small` checks its size.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::reconcile;
 use crate::types::{Member, MemberState, WhyEntry};
 use crate::wire::{MemberInfo, Subject, member_key};
 
-/// See [`Entry::exact_rtt`].
+/// The bit of `rtt_us` that marks the value as a guess. See [`Entry::exact_rtt`].
 const GUESSED: u32 = 1 << 31;
 
 /// The record of one member.
@@ -21,23 +21,24 @@ pub(crate) struct Entry {
     pub(crate) info: MemberInfo,
     pub(crate) since_ms: u64,
     story: Story,
-    /// Smoothed round trip in microseconds. 0: not measured yet. With the bit
-    /// [`GUESSED`], it may be far too long, because the ack may belong to a
-    /// later ping.
+    /// The smoothed round-trip time in microseconds, or 0 if it was not measured yet. If
+    /// the bit [`GUESSED`] is set, the value may be far too high, because the ack may
+    /// have answered a later ping.
     rtt_us: u32,
-    /// The id of our salt for which the member has a replay window. 0: the
-    /// member has no window. The parent module assigns these ids.
+    /// Identifies the encryption salt of this node for which the member has a replay window. The
+    /// value is 0 if the member has no such window. The `peer` module assigns the salt ids.
     pub(crate) introduced: u16,
     pub(crate) state: MemberState,
     mark: Mark,
 }
 
-/// An additional mark. An entry has at most one, so the mark takes one byte.
+/// A flag in addition to the member's state. The flags exclude each other, so they fit
+/// into one byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mark {
     None,
-    /// The member has joined, and nothing else has happened. So its history
-    /// needs no memory: it follows from `info` and `since_ms`.
+    /// The member has joined, and nothing else has happened. So its history is not
+    /// stored, but derived from `info` and `since_ms`.
     Arrived,
     /// See [`Entry::is_crashed`].
     Crashed,
@@ -101,8 +102,8 @@ impl Entry {
         self.rtt().filter(|_| !self.is_guessed())
     }
 
-    /// Adds a measured round trip, with Jacobson's estimator and gain 1/8 (RFC
-    /// 6298). An exact value replaces a guessed one.
+    /// Adds a round-trip sample to the smoothed value, with Jacobson's estimator and gain
+    /// 1/8 (RFC 6298). An exact sample replaces a guessed value completely.
     pub(crate) fn measured(&mut self, sample: Duration, exact: bool) {
         let held = self.rtt().filter(|_| !(exact && self.is_guessed()));
         let guessed = !exact && (self.is_guessed() || held.is_none());
@@ -153,7 +154,8 @@ impl Entry {
         }
     }
 
-    /// The member has announced a new record of itself.
+    /// Replaces the member's record with a newer one that the member has announced. The
+    /// member becomes alive.
     pub(super) fn renew(&mut self, now: Now, info: MemberInfo) {
         self.keep_arrival();
         if self.state != MemberState::Alive {
@@ -214,7 +216,7 @@ pub(super) mod tests {
         }
     }
 
-    /// All N nodes of a cluster together store N² entries.
+    /// The size matters, because the N nodes of a cluster together store N² entries.
     #[test]
     fn an_entry_is_small() {
         let entry = size_of::<Entry>();

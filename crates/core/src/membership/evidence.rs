@@ -25,13 +25,13 @@ use crate::wire::{Subject, Verdict};
 impl Membership {
     // --- observations ---
 
-    /// A packet or frame has arrived from a member. `from`: the source of the
-    /// packet.
+    /// Records that a packet or frame has arrived from a member. `from` is the source
+    /// address of the packet.
     pub(crate) fn heard(&mut self, now: Now, id: NodeId, from: Option<SocketAddr>) {
         self.damping.heard(now.mono, id, from);
     }
 
-    /// An ack has arrived from a member or a relay. `from`: the authenticated sender.
+    /// Handles an ack from a member or a relay. `from` is the authenticated sender.
     /// Returns `true` if the member itself has answered our probe in time. The ack must
     /// contain the sequence number of the probe, which no other node knows.
     pub(crate) fn hear_ack(
@@ -65,13 +65,13 @@ impl Membership {
         match ack.reason {
             Reason::Round(subject) => {
                 self.suspects.looked(now.mono, subject.id, true);
-                // An ack that comes by a relay does not contain the refutation.
+                // An ack that comes through a relay does not contain the suspect's
+                // refutation. So probe the suspect again.
                 if ack.relayed && self.suspects.is_ours(subject.id) {
                     self.look_at(now, subject.id, rng);
                 }
             }
-            // The ack has already answered the question whether the member
-            // crashed.
+            // `crashes.answered` has already recorded that the member has not crashed.
             Reason::Confirm(_) => {}
             Reason::ConfirmFor { asker, seq, .. } => self.report(asker, seq, Verdict::Answered),
             Reason::Relay { asker, seq, .. } => self.acts.push_back(Act::AckFor { asker, seq }),
@@ -96,12 +96,12 @@ impl Membership {
         }
     }
 
-    /// A relay has reported that the target has not answered yet.
+    /// Handles a nack: a relay reports that the target has not answered yet.
     pub(crate) fn hear_nack(&mut self, seq: u32) {
         self.detector.handle_nack(seq);
     }
 
-    /// Another node asks this node to ping a member.
+    /// Pings `target` on behalf of `asker`, which has requested an indirect probe.
     pub(crate) fn relay_for(
         &mut self,
         now: Now,
@@ -115,7 +115,7 @@ impl Membership {
         self.start_probe(now, reason, address, rng);
     }
 
-    /// Another node asks whether this node thinks that a member has crashed.
+    /// Checks on behalf of `asker` whether a member has crashed. The verdict is sent to `asker`.
     pub(crate) fn confirm_for(
         &mut self,
         now: Now,
@@ -145,7 +145,7 @@ impl Membership {
         self.start_probe(now, reason, address, rng);
     }
 
-    /// A witness has answered.
+    /// Handles the verdict of a witness in one of our crash checks.
     pub(crate) fn hear_report(
         &mut self,
         now: Now,
@@ -159,7 +159,7 @@ impl Membership {
         }
     }
 
-    /// An address has refused a packet or stream of this node. `pause`: how
+    /// Called when an address has refused a packet or stream of this node. `pause` is how
     /// long a live member at that address may wait before it reads a ping.
     pub(crate) fn refused(
         &mut self,
@@ -194,7 +194,8 @@ impl Membership {
         }
     }
 
-    /// A member's idle stream to this node has ended without a goodbye.
+    /// Starts a crash check, because a member's idle stream to this node has closed
+    /// without a goodbye.
     pub(crate) fn stream_lost(&mut self, now: Now, id: NodeId, rng: &mut ChaCha12Rng) {
         if self.is_live(id) {
             self.crashes.stream_lost(id);
@@ -223,8 +224,8 @@ impl Membership {
         address: SocketAddr,
         rng: &mut ChaCha12Rng,
     ) {
-        // While this node is the only accuser, it re-probes without a pause. A
-        // re-probe adds no accusation.
+        // If this node is the only accuser of the target, it probes the target again and
+        // again at full speed. These probes add no new accusation.
         let target = reason.target();
         let hurried = target.is_some_and(|target| self.suspects.is_ours(target));
         let table = &self.table;
@@ -249,7 +250,8 @@ impl Membership {
         rng: &mut ChaCha12Rng,
     ) {
         let target = self.detector.begin_round(now.mono, round_ms, &self.table);
-        // A suspension or a change of address may have ended the last probe.
+        // Restart the probes of the suspects that only this node accuses. A suspension or
+        // a change of address may have cancelled these probes.
         for id in self.suspects.ours() {
             self.look_at(now, id, rng);
         }
@@ -260,7 +262,7 @@ impl Membership {
         }
     }
 
-    /// A step of a probe is due.
+    /// Runs the step that is due for the probe `seq`.
     pub(super) fn take_step(&mut self, now: Now, seq: u32, step: Step, rng: &mut ChaCha12Rng) {
         match step {
             Step::PingAgain => {
@@ -280,7 +282,7 @@ impl Membership {
         }
     }
 
-    /// A probe got no answer on any path.
+    /// Handles a probe that got no answer on any path.
     fn handle_silence(&mut self, now: Now, silence: Silence, rng: &mut ChaCha12Rng) {
         let refused = silence.refused;
         match silence.reason {
@@ -298,15 +300,14 @@ impl Membership {
                 self.report(asker, seq, verdict);
             }
             Reason::Relay { .. } => {}
-            // No node answers at this address yet. Repeat until the claim
-            // expires.
+            // No node answers at this address yet. Repeat the probe until the claim expires.
             Reason::Claim(newcomer) => {
                 if self.claims.is_open(now.mono, newcomer) {
                     self.start_probe(now, silence.reason, silence.address, rng);
                 }
             }
-            // No node answers, so the other claim comes from an earlier run of
-            // this node. Take a higher incarnation.
+            // No node answers at the other address. So the record with our id comes from an earlier
+            // run of this node. Raise our incarnation above the one in that record.
             Reason::OwnId => {
                 if let Some(rival) = self.claims.take_rival()
                     && rival.incarnation >= self.myself().incarnation
@@ -319,15 +320,15 @@ impl Membership {
 
     // --- suspicions ---
 
-    /// A member did not answer its probe.
+    /// Accuses a member that did not answer its probe, unless damping ignores this evidence.
     fn suspect(&mut self, now: Now, subject: Subject, silence: Silence, rng: &mut ChaCha12Rng) {
         let id = subject.id;
         self.probes_failed += 1;
         if self.is_dismissed(now, id, Evidence::Silence) {
             return;
         }
-        // Healthy relays send a nack. If none arrived, the fault may be on this
-        // node.
+        // Healthy relays send a nack if the target does not answer. If no nack has
+        // arrived, the fault may be on this node.
         if silence.nacks == 0 && !self.suspects.is_ours(id) {
             self.detector.note_own_fault();
         }
@@ -339,8 +340,8 @@ impl Membership {
         self.table.note(now, id, fact);
         self.suspects.looked(now.mono, id, false);
         self.accuse(now, subject);
-        // A suspect answers the next probe with its refutation. If only a few
-        // packets reach this node, the refutation might not arrive otherwise.
+        // Probe the suspect again, because it sends its refutation with the ack. If only a few
+        // packets reach this node, the refutation might not arrive in any other way.
         if self.suspects.is_ours(id) {
             self.look_at(now, id, rng);
         }
@@ -427,7 +428,8 @@ impl Membership {
                 self.table.note(now, id, Fact::Answered);
             }
             Outcome::Crashed => self.declare_crashed(now, crash.subject),
-            // The witnesses may all have crashed, too.
+            // The check has timed out, perhaps because all witnesses have crashed, too.
+            // On loopback, our own refused ping is enough proof.
             Outcome::Undecided if crash.refused && self.is_on_loopback(id) => {
                 self.declare_crashed(now, crash.subject);
             }
@@ -447,8 +449,8 @@ impl Membership {
         }
     }
 
-    /// Whether the member is on loopback. There, a refusal comes from our own
-    /// kernel, which knows all open ports.
+    /// Whether the member has a loopback address. A refusal from such an address is
+    /// reliable: it comes from our own kernel, which knows all open ports.
     fn is_on_loopback(&self, id: NodeId) -> bool {
         if self.bugs.has(Bug::LoneRefusal) {
             return true;
@@ -463,8 +465,8 @@ impl Membership {
 
     // --- our own id ---
 
-    /// Another node has the same id as this one. The one with the lower
-    /// incarnation stops.
+    /// Called when a node that may have our id has answered. If the two ids are equal,
+    /// the node with the lower incarnation stops.
     fn meet_rival(&mut self, from: NodeId) {
         let Some(rival) = self.claims.take_rival() else {
             return;

@@ -41,7 +41,7 @@ pub(super) struct Ack {
     pub(super) from: NodeId,
     /// Whether a relay has sent the ack for the target.
     pub(super) relayed: bool,
-    /// Whether the ack came after the verdict.
+    /// Whether the ack came after the probe had timed out.
     pub(super) late: bool,
 }
 
@@ -73,7 +73,7 @@ pub(super) struct FailureDetector {
     schedule: Schedule,
     probes: Probes,
     awareness: Awareness,
-    /// The round trip of the latest probe that needed only one ping.
+    /// The round-trip time of the latest probe that needed only one ping.
     last_rtt: Option<Duration>,
     /// The round trips of all probes that needed only one ping.
     round_trips: Histogram,
@@ -139,9 +139,9 @@ impl FailureDetector {
         !self.probes.matching(same).is_empty()
     }
 
-    /// If no packet is lost, a member answers within this time. The time
-    /// depends on the round trip to this member, or to the last one that
-    /// answered.
+    /// Returns the time within which a member should answer if no packet is lost. It is
+    /// computed from the round-trip time to this member. If that is unknown, the
+    /// round-trip time to the member that answered last is used.
     pub(super) fn answer_within(&self, table: &Table, id: NodeId) -> Duration {
         (self.round_trip_to(table, Some(id)) * 2).clamp(ANSWER_MIN, ANSWER_MAX)
     }
@@ -159,8 +159,8 @@ impl FailureDetector {
 
     // --- inputs ---
 
-    /// An ack has arrived from the node `from`. Returns `None` if it does not
-    /// answer one of our probes.
+    /// Finishes the probe that this ack answers. `from` is the sender of the ack. Returns
+    /// `None` if the ack does not answer one of our probes.
     pub(super) fn handle_ack(
         &mut self,
         now: Mono,
@@ -170,8 +170,8 @@ impl FailureDetector {
         by_packet: bool,
     ) -> Option<Ack> {
         let Some(probe) = self.probes.get_mut(seq) else {
-            // A late ack does not change the verdict, but it shows that the
-            // link is slow.
+            // The probe may have timed out. A late ack does not change the verdict. But
+            // it shows that the link is slow, so measure its round-trip time.
             let probe = self.probes.too_late(seq, from)?;
             self.measure(now, table, from, &probe, by_packet);
             return Some(Ack {
@@ -181,9 +181,9 @@ impl FailureDetector {
                 late: true,
             });
         };
-        // An ack with another id counts only if it comes from a relay.
-        // Otherwise another node has the address, and the ack says nothing
-        // about the target.
+        // If the sender of the ack is not the target, the ack counts only if the sender
+        // is a relay. Otherwise another node now uses the target's address, and the ack
+        // says nothing about the target.
         let relayed = probe.relays.contains(&from);
         let from = match probe.reason.target() {
             Some(target) if self.bugs.has(Bug::StrangersAck) => target,
@@ -228,18 +228,17 @@ impl FailureDetector {
         }
     }
 
-    /// A relay has reported that the target has not answered yet.
+    /// Counts a nack: a relay reports that the target has not answered yet.
     pub(super) fn handle_nack(&mut self, seq: u32) {
         if let Some(probe) = self.probes.get_mut(seq) {
             probe.nacks += 1;
         }
     }
 
-    /// An address has refused us, and `member` is listed there. The refusal may
-    /// be forged, or come from a firewall. So the member gets one more ping
-    /// before the refusal confirms a crash. Returns `None` if no probe is
-    /// checking this address for a crash. `pause`: how long the member may wait
-    /// before it reads that ping.
+    /// Handles a refusal from `address`, where `member` is listed. The refusal may be forged, or
+    /// come from a firewall. So the member gets one more ping before the refusal confirms a crash.
+    /// Returns the pings to send, or `None` if no probe is checking this address for a crash.
+    /// `pause` is how long the member may wait before it reads the ping.
     pub(super) fn handle_refusal(
         &mut self,
         now: Mono,
@@ -260,14 +259,15 @@ impl FailureDetector {
         (!confirming.is_empty()).then_some(pings)
     }
 
-    /// This node seems to be slow, or to lose packets.
+    /// Raises the awareness score, because this node seems to be slow or to lose packets.
     pub(super) fn note_own_fault(&mut self) {
         self.awareness.worse();
     }
 
-    /// This node ran later than planned, so each probe gets more time.
+    /// Gives each probe more time, because this node woke up later than planned.
     pub(super) fn was_late(&mut self, by: Duration) {
-        // If a node gets too little CPU time, its peers seem slow.
+        // This node seems to get too little CPU time. Then its peers seem slow, so raise
+        // the awareness score to lengthen the timeouts.
         if by > self.unit {
             self.awareness.worse();
         }
@@ -325,7 +325,8 @@ impl FailureDetector {
         self.probes.clear();
     }
 
-    /// Drops all probes after a suspension. The next round begins later.
+    /// Drops all probes after this process was suspended. The next round begins one
+    /// interval from now.
     pub(super) fn thaw(&mut self, now: Mono) {
         self.probes.clear();
         self.round_at = now + self.interval;
@@ -350,8 +351,8 @@ impl FailureDetector {
         now >= self.round_at
     }
 
-    /// Begins a round, and returns the member to probe. `round_ms`: the time of
-    /// the hybrid clock, from which all members compute the same round number.
+    /// Begins a round, and returns the member to probe. `round_ms` is the time of the
+    /// hybrid clock. All members compute the same round number from this time.
     pub(super) fn begin_round(
         &mut self,
         now: Mono,
@@ -369,8 +370,8 @@ impl FailureDetector {
         Some(live[target])
     }
 
-    /// The next step that is due, and its probe. Call it until it returns
-    /// `None`.
+    /// Returns the next step that is due, with the sequence number of its probe. Call
+    /// this method until it returns `None`.
     pub(super) fn due(&mut self, now: Mono) -> Option<(u32, Step)> {
         self.probes.due(now)
     }

@@ -1,14 +1,12 @@
 //! Forgotten: the ids that an operator has removed permanently.
 //!
-//! A node refuses a forgotten id at every incarnation, so it must never drop an
-//! id from this list. If the list is full, the request of the operator fails.
-//! Operators can forget up to [`ASKED_MAX`] ids. A node accepts more ids from
-//! other nodes, up to [`HELD_MAX`]. The reason is that two operators may send
-//! requests to two nodes at the same time.
+//! A node refuses a forgotten id at every incarnation, so it must never drop an id from
+//! this list. Operators can forget up to [`ASKED_MAX`] ids. After that, their requests
+//! fail. A node still accepts more ids from other nodes, up to [`HELD_MAX`]. This reserve
+//! is needed because two operators may send requests to two nodes at the same time.
 //!
-//! The ids are sorted by their keys, because [reconciliation](crate::reconcile)
-//! needs this order. If a node has missed the rumor, it finds the missing ids
-//! by reconciliation.
+//! The ids are sorted by their keys, because [reconciliation](crate::reconcile) needs this order.
+//! If a node has missed the rumor about a forgotten id, it learns the id by reconciliation.
 
 use crate::id::{Incarnation, NodeId};
 use crate::reconcile::{Fingerprint, Key};
@@ -22,13 +20,13 @@ const HELD_MAX: usize = ASKED_MAX + ASKED_MAX / 10;
 /// The ids that were forgotten.
 #[derive(Debug, Default)]
 pub(crate) struct Forgotten {
-    /// In ascending order.
+    /// The keys of the ids, in ascending order.
     keys: Vec<Key>,
     print: Fingerprint,
 }
 
 impl Forgotten {
-    /// Starts with the ids of earlier runs.
+    /// Creates the list from the ids that earlier runs of this node have persisted.
     pub(super) fn new(ids: impl IntoIterator<Item = NodeId>) -> Self {
         let mut keys: Vec<Key> = ids.into_iter().map(key).collect();
         keys.sort_unstable();
@@ -54,7 +52,7 @@ impl Forgotten {
         self.keys.iter().map(|key| member_of_key(key).id)
     }
 
-    /// The keys of all ids, in ascending order, to be compared.
+    /// The keys of all ids, in ascending order. Reconciliation compares these keys.
     pub(crate) fn keys(&self) -> &[Key] {
         &self.keys
     }
@@ -91,7 +89,8 @@ impl Forgotten {
     }
 }
 
-/// The key of an id. It covers all incarnations of the id.
+/// The reconciliation key of an id. The key always has incarnation 0, because all
+/// incarnations of the id are forgotten.
 fn key(id: NodeId) -> Key {
     member_key(Subject {
         id,

@@ -185,8 +185,8 @@ impl Membership {
         self.table.sample(count, rng, skip)
     }
 
-    /// The record to send with a ping to a suspect. It tells the suspect about
-    /// the suspicion.
+    /// Returns the member's record if the member is a suspect. The record is sent with a
+    /// ping, so that the member learns of the suspicion.
     pub(crate) fn accused(&self, target: NodeId) -> Option<MemberRecord> {
         self.table.accused(target)
     }
@@ -196,15 +196,14 @@ impl Membership {
         self.detector.in_flight()
     }
 
-    /// The times that members took to answer.
+    /// A histogram of the round-trip times of probes.
     pub(crate) fn round_trips(&self) -> Histogram {
         self.detector.round_trips()
     }
 
     // --- commands ---
 
-    /// This node begins to leave. It is listed as left, and accuses no member
-    /// any more.
+    /// Marks this node as left. From now on, this node accuses no member.
     pub(crate) fn leave(&mut self, now: Now) -> Subject {
         self.leaving = true;
         let (id, incarnation) = (self.table.me(), self.myself().incarnation);
@@ -231,14 +230,14 @@ impl Membership {
         }
     }
 
-    /// This node's message counter has grown.
+    /// Updates the message counter in this node's own record.
     pub(crate) fn set_messages(&mut self, messages: MessageCounter) {
         if let Some(entry) = self.table.get_mut(self.table.me()) {
             entry.info.messages = messages;
         }
     }
 
-    /// A rumor has shown a newer message counter of a member.
+    /// Raises the message counter in a member's record to the counter of a received rumor.
     pub(crate) fn counted(&mut self, id: NodeId, run: RunId, counter: MessageCounter) {
         if let Some(entry) = self.table.get_mut(id)
             && entry.info.run == run
@@ -247,8 +246,8 @@ impl Membership {
         }
     }
 
-    /// The cookie of this node has changed. Other nodes have to echo it in
-    /// their first packet.
+    /// Updates the cookie in this node's own record. Other nodes have to echo the cookie
+    /// in their first packet.
     pub(crate) fn set_cookie(&mut self, cookie: u64) {
         if let Some(entry) = self.table.get_mut(self.table.me()) {
             entry.info.cookie = cookie;
@@ -260,9 +259,9 @@ impl Membership {
         self.detector.ask_time(asks);
     }
 
-    /// This process was suspended. Its open probes are dropped. A missing answer during
-    /// the suspension is not evidence against a member. After a long suspension, this
-    /// node announces a higher incarnation, to refute possible suspicions.
+    /// Drops the open probes after this process was suspended for the time `gap`. A missing answer
+    /// during the suspension is not evidence against a member. After a long suspension, this node
+    /// announces a higher incarnation, to refute possible suspicions.
     pub(crate) fn thaw(&mut self, now: Now, gap: Duration) {
         if self.bugs.has(Bug::HastyWaking) {
             return;
@@ -272,25 +271,25 @@ impl Membership {
         self.claims.take_rival();
         self.suspects.be_quiet(now.mono);
         self.suspects.postpone(gap);
-        // After a shorter suspension, no other node can have declared this node
-        // failed, and an accusation is refuted as usual. So no rumor is needed.
-        // That matters on an overloaded machine: if many delayed nodes sent
-        // rumors, they would delay each other even more.
+        // Announce a higher incarnation only if the suspension was long enough for a suspicion to
+        // expire. After a shorter suspension, no other node can have declared this node failed, and
+        // this node refutes an accusation as usual. Avoiding the rumor matters on an overloaded
+        // machine: if many delayed nodes sent rumors, they would delay each other even more.
         if !self.leaving && self.suspects.can_end_within(gap) {
             let mine = self.myself().incarnation;
             self.raise_incarnation(now, mine);
         }
     }
 
-    /// This node has a new address. Its probes came from the old one, so a
-    /// missing answer is no evidence against a member.
+    /// Announces the new address of this node, and drops the open probes. These probes were sent
+    /// from the old address, so a missing answer is no evidence against a member.
     pub(crate) fn readdress(&mut self, now: Now, address: SocketAddr) {
         self.detector.clear();
         self.crashes.clear();
         self.damping.clear();
         self.suspects.be_quiet(now.mono);
-        // If a member is listed at this address and is not live, it is gone. A
-        // live member will announce its new address.
+        // Other members may still be listed at our new address. Drop those that have failed or
+        // left. Keep the live ones, because they will announce their own new address.
         for old in self.table.others_at(address, self.table.me()) {
             if !self.is_live(old) {
                 self.drop_member(old, ForgetReason::Superseded);
@@ -301,8 +300,8 @@ impl Membership {
         self.say_alive(now, info);
     }
 
-    /// This node ran later than planned. Answers may already wait in its
-    /// sockets, so silence during this time is no evidence against a member.
+    /// Postpones all deadlines, because this node woke up later than planned. Answers may already
+    /// wait in its sockets, so silence during this time is no evidence against a member.
     pub(crate) fn was_late(&mut self, by: Duration) {
         if self.bugs.has(Bug::HastyWaking) {
             return;
@@ -334,9 +333,8 @@ impl Membership {
         first
     }
 
-    /// Runs the timers that are due. `round_ms`: the time of the hybrid clock, from which the round
-    /// number is computed. `spared`: probe rounds skip a member for this long after the member has
-    /// started.
+    /// Runs the timers that are due. `round_ms` is the time of the hybrid clock, from which the
+    /// round number is computed. Probe rounds skip members that started less than `spared` ago.
     pub(crate) fn on_time(
         &mut self,
         now: Now,
@@ -375,8 +373,7 @@ impl Membership {
 
     // --- helpers ---
 
-    /// The state of a member has changed. Cancels its probes, its suspicion,
-    /// and its crash check.
+    /// Cancels the probes, the suspicion and the crash check of a member whose state has changed.
     fn settle(&mut self, id: NodeId) {
         self.detector.settled(id);
         self.crashes.settled(id);

@@ -31,20 +31,20 @@ use crate::wire::Subject;
 const STEPS: u32 = 4;
 /// Maximum number of open probes. Further probes do not start.
 const PROBES_MAX: usize = 1_024;
-/// Maximum number of open probes on request of other nodes. Otherwise a
-/// thousand requests would stop this node's own probes.
+/// Maximum number of open probes on request of other nodes. Without this limit, a
+/// thousand requests would leave no room for this node's own probes.
 const FOR_OTHERS_MAX: usize = PROBES_MAX / 2;
 /// Maximum number of probes that are remembered after their verdict. Their acks
 /// may still come, and then show that a link is slow.
 const JUDGED_MAX: usize = 64;
-/// Shortest and longest wait for an answer after a refusal. Between them, the
-/// wait depends on the round trip.
+/// Shortest and longest wait for an answer after a refusal. Within these bounds, the wait
+/// depends on the round-trip time.
 const OVERRULE_MIN: Duration = Duration::from_millis(10);
 const OVERRULE_MAX: Duration = Duration::from_millis(200);
 /// If the round trip is long, the steps take up to this many times as long.
 const SLOWER_MAX: u32 = 4;
 
-/// The reason for a probe. It decides what the result means.
+/// The reason for a probe. The reason decides how the result of the probe is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
     /// The member is next in the schedule, or it is a suspect. If it does not
@@ -73,7 +73,7 @@ pub(crate) enum Reason {
 }
 
 impl Reason {
-    /// The member that has to answer. `None`: any node at the address.
+    /// The member that has to answer. Returns `None` if any node at the address may answer.
     pub(crate) fn target(&self) -> Option<NodeId> {
         match *self {
             Reason::Round(subject)
@@ -96,9 +96,9 @@ impl Reason {
         matches!(self, Reason::Relay { .. } | Reason::ConfirmFor { .. })
     }
 
-    /// The wait after the first ping. A process that exits may close its
-    /// streams before its UDP socket. If a ping arrives between these two
-    /// moments, it gets no answer. The next ping is then refused.
+    /// The wait after the first ping. It is short in a crash check, for this reason: a process that
+    /// exits may close its streams before its UDP socket. If the first ping arrives between these
+    /// two moments, it is neither answered nor refused. Only the next ping is refused.
     fn first_wait(&self, unit: Duration) -> Duration {
         if self.confirms() { unit / 10 } else { unit }
     }
@@ -108,8 +108,8 @@ impl Reason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     PingAgain,
-    /// A probe in a round asks relays, and tries a stream. A probe for another
-    /// node sends a nack.
+    /// If this is our own probe in a round, this node asks relays and tries a stream. If
+    /// this node is the relay, it sends a nack to the requesting node.
     Indirect,
     Verdict,
 }
@@ -182,13 +182,12 @@ pub(crate) struct Probes {
     flying: BTreeMap<u32, Probe>,
     /// When the next step of each probe is due.
     due: BTreeSet<(Mono, u32)>,
-    /// Probes after their verdict, the latest last.
+    /// The probes that have timed out, the oldest first.
     judged: VecDeque<(u32, Probe)>,
 }
 
 impl Probes {
-    /// Adds a probe whose first ping is sent now. Returns `false` if there are
-    /// too many.
+    /// Adds a probe whose first ping is sent now. Returns `false` if too many probes are open.
     pub(crate) fn start(
         &mut self,
         now: Mono,
@@ -257,7 +256,8 @@ impl Probes {
         Some(probe)
     }
 
-    /// The same as [`Probes::finish`], for a probe that got no ack in time.
+    /// Finishes a probe that got no ack in time. Unlike [`Probes::finish`], this method
+    /// remembers the probe, so that a late ack can be recognized.
     pub(crate) fn judge(&mut self, seq: u32) -> Option<&Probe> {
         let probe = self.finish(seq)?;
         if self.judged.len() == JUDGED_MAX {
@@ -275,9 +275,9 @@ impl Probes {
         self.judged.remove(place).map(|(_, probe)| probe)
     }
 
-    /// An address has refused a probe. The probe sends one more ping, and ends
-    /// after 1.5 times the round trip `rtt`. Returns `None` if the address had
-    /// refused it before.
+    /// Records that the address has refused this probe. The probe sends one more ping,
+    /// and ends after 1.5 times the round-trip time `rtt`. Returns `None` if this probe
+    /// was already refused before.
     pub(crate) fn refuse(&mut self, now: Mono, seq: u32, rtt: Duration) -> Option<&mut Probe> {
         let probe = self.flying.get_mut(&seq).filter(|probe| !probe.refused)?;
         probe.refused = true;

@@ -13,7 +13,7 @@ const LEFT_LISTED_MS: u64 = 3_600 * 1_000;
 /// Maximum number of failed and left members in the list.
 const GONE_MAX: usize = 4_096;
 
-/// When to look for members to remove.
+/// The timer for the periodic search for members to remove.
 #[derive(Debug)]
 pub(super) struct Reaper {
     next: Mono,
@@ -30,7 +30,7 @@ impl Reaper {
         self.next
     }
 
-    /// Whether it is time to look. If so, the next time is one interval later.
+    /// Whether the search is due. If so, schedules the next search one interval later.
     pub(super) fn is_due(&mut self, now: Mono) -> bool {
         let due = now >= self.next;
         if due {
@@ -40,8 +40,8 @@ impl Reaper {
     }
 }
 
-/// The members to remove: those that failed or left long ago, and the oldest
-/// ones if there are too many.
+/// Returns the members to remove: those that failed or left long ago. If more than
+/// `GONE_MAX` members have failed or left, the oldest of them are returned, too.
 pub(super) fn overdue(now: Now, table: &Table) -> Vec<NodeId> {
     let mut gone: Vec<(u64, NodeId, MemberState)> = table
         .gone()

@@ -23,7 +23,7 @@ pub(crate) struct Retired {
 }
 
 impl Retired {
-    /// A member has left.
+    /// Records that a member has left, and drops the records that are too old or too many.
     pub(crate) fn left(&mut self, now: Mono, subject: Subject) {
         if let Some((incarnation, at)) = self.left.insert(subject.id, (subject.incarnation, now)) {
             self.by_age.remove(&(at, subject.id));

@@ -1,10 +1,9 @@
 //! Rumors: handles reports of other nodes about members.
 //!
-//! Only the member itself announces that it is alive, and only a higher
-//! incarnation brings a member back. If another node reports that a member has
-//! failed or left, this counts for the reported incarnation. Such a report
-//! never decides which node has an address. Only an answer from the address
-//! shows that.
+//! Only the member itself announces that it is alive, and only a higher incarnation makes
+//! a failed or left member alive again. A report that a member has failed or left applies
+//! only to the incarnation in the report. A report from another node never changes which
+//! node owns an address. The owner changes only when a node answers from that address.
 
 use rand_chacha::ChaCha12Rng;
 
@@ -25,8 +24,8 @@ const MEMBERS_MAX: usize = 65_536;
 const AHEAD_MAX_MS: u64 = 24 * 3_600 * 1_000;
 
 impl Membership {
-    /// Handles an announcement that a member is alive. Any node may have sent
-    /// it.
+    /// Handles an announcement that a member is alive. Any node may have forwarded the
+    /// announcement.
     pub(crate) fn hear_alive(
         &mut self,
         now: Now,
@@ -70,7 +69,7 @@ impl Membership {
         Heard::News
     }
 
-    /// A node got no answer from this member.
+    /// Handles an accusation: the node `by` got no answer from this member.
     pub(crate) fn hear_suspect(&mut self, now: Now, subject: Subject, by: NodeId) -> Heard {
         if subject.id == self.table.me() {
             return self.refute_above(now, subject.incarnation);
@@ -103,9 +102,9 @@ impl Membership {
         }
     }
 
-    /// Another node declares this member failed. If the member is already
-    /// listed as failed, a later proof of a crash still counts as news. The
-    /// proof shows that the process cannot come back.
+    /// Handles a report that the node `by` has declared this member failed. If the member
+    /// is already listed as failed, a later proof of a crash still counts as news,
+    /// because it shows that the process cannot come back.
     pub(crate) fn hear_failed(
         &mut self,
         now: Now,
@@ -124,14 +123,15 @@ impl Membership {
         }
     }
 
-    /// Notes why a member has failed. Returns `true` if this is a new proof of a crash.
+    /// Marks the member as crashed if `cause` is a crash. Returns `true` if the crash was
+    /// not proven before.
     fn note_cause(&mut self, subject: Subject, cause: Option<Cause>) -> bool {
         let entry = self.table.get_mut(subject.id);
         let entry = entry.filter(|entry| cause == Some(Cause::Crash) && entry.subject() == subject);
         entry.is_some_and(Entry::prove_crash)
     }
 
-    /// A member has announced that it leaves.
+    /// Handles a member's announcement that it leaves.
     pub(crate) fn hear_left(&mut self, now: Now, subject: Subject) -> Heard {
         if subject.id == self.table.me() {
             // This is our own announcement, or one from an earlier run.
@@ -144,7 +144,8 @@ impl Membership {
         self.end_life(now, subject, None, subject.id)
     }
 
-    /// An operator has removed a member permanently.
+    /// Drops a member that an operator has removed permanently, and adds its id to the
+    /// forgotten ids.
     pub(crate) fn hear_forget(&mut self, id: NodeId) -> Heard {
         if !self.forgotten.add(id) {
             return Heard::Old;
@@ -154,9 +155,9 @@ impl Membership {
         Heard::News
     }
 
-    /// A record of a member has arrived in a reconciliation. If it says that
-    /// the member has failed or left, that counts only if this node lists the
-    /// member. Otherwise the record only shows an address where a node may be.
+    /// Handles a member record from a reconciliation. If the record says that the member
+    /// has failed or left, it has an effect only if this node lists the member. Otherwise
+    /// the record is only a hint that a node may run at that address.
     pub(crate) fn hear_record(
         &mut self,
         now: Now,
@@ -225,8 +226,8 @@ impl Membership {
         let alive = Fact::Alive(incarnation, address);
         let (fact, tell) = match before {
             Some((MemberState::Suspect, _)) => (Fact::Refuted(incarnation, address), true),
-            // The member has refuted before this node suspected it. A new
-            // address or a new process is still news.
+            // The member is already alive in our view: it may have refuted a suspicion that never
+            // reached this node. Report an event only if its address or its process has changed.
             Some((MemberState::Alive, before)) => (alive, before != process),
             Some((MemberState::Failed | MemberState::Left, _)) | None => (alive, true),
         };
@@ -236,11 +237,10 @@ impl Membership {
         }
     }
 
-    /// A new node claims the address of a listed member. It replaces that
-    /// member only if the address answers under the new id. A report of another
-    /// node is not enough. Suppose that a node has moved away, and a new node
-    /// has its old address. Then a late rumor of the node that moved would
-    /// remove the new node.
+    /// Probes the address of a listed member, because a new node claims this address. The new node
+    /// replaces the member only if the answer contains the new id. A report of another node is not
+    /// enough. Suppose that a node has moved away, and a new node has its old address. Then a late
+    /// rumor of the node that moved would remove the new node.
     fn verify_claim(&mut self, now: Now, info: MemberInfo, rng: &mut ChaCha12Rng) {
         let (reason, address) = (Reason::Claim(info.id), info.address);
         // One probe is enough, even if several messages repeat the claim.
@@ -249,7 +249,8 @@ impl Membership {
         }
     }
 
-    /// The newcomer has answered at the address that it claims.
+    /// Admits a newcomer that has answered at the address that it claims. Drops the other
+    /// members at that address, unless they may have moved.
     pub(super) fn grant_claim(&mut self, now: Now, id: NodeId) {
         let Some(info) = self.claims.take(id) else {
             return;
@@ -270,7 +271,8 @@ impl Membership {
         self.claims.has(old) || (self.is_live(old) && self.is_live(heir))
     }
 
-    /// `cause` is the cause of a failure; `None` if the member has left.
+    /// Marks a member as failed or left. `cause` is the cause of the failure, or `None`
+    /// if the member has left.
     fn end_life(&mut self, now: Now, subject: Subject, cause: Option<Cause>, by: NodeId) -> Heard {
         let state = cause.map_or(MemberState::Left, |_| MemberState::Failed);
         self.claims.take(subject.id);
@@ -291,8 +293,8 @@ impl Membership {
         }
         self.table
             .set_state(now, subject.id, subject.incarnation, state);
-        // The event must already contain the proof of a crash, because the managers base their
-        // decisions on this proof.
+        // Record the proof of a crash before the `MemberFailed` event is created. The
+        // event must contain this proof, because the managers base their decisions on it.
         self.note_cause(subject, cause);
         self.settle(subject.id);
         let left = state == MemberState::Left;
@@ -316,18 +318,19 @@ impl Membership {
         Heard::News
     }
 
-    /// A record with our own id has arrived from another process.
+    /// Handles a record that has our own id. It may come from an earlier run or from a
+    /// copy of this node.
     fn handle_rival(&mut self, now: Now, info: MemberInfo, rng: &mut ChaCha12Rng) -> Heard {
         let mine = self.myself();
-        // A node that is leaving must not raise its incarnation, because that
-        // would bring it back.
+        // A node that is leaving must not raise its incarnation, because a higher
+        // incarnation would make it alive again.
         let made_up = made_up(now, info.incarnation, mine.incarnation);
         if info.run == mine.run || self.leaving || made_up {
             return Heard::Old;
         }
         if info.address == mine.address {
-            // The record comes from our previous run. Take a higher
-            // incarnation, if the clock has not already given us one.
+            // The record comes from our previous run. Our incarnation is derived from the
+            // clock, so it is usually higher already. If it is not higher, raise it.
             if info.incarnation >= mine.incarnation {
                 self.raise_incarnation(now, info.incarnation);
             }
@@ -352,8 +355,8 @@ impl Membership {
             return Heard::Old;
         }
         self.raise_incarnation(now, accused);
-        // The new incarnation refutes the accusation, so nobody else needs the
-        // accusation.
+        // The new incarnation refutes the accusation. Return `Old`, so that the
+        // accusation is not forwarded.
         Heard::Old
     }
 }
@@ -363,9 +366,9 @@ fn is_ahead(now: Now, incarnation: Incarnation) -> bool {
     incarnation.0 > now.wall_ms.saturating_add(AHEAD_MAX_MS)
 }
 
-/// Whether an incarnation is new and too far ahead of our clock. No node
-/// accepts such an incarnation. If this node used it, or a higher one, all
-/// other nodes would refuse this node permanently.
+/// Whether `incarnation` is higher than `held` and too far ahead of our clock. No node
+/// accepts such an incarnation. If this node used it, or a higher one, all other nodes
+/// would refuse this node permanently.
 fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
     incarnation > held && is_ahead(now, incarnation)
 }

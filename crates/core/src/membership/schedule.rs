@@ -1,5 +1,5 @@
-//! Schedule: chooses the member to probe in each round, so that each is probed
-//! once.
+//! Schedule: chooses the member to probe in each round, so that each member is probed
+//! once per round.
 //!
 //! The view is sorted by id. In round `r`, the member at index `i` probes the member at
 //! index `(i + offset(r)) mod N`. All members with the same view and round use the same

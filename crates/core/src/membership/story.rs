@@ -29,10 +29,9 @@ pub(crate) enum Fact {
     Failed(NodeId),
     /// The member announced that it leaves.
     Left(NodeId),
-    /// The member's address refused us.
+    /// The member's address refused a packet or stream of this node.
     Refused(SocketAddr),
-    /// The member sends packets from this address, but does not answer at its
-    /// own address.
+    /// The member sends packets from this address, but does not answer at its advertised address.
     Unreachable(Option<SocketAddr>),
     /// The member's stream to us ended without a goodbye.
     StreamEnded,
@@ -67,8 +66,7 @@ impl Fact {
         }
     }
 
-    /// The node that reported the fact. `None`: this node has observed it
-    /// itself.
+    /// The node that reported the fact. Returns `None` if this node has observed the fact itself.
     fn by(self) -> Option<NodeId> {
         match self {
             Fact::Suspected(by) | Fact::Accused(by) | Fact::Failed(by) | Fact::Left(by) => Some(by),
@@ -145,7 +143,7 @@ impl Story {
         if lines.len() == STORY_MAX {
             lines.remove(0);
         }
-        // Most histories have only one or two facts.
+        // Most histories have only one or two facts, so allocate no spare capacity.
         lines.reserve_exact(1);
         lines.push(line);
     }

@@ -12,7 +12,7 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// How long this node is quiet.
+/// How long this node stays quiet (accuses no member) after a suspension or a change of address.
 const QUIET: Duration = Duration::from_secs(1);
 
 /// All suspicions, one for each suspect.
@@ -22,16 +22,14 @@ pub(super) struct Suspects {
     interval: Duration,
     tuning: Tuning,
     suspicions: BTreeMap<NodeId, Suspicion>,
-    /// No suspicion expires before this time. Without this field, the node
-    /// would have to check all suspicions after each packet. That takes longer
-    /// than handling the packet.
+    /// No suspicion expires before this time. Without this field, the node would have to check all
+    /// suspicions after each packet. That check would take longer than handling the packet.
     due: Option<Mono>,
     quiet_until: Mono,
 }
 
 impl Suspects {
-    /// Starts without suspects. `interval`: the time between two rounds of
-    /// probes.
+    /// Starts without suspects. `interval` is the time between two rounds of probes.
     pub(super) fn new(me: NodeId, interval: Duration, tuning: Tuning) -> Self {
         Self {
             me,
@@ -58,7 +56,8 @@ impl Suspects {
         ours.map(|(id, _)| *id).collect()
     }
 
-    /// Whether this node is quiet now.
+    /// Whether this node is quiet now. A quiet node accuses no member, and its suspicions
+    /// do not expire.
     pub(super) fn is_quiet(&self, now: Mono) -> bool {
         now < self.quiet_until
     }
@@ -70,13 +69,13 @@ impl Suspects {
 
     // --- commands ---
 
-    /// This node becomes quiet for a while.
+    /// Makes this node quiet for the duration `QUIET`.
     pub(super) fn be_quiet(&mut self, now: Mono) {
         self.quiet_until = now + QUIET;
     }
 
-    /// Starts a suspicion of the member `id`. `by` is the first accuser. `live`: number of live
-    /// members.
+    /// Starts a suspicion of the member `id`. `by` is the first accuser. `live` is the
+    /// number of live members.
     pub(super) fn suspect(&mut self, now: Mono, id: NodeId, by: NodeId, live: usize) {
         let suspicion = Suspicion::new(now, by, live, self.interval, &self.tuning);
         let suspicion = if by == self.me {
@@ -88,7 +87,7 @@ impl Suspects {
         self.suspicions.insert(id, suspicion);
     }
 
-    /// Another node accuses a suspect, too. Returns `true` if this accusation
+    /// Adds `by` as a further accuser of a suspect. Returns `true` if this accusation
     /// shortens the suspicion.
     pub(super) fn accuse(&mut self, id: NodeId, by: NodeId) -> bool {
         let suspicion = self.suspicions.get_mut(&id);
@@ -100,8 +99,8 @@ impl Suspects {
         counts
     }
 
-    /// A probe of a suspect has ended. The result matters only if this node is
-    /// the only accuser.
+    /// Records whether a suspect has answered a probe. The result matters only if this
+    /// node is the only accuser.
     pub(super) fn looked(&mut self, now: Mono, id: NodeId, answered: bool) {
         let suspicion = self.suspicions.get_mut(&id);
         if let Some(suspicion) = suspicion.filter(|suspicion| suspicion.is_of(self.me)) {
@@ -115,8 +114,7 @@ impl Suspects {
         self.suspicions.remove(&id);
     }
 
-    /// Extends each suspicion by the time in which this node could receive
-    /// nothing.
+    /// Extends each suspicion by `by`, the time in which this node could not receive packets.
     pub(super) fn postpone(&mut self, by: Duration) {
         for suspicion in self.suspicions.values_mut() {
             suspicion.postpone(by);
@@ -132,8 +130,8 @@ impl Suspects {
         self.due.map(|at| at.max(self.quiet_until))
     }
 
-    /// The suspects that did not refute in time. They stay suspects until
-    /// [`Suspects::remove`].
+    /// Returns the suspects that did not refute in time. They stay suspects until the
+    /// caller calls [`Suspects::remove`].
     pub(super) fn expired(&mut self, now: Mono) -> Vec<NodeId> {
         let mut expired = Vec::new();
         if self.is_quiet(now) || self.due.is_none_or(|at| now < at) {

@@ -1,13 +1,12 @@
-//! Suspicion: how long a silent member has to refute before it is declared
-//! failed.
+//! Suspicion: computes how much time a silent member gets to refute the suspicion. After
+//! this time, the member is declared failed.
 //!
 //! Each independent accuser shortens the wait, logarithmically, from `max` toward `min`.
 //! A single accuser may just have a bad link. Four accusers are strong evidence.
 //!
-//! If a node is the only accuser, the fault may be that this node receives no
-//! packets. So it probes the suspect again and again. Each answer restarts the
-//! wait, even if it comes through a relay. The wait is twice as long until
-//! enough probes in a row have failed.
+//! If a node is the only accuser, the real fault may be that this node receives no packets. So the
+//! node probes the suspect again and again. Each answer restarts the wait, even if the answer comes
+//! through a relay. Until enough probes in a row have failed, the wait is twice `max`.
 //!
 //! Source: Lifeguard (Dadgar et al., arXiv:1707.00788), section IV-B.
 
@@ -30,14 +29,14 @@ pub(crate) struct Suspicion {
     max: Duration,
     wanted: usize,
     accusers: BTreeSet<NodeId>,
-    /// Number of failed probes since the last answer. `None`: another node was
+    /// Number of failed probes since the last answer. It is `None` if another node was
     /// the first accuser.
     in_vain: Option<u32>,
 }
 
 impl Suspicion {
-    /// A new suspicion by `accuser`. `interval`: the time between two rounds of
-    /// probes.
+    /// Starts a suspicion with `accuser` as the first accuser. `interval` is the time
+    /// between two rounds of probes.
     pub(crate) fn new(
         now: Mono,
         accuser: NodeId,
@@ -56,13 +55,14 @@ impl Suspicion {
         }
     }
 
-    /// This node is the first accuser, and continues to probe.
+    /// Marks this node as the first accuser. The suspicion then counts the failed probes
+    /// of this node.
     pub(crate) fn asking(mut self) -> Self {
         self.in_vain = Some(0);
         self
     }
 
-    /// A probe of the suspect has ended.
+    /// Records the result of a probe of the suspect. An answer restarts the wait.
     pub(crate) fn looked(&mut self, now: Mono, answered: bool) {
         let Some(in_vain) = &mut self.in_vain else {
             return;
@@ -80,7 +80,7 @@ impl Suspicion {
         self.accusers.len() <= self.wanted && self.accusers.insert(accuser)
     }
 
-    /// Whether `accuser` is the only one.
+    /// Whether `accuser` is the only accuser.
     pub(crate) fn is_of(&self, accuser: NodeId) -> bool {
         self.accusers.len() == 1 && self.accusers.contains(&accuser)
     }
@@ -90,7 +90,7 @@ impl Suspicion {
         self.started + self.wait()
     }
 
-    /// Extends the wait by the time in which this node could receive nothing.
+    /// Extends the wait by `by`, the time in which this node could not receive packets.
     pub(crate) fn postpone(&mut self, by: Duration) {
         self.started += by;
     }
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(doubt.deadline(), FLOOR * 2);
         doubt.looked(Mono::from_secs(5), true);
         assert_eq!(doubt.deadline(), Mono::from_secs(5) + FLOOR * 4);
-        // With a second accuser, the longer wait ends.
+        // With a second accuser, the wait is no longer doubled.
         assert!(doubt.accuse(NodeId(2)));
         assert!(doubt.deadline() < Mono::from_secs(5) + FLOOR * 2);
     }

@@ -101,8 +101,8 @@ impl Table {
         }
     }
 
-    /// The member whose id begins with the first half of `id`. `None` if there
-    /// is no such member, or more than one.
+    /// Finds the member whose id begins with the first half of `id`. Returns `None` if
+    /// there is no such member, or more than one.
     pub(crate) fn by_prefix(&self, id: NodeId) -> Option<NodeId> {
         let mut same = self.between(id, NodeId(id.0 | u128::from(u64::MAX)));
         same.next()
@@ -161,14 +161,14 @@ impl Table {
         self.at(address).find(|entry| entry.is_live())
     }
 
-    /// A failed member at this address whose process is not proven dead.
+    /// Returns a member at this address that is marked as failed, but whose crash is not proven.
     pub(crate) fn silent_at(&self, address: SocketAddr) -> Option<NodeId> {
         let silent = |entry: &&Entry| entry.state == MemberState::Failed && !entry.is_crashed();
         self.at(address).find(silent).map(|entry| entry.info.id)
     }
 
-    /// The record to send with a ping to a suspect. It tells the suspect about
-    /// the suspicion.
+    /// Returns the member's record if the member is a suspect. The record is sent with a
+    /// ping, so that the member learns of the suspicion.
     pub(super) fn accused(&self, id: NodeId) -> Option<MemberRecord> {
         let entry = self.get(id)?;
         let state = entry.state;
@@ -207,8 +207,8 @@ impl Table {
 
     // --- commands ---
 
-    /// Use this only for fields that do not affect the view. State, incarnation
-    /// and address must change through [`Table::set_state`] and [`Table::put`].
+    /// Returns a member's entry for modification. Change only fields that do not affect the view.
+    /// To change the state, incarnation or address, use [`Table::set_state`] or [`Table::put`].
     pub(crate) fn get_mut(&mut self, id: NodeId) -> Option<&mut Entry> {
         match self.live.binary_search(&id) {
             Ok(place) => Some(&mut self.entries[place]),
@@ -221,7 +221,7 @@ impl Table {
         std::mem::take(&mut self.changes)
     }
 
-    /// A member has announced that it is alive in this incarnation.
+    /// Adds or updates a member that has announced that it is alive.
     pub(crate) fn put(&mut self, now: Now, mut info: MemberInfo) {
         info.version = self.shared(info.version);
         let (id, address) = (info.id, info.address);

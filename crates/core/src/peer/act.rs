@@ -10,8 +10,8 @@ use crate::wire::{Body, Packet, Path};
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) enum Act {
-    /// Send this packet on a path. If a cookie of the member is known, the
-    /// packet echoes it.
+    /// Send this packet on a path. The `NodeId` is the receiver. If its cookie is known,
+    /// the packet echoes the cookie.
     Send(Path, Option<NodeId>, Packet),
     /// Open a stream to a member, and ask for something that is too large for a
     /// packet.
@@ -20,7 +20,8 @@ pub(super) enum Act {
     Spread(Body),
     /// Pass this event on to the application.
     Tell(Event),
-    /// Refuse a timestamp that this node has made, because it is too far ahead.
+    /// Refuse a timestamp that is too far ahead. The `NodeId` is the node that created
+    /// the timestamp.
     RefuseAhead(NodeId, Timestamp),
 }
 

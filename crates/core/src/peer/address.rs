@@ -9,15 +9,15 @@ use std::net::SocketAddr;
 
 use crate::clock::Mono;
 
-/// For this time after a change of address, a peer may still answer earlier
-/// packets.
+/// For this time after a change of address, peers may still answer packets that were sent
+/// from the old address.
 const ECHOES: Mono = Mono::from_secs(5);
 
 /// Facts about this node's own address.
 #[derive(Debug, Default)]
 pub(super) struct Whereabouts {
-    /// The address at which peers see this node. It is set if it differs from
-    /// the advertised address and this mismatch was already reported.
+    /// The last mismatch that was reported to the application: an address at which a peer
+    /// sees this node, and that differs from the advertised address.
     mismatch_told: Option<SocketAddr>,
     /// The former address, and the time until which packets from other nodes
     /// may still contain this address.
@@ -25,7 +25,7 @@ pub(super) struct Whereabouts {
 }
 
 impl Whereabouts {
-    /// This node has moved away from the address `former`.
+    /// Records that this node has moved away from the address `former`.
     pub(super) fn moved(&mut self, now: Mono, former: SocketAddr) {
         *self = Self {
             mismatch_told: None,
@@ -33,8 +33,8 @@ impl Whereabouts {
         };
     }
 
-    /// A peer reports the address at which it sees this node. Returns `true` if
-    /// this differs from the advertised address and was not reported before.
+    /// Checks `seen`, the address at which a peer sees this node. Returns `true` if `seen` differs
+    /// from the advertised address, and this mismatch was not reported before.
     pub(super) fn is_mismatch(
         &mut self,
         now: Mono,

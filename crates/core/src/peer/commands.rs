@@ -82,9 +82,9 @@ impl Peer {
     /// incarnation. Returns the last known state of the member, or `None` if it
     /// is not listed.
     ///
-    /// If an id is not listed, it may be a typing error, so `force` is needed.
-    /// There are two exceptions: the id is already forgotten, or the leader
-    /// news lists it as a voter.
+    /// To forget an id that is not listed, set `force`, because such an id may be a
+    /// typing error. `force` is not needed if the id is already forgotten, or if the
+    /// leader news lists it as a voter.
     ///
     /// # Errors
     /// See [`ForgetError`]. After an error, nothing has changed.
@@ -118,8 +118,8 @@ impl Peer {
     /// removed, and that would look like a crash.
     ///
     /// # Errors
-    /// [`KeyError::Restart`] if one of the two keyrings is empty and the other
-    /// is not. Then nothing has changed.
+    /// Returns [`KeyError::Restart`] if only one of the old and the new keyring is empty.
+    /// Then nothing has changed.
     pub fn replace_keys(&mut self, now: Now, keys: Keyring) -> Result<(), KeyError> {
         if keys.primary().is_some() != self.outbox.seal.keyed() {
             return Err(KeyError::Restart);
@@ -181,8 +181,8 @@ impl Peer {
         self.settle(now);
     }
 
-    /// A manager has confirmed this news in an RPC. This node uses the news if
-    /// it has no newer confirmed news. If the news was a claim before, the node
+    /// Call this when a manager has confirmed this news in an RPC. This node uses the
+    /// news unless it has newer confirmed news. If the news was an open claim, the node
     /// also gossips it to all other nodes.
     pub fn confirm_leader(&mut self, now: Now, news: LeaderNews) {
         let claimed = self.leading.is_claim(&news);
@@ -195,7 +195,7 @@ impl Peer {
         self.settle(now);
     }
 
-    /// No manager has confirmed this claim.
+    /// Rejects a claim, because no manager has confirmed it.
     pub fn deny_leader(&mut self, now: Now, claim: &LeaderNews) {
         self.leading.deny(now.mono, claim);
     }

@@ -12,7 +12,8 @@ use crate::seal::Channel;
 use crate::types::Output;
 use crate::wire::{Beacon, Greeting, MemberRecord, Packet, Path, Purpose};
 
-/// Number of members in a welcome. They are enough to find all others.
+/// Maximum number of member records in a welcome. A newcomer can find all other members
+/// through these members.
 pub(super) const WELCOME_MEMBERS: usize = 24;
 
 impl Peer {
@@ -37,13 +38,11 @@ impl Peer {
         }
     }
 
-    /// Sends a beacon by every provider that can reach all nodes.
-    /// `examination`: the id of this node's examination. `examined`: the id of
-    /// another node's examination.
+    /// Sends a beacon through every provider that can reach all nodes. `examination` is the id of
+    /// this node's examination. `examined` is the id of another node's examination.
     pub(super) fn send_beacon(&mut self, examination: Option<u64>, examined: Option<u64>) {
-        // A beacon of an examiner always contains an examination id. Otherwise
-        // other examiners would take it for a node, and would try to reach its
-        // address after it has exited.
+        // A beacon of an examiner always contains an examination id. Otherwise other examiners
+        // would mistake this examiner for a node, and would try to reach it after it has exited.
         let examination = examination.or(self.examinations.examiner.then_some(CALL));
         let myself = self.membership.myself();
         let beacon = Beacon {
@@ -65,7 +64,8 @@ impl Peer {
         self.outbox.push(Output::Beacon { bytes });
     }
 
-    /// A beacon of this cluster has arrived. It is only a hint.
+    /// Handles a beacon of this cluster. A beacon is only a hint for discovery, and does
+    /// not change the member list.
     pub(super) fn handle_beacon(&mut self, now: Now, beacon: Beacon, provider: &'static str) {
         self.examinations.handle_beacon(now.mono, &beacon, provider);
         if self.examinations.examiner {
@@ -77,17 +77,16 @@ impl Peer {
             return;
         }
         if beacon.id == self.config.id {
-            // The beacon comes from this node, or from a node with a copy of
-            // its data directory. The two nodes learn of each other by their
-            // hellos.
+            // The beacon has our id. It comes from this node, or from a node with a copy of our
+            // data directory. Send a hello, so that two such nodes detect each other.
             return self.greet_back(beacon.address);
         }
         if self.leave.is_begun() {
             return;
         }
         let table = self.membership.table();
-        // If a member is listed at another address, it may have moved. Then
-        // greet it.
+        // A member that is listed at another address may have moved. Treat such a member
+        // as unknown, so that discovery greets it.
         let known = table
             .get(beacon.id)
             .is_some_and(|entry| entry.is_live() && entry.info.address == beacon.address);
@@ -143,8 +142,8 @@ impl Peer {
         packet.meeting.greeting = Some(Greeting::Welcome);
         packet.rumors.push(self.rumors.my_alive());
         packet.digest = Some(self.digest(0));
-        // A stream has a port of its own, so its source is not the sender's
-        // peer address.
+        // A stream has its own source port, which is not the sender's peer port. So
+        // report the observed address only for packets.
         packet.meeting.seen = match path {
             Path::Packet(address) => Some(address),
             Path::Stream(..) | Path::Multicast(_) => None,
@@ -164,13 +163,12 @@ impl Peer {
         }
     }
 
-    /// The shell has a new address. This node announces it with a higher
-    /// incarnation.
+    /// Called when the shell has a new address. Announces the address with a higher incarnation.
     pub(super) fn readdress(&mut self, now: Now, address: SocketAddr) {
         let former = std::mem::replace(&mut self.config.address, address);
         if former == address {
-            // If a NAT hides the change, the address may be the same. But the
-            // streams are broken in any case.
+            // The address is the same, for example because a NAT hides the change. The
+            // streams are broken anyway, so reopen them.
             self.close_all(self.streams.ids());
             self.streams.view_changed(now.mono);
             return;
@@ -180,9 +178,9 @@ impl Peer {
         if self.leave.is_begun() {
             return;
         }
-        // The shell still uses the old address. If that address still works,
-        // the goodbye reaches the other nodes. Without a goodbye, the closed
-        // streams would look like a crash.
+        // Send the goodbye now, while the shell still uses the old address. If that
+        // address still works, the goodbye reaches the other nodes. Without a goodbye,
+        // the closed streams would look like a crash.
         self.say_goodbye(self.streams.ring());
         self.close_all(self.streams.ids());
         self.outbox.detours.clear();

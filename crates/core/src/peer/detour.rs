@@ -19,10 +19,10 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// After this number of signs, probes use the detour, too, and the application
-/// gets a report.
+/// If a member has answered this many probes only by stream, further probes use the
+/// detour, too, and the application gets a report.
 const CERTAIN: u32 = 2;
-/// How often a probe is also sent by packet.
+/// During a detour, a probe is also sent by packet at this interval.
 const RETRY: Duration = Duration::from_secs(30);
 /// Maximum number of detours. Further members are probed by packet.
 const DETOURS_MAX: usize = 1_024;
@@ -53,8 +53,8 @@ impl Detours {
         self.to.remove(&id);
     }
 
-    /// The members that packets certainly do not reach, because there are
-    /// enough signs. They are sorted by id.
+    /// The members that packets certainly do not reach, sorted by id. Each of them has
+    /// answered at least `CERTAIN` probes only by stream.
     pub(super) fn certain(&self) -> impl Iterator<Item = NodeId> {
         let certain = self.to.iter().filter(|(_, detour)| detour.signs >= CERTAIN);
         certain.map(|(id, _)| *id)
@@ -75,8 +75,8 @@ impl Detours {
         }
     }
 
-    /// A live member has answered a probe by stream, and not by packet. Returns `true` if
-    /// this sign makes it certain that packets do not reach the member.
+    /// Records that a live member has answered a probe by stream, and not by packet. Returns `true`
+    /// if this answer makes it certain that packets do not reach the member.
     pub(super) fn answered_by_stream(&mut self, now: Mono, from: NodeId) -> bool {
         if self.to.len() >= DETOURS_MAX && !self.is_taken(from) {
             return false;
@@ -88,8 +88,8 @@ impl Detours {
         detour.signs == CERTAIN
     }
 
-    /// A member has acked a UDP packet over UDP. Returns `true` if this node
-    /// had been certain that packets do not reach the member.
+    /// Ends the detour to a member that has acked a UDP ping over UDP. Returns `true` if
+    /// this node was certain until now that packets do not reach the member.
     pub(super) fn answered_by_packet(&mut self, from: NodeId) -> bool {
         let ended = self.to.remove(&from);
         ended.is_some_and(|detour| detour.signs >= CERTAIN)

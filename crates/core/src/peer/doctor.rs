@@ -45,10 +45,10 @@ impl Peer {
         self.settle(now);
     }
 
-    /// The result of the examination, or `None` while it is still running. The
-    /// examination ends as soon as every message has got through, and after 2.8
-    /// s at the latest. If packets get through and streams do not, it may take
-    /// as long as [`EXAMINATION_LASTS`](crate::EXAMINATION_LASTS).
+    /// Returns the result of the examination, or `None` while it is still running. The
+    /// examination ends as soon as every message has arrived, and normally after 2.8 s at
+    /// the latest. If packets arrive but streams are blocked, it may take as long as
+    /// [`EXAMINATION_LASTS`](crate::EXAMINATION_LASTS).
     pub fn examination(&self, now: Now) -> Option<Examination> {
         let table = self.membership.table();
         self.examinations.result(
@@ -78,8 +78,8 @@ impl Peer {
         overheard.for_each(|at| add(*at, true));
         also.possible.iter().for_each(|at| add(*at, false));
         for refusal in self.refusals.recent(self.outbox.present) {
-            // A beacon does not come from the peer port. Assume that its sender
-            // uses the same peer port as this node.
+            // The refused message may be a beacon, whose source port is not the peer
+            // port. So assume that the sender uses the same peer port as this node.
             if let Some(from) = refusal.from() {
                 let port = self.config.address.port();
                 add(SocketAddr::new(from.ip(), port), false);
@@ -109,7 +109,7 @@ impl Peer {
 
     // --- inputs ---
 
-    /// A peer asks us to echo its cookie.
+    /// Handles a challenge, in which a peer asks us to echo its cookie.
     pub(super) fn handle_challenge(&mut self, now: Now, path: Path, from: NodeId, cookie: u64) {
         let address = self.config.address;
         self.examinations
@@ -118,7 +118,8 @@ impl Peer {
         self.answer_challenge(path, from, cookie);
     }
 
-    /// Another node examines this one, or answers our examination.
+    /// Handles the examination section of a packet: a request of another node, or an
+    /// answer to our own request.
     pub(super) fn handle_examination(&mut self, now: Now, path: Path, packet: &mut Packet) {
         let (from, address, said) = (packet.from, self.config.address, &packet.examination);
         let streams = &self.streams;
@@ -129,8 +130,9 @@ impl Peer {
             self.drain_examinations(now);
         }
         if let Some(answer) = said.examined {
-            // `seen` is the source address of our request. An examiner may use
-            // a different port than the node.
+            // `seen` is the source address of our request, as the peer saw it. An
+            // examiner may use a different port than the node. Take the field out of the
+            // packet, so that only the examination uses it.
             let seen = packet.meeting.seen.take();
             let ours = path.stream().is_some_and(|it| self.streams.is_ours(it));
             self.examinations
@@ -213,8 +215,8 @@ impl Peer {
         let mut packet = self.question(to, question);
         packet.echo = cookie.or_else(|| member.and_then(|id| self.proof_for(id)));
         if self.outbox.seal.keyed() && cookie.is_none() && member.is_none() {
-            // The receiver echoes this cookie in its challenge, so this node
-            // accepts the challenge at once.
+            // The receiver does not know us, so it will send a challenge. It echoes our
+            // cookie in that challenge, so this node can accept the challenge at once.
             packet.challenge = Some(self.outbox.seal.cookie());
         }
         self.send_padded(to, packet, question.way);
@@ -262,9 +264,8 @@ impl Peer {
     }
 }
 
-/// The address of the node that has sent a hello. If the hello came on a
-/// stream, the source has the wrong port. Then the address comes from the
-/// sender's rumor about itself.
+/// The peer address of the node that has sent a hello. If the hello came on a stream, its source
+/// port is not the peer port. Then the address is taken from the sender's `Alive` rumor.
 fn greeter(path: Path, hello: &Packet) -> Option<SocketAddr> {
     if let Path::Packet(address) = path {
         return Some(address);

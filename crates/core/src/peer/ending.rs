@@ -35,7 +35,8 @@ const WITNESSES: usize = 2;
 const ASKED_EACH: usize = 3;
 /// Length of a round.
 const ROUND: Duration = Duration::from_secs(1);
-/// Maximum number of rounds. After them the node continues to run.
+/// Maximum number of rounds. If the inquiry has no result after these rounds, the node
+/// continues to run.
 const ROUNDS: u32 = 5;
 /// Maximum number of senders to ask in one inquiry. These are the nodes whose packets claimed that
 /// this node was forgotten.
@@ -69,15 +70,15 @@ struct Inquiry {
 /// A task for the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Act {
-    /// Open a stream to this address, and send a probe on it. Report the stream
+    /// Open a stream to this address, and send a probe on it. Pass the id of the stream
     /// to [`Ending::handle_opened`].
     Ask(SocketAddr),
     /// Close this stream, because its answer has arrived.
     Close(StreamId),
-    /// This id was forgotten, so the node has to stop.
+    /// Our id was forgotten, so this node has to stop.
     End,
-    /// This id was not forgotten. `from` is the sender of the false claim.
-    /// `denied` is the number of members that have acked the probe.
+    /// Our id was not forgotten. `from` is the sender of the false claim. `denied` is the
+    /// number of members that have acked the probe.
     Deny { from: SocketAddr, denied: usize },
 }
 
@@ -96,7 +97,8 @@ impl Ending {
 
     // --- inputs ---
 
-    /// A packet has arrived that says that this id was forgotten.
+    /// Handles a packet that says that our id was forgotten. If the packet answers our probe, it
+    /// counts as a confirmation. Otherwise this node asks the sender in an inquiry.
     pub(super) fn handle_forgotten(
         &mut self,
         now: Mono,
@@ -113,19 +115,20 @@ impl Ending {
         self.inquire(now, path.address(), membership, rng);
     }
 
-    /// A node has acked the probe.
+    /// Records an ack on a stream of the inquiry. The ack shows that its sender has not
+    /// forgotten our id.
     pub(super) fn handle_ack(&mut self, path: Path) {
         if let Some(stream) = path.stream() {
             self.note(stream, Answer::Known);
         }
     }
 
-    /// A stream has ended, so no answer will arrive on it.
+    /// Records that a stream has closed, so no answer will arrive on it.
     pub(super) fn handle_stream_end(&mut self, stream: StreamId) {
         self.note(stream, Answer::Silent);
     }
 
-    /// The shell has opened the stream for [`Act::Ask`]. `stream` is `None` if opening failed.
+    /// Records the stream that was opened for [`Act::Ask`]. `stream` is `None` if opening failed.
     pub(super) fn handle_opened(&mut self, address: SocketAddr, stream: Option<StreamId>) {
         let answer = stream.map_or(Answer::Silent, Answer::Waiting);
         if let Some(inquiry) = &mut self.inquiry {
@@ -144,12 +147,13 @@ impl Ending {
             inquiry.count(Answer::Known),
         );
         let last = inquiry.round >= ROUNDS;
-        // Wait for a second round, because some streams take long to open.
+        // Keep running if no node has confirmed the claim, or if some nodes still deny it in the
+        // last round. The first case needs two rounds, because some streams take long to open.
         if (said == 0 && inquiry.round > 1) || (last && denied > 0) {
             return self.go_on_living(now, denied);
         }
         let others = inquiry.unasked(membership, rng);
-        // All nodes that this node can reach have forgotten it.
+        // All reachable nodes have forgotten our id, so this node stops.
         if said > 0 && denied == 0 && (last || others.is_empty()) {
             return self.end();
         }
@@ -158,8 +162,8 @@ impl Ending {
         };
         inquiry.round += 1;
         inquiry.round_ends = now + ROUND;
-        // Ask these members again, because the rumor may have reached them
-        // meanwhile.
+        // Ask the members that denied the claim again, because the *forget* rumor may
+        // have reached them meanwhile.
         let denied = inquiry.answers.iter();
         let denied = denied.filter(|(_, answer)| **answer == Answer::Known);
         let again = denied.map(|(address, _)| *address);
@@ -222,7 +226,7 @@ impl Ending {
         }
     }
 
-    /// This id was forgotten, so the node has to stop.
+    /// Finishes the inquiry and tells the peer to stop, because our id was forgotten.
     pub(super) fn end(&mut self) {
         self.inquiry = None;
         self.acts.push_back(Act::End);

@@ -3,14 +3,13 @@
 //! A node that starts receives the latest events by reconciliation. An earlier run may
 //! already have reported them to the application. So the node reports an event as
 //! *replayed* if it was published before this run began. The node decides this by the age
-//! of the event. Nodes with an earlier version send no age. Then the node uses the
-//! timestamp instead. A rumor exists only for a short time, so the timestamp of a rumor
-//! is checked only just after the start.
+//! of the event. If the event has no age, the node uses its timestamp instead. Nodes with
+//! an earlier version send no age, and rumors contain no age. A rumor spreads only for a
+//! short time, so the node checks the timestamp of a rumor only just after its own start.
 //!
-//! If an event had a timestamp in the future, it would stay the newest event
-//! until that time. So a node refuses to publish if it knows that its clock is
-//! ahead. The other nodes refuse such an event, and report the node that
-//! published it.
+//! If an event had a timestamp in the future, it would stay the newest event until that
+//! time. So a node refuses to publish if it knows that its clock is ahead. If a node
+//! publishes such an event anyway, the other nodes refuse the event and report that node.
 
 use std::time::Duration;
 
@@ -23,8 +22,8 @@ use crate::id::NodeId;
 use crate::types::{Event, PublishError, UserEvent};
 use crate::wire::{self, Body, OldEvent};
 
-/// Maximum time for which a rumor spreads. Nodes send its id for 630 ms. After
-/// that, a pull may be repeated four times.
+/// Maximum time for which a rumor spreads. Nodes announce the rumor's id for 630 ms.
+/// After that, a pull may be repeated four times.
 const RUMOR_LIVES: Duration = Duration::from_secs(3);
 
 /// The latest user events.
@@ -88,7 +87,7 @@ impl Events {
         Ok(event)
     }
 
-    /// A rumor of an event has arrived. Returns `true` if the event is new.
+    /// Handles an event that has arrived as a rumor. Returns `true` if the event is new.
     pub(super) fn handle_rumor(
         &mut self,
         now: Now,
@@ -98,7 +97,7 @@ impl Events {
         self.handle(now, gate, event.clone(), Age::Rumor)
     }
 
-    /// An event has arrived in a reconciliation.
+    /// Handles an event that has arrived in a reconciliation.
     pub(super) fn handle_old(&mut self, now: Now, gate: &mut ClockGate, old: OldEvent) {
         let age = old.age_ms.map(Duration::from_millis);
         self.handle(now, gate, old.event, age.map_or(Age::Unknown, Age::Told));
@@ -164,7 +163,7 @@ fn is_replayed(now: Now, gate: &ClockGate, timestamp: Timestamp, age: Age) -> bo
         Age::Told(age) => age > uptime,
         Age::Rumor if uptime > RUMOR_LIVES => false,
         Age::Rumor | Age::Unknown => {
-            // Our own clock may be wrong, but most clocks are right.
+            // Use the median of the known clocks, because our own clock may be wrong.
             let now_ms = gate.median_ms(now).unwrap_or(now.wall_ms);
             timestamp.ms() < now_ms.saturating_sub(uptime.as_millis() as u64)
         }

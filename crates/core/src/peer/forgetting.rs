@@ -22,8 +22,8 @@ use crate::membership::Forgotten;
 use crate::reconcile::{self, Fingerprint, HIGHEST, LOWEST, Range, RangeBody};
 use crate::wire::{self, Packet, Path, section};
 
-/// Maximum number of ids in the answer to one message. If a node lacks more,
-/// its digest still differs, so it asks again.
+/// Maximum number of ids in the answer to one message. If the other node lacks more ids,
+/// its digest still differs from ours, so it asks again.
 const IDS_MAX: usize = 512;
 /// Bytes of one id in a list.
 const ID_BYTES: usize = 19;
@@ -37,8 +37,8 @@ pub(super) struct Compared {
     pub(super) answers: Vec<Packet>,
 }
 
-/// The fingerprint of our forgotten ids, if these member ranges begin at the
-/// lowest key.
+/// Returns the fingerprint of our forgotten ids, to be sent with these member ranges. The result is
+/// empty if the ranges do not begin at the lowest key, or if there are no forgotten ids.
 pub(super) fn beside(forgotten: &Forgotten, members: &[Range]) -> Vec<Range> {
     let forgotten = forgotten.print();
     let said = forgotten.count > 0 && members.first().is_some_and(begins);

@@ -35,7 +35,7 @@ impl Peer {
         members
     }
 
-    /// Counts all members, including this node. This needs no copy of the list.
+    /// Counts the members in each state, including this node. This does not copy the member list.
     pub fn state_counts(&self) -> StateCounts {
         let members = self.membership.table().iter();
         members.map(|entry| entry.state).collect()

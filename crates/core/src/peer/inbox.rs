@@ -1,12 +1,12 @@
 //! Inbox: decrypts received packets, and checks that they are not replays.
 //!
-//! A node keeps a replay window for each salt. If the salt of a packet has no window, the
-//! packet may be a replay. So the node drops the packet, and sends a challenge. The
-//! sender proves that its packets are fresh by echoing the cookie in the challenge. The
-//! node must not keep the dropped packet until this proof arrives, because the proof is
-//! valid only for later packets. The dropped packet may still be a recording from an
-//! earlier run, replayed from the same address. The sender repeats what was lost: it
-//! answers with a hello that contains the echo, and it repeats its probes anyway.
+//! A node keeps a replay window for each encryption salt of a sender. If the salt of a packet has
+//! no window, the packet may be a replay. So the node drops the packet, and sends a challenge. The
+//! sender proves that its packets are fresh by echoing the cookie in the challenge. The node must
+//! not keep the dropped packet until this proof arrives, because the proof is valid only for later
+//! packets. The dropped packet may still be a recording from an earlier run, replayed from the same
+//! address. Instead, the sender repeats the dropped message: it sends a hello again with the echo,
+//! and it repeats its probes anyway.
 
 use std::net::SocketAddr;
 
@@ -18,8 +18,8 @@ use crate::seal::{Channel, OpenError, Opened, Standing, Unproven};
 use crate::wire::{Beacon, DecodeError, PACKET_BYTES_MAX, Packet, Path, Way};
 
 impl Peer {
-    /// Whether to drop a packet because of its first bytes. This uses no
-    /// memory, so a flood of such packets does not stop the node.
+    /// Whether to drop a packet because of its first bytes. This check allocates no
+    /// memory, so a flood of invalid packets does not stop the node.
     pub(super) fn drops(&mut self, now: Now, from: SocketAddr, bytes: &[u8]) -> bool {
         let Err(error) = self.outbox.seal.screen(bytes) else {
             return self.drops_flood(now, from);
@@ -46,19 +46,19 @@ impl Peer {
         over
     }
 
-    /// A packet or frame has arrived.
+    /// Decrypts, decodes and handles a received packet or frame.
     pub(super) fn receive(&mut self, now: Now, path: Path, bytes: &[u8]) {
         if matches!(path, Path::Stream(..)) && self.drops_flood(now, path.address()) {
             return;
         }
-        // No node sends a longer packet. Besides, the answer might not fit into
-        // a packet.
+        // Drop a packet that is too long. No node sends such a packet, and the answer to
+        // it might not fit into a packet.
         if matches!(path, Path::Packet(_)) && bytes.len() > PACKET_BYTES_MAX {
             self.outbox.counters.dropped.malformed += 1;
             return;
         }
         let opened = match path {
-            // The shell has already decrypted it.
+            // The shell has already decrypted the frame.
             Path::Stream(..) => Opened {
                 plain: bytes.to_vec(),
                 standing: Standing::Clear,
@@ -88,8 +88,8 @@ impl Peer {
             Err(error) => return self.refuse_undecoded(now, path.address(), error),
         };
         if packet.brief {
-            // A member's packet has only the first half of the sender's id. If
-            // no member matches, the sender is unknown and gets a hello.
+            // A brief packet has only the first half of the sender's id, so look up the
+            // full id. If no member matches, the sender is unknown and gets a hello.
             let known = self.membership.table().by_prefix(packet.from);
             packet.from = known.unwrap_or(packet.from);
         }
@@ -104,9 +104,8 @@ impl Peer {
         }
     }
 
-    /// An ICMP message says that no process uses the peer's port. Any host can
-    /// forge such a message. So it counts only if it quotes a packet that this
-    /// node has sent.
+    /// Handles an ICMP message that says that no process uses the peer's port. Any host can forge
+    /// such a message. So it counts only if it quotes a packet that this node has sent.
     pub(super) fn handle_unreachable(&mut self, now: Now, peer: SocketAddr, quoted: &[u8]) {
         if !self.outbox.seal.has_sent(now.mono, peer, quoted)
             && !self.config.bugs().has(Bug::AnyRefusal)
@@ -119,7 +118,7 @@ impl Peer {
         self.handle_refusal(now, peer);
     }
 
-    /// A beacon or a multicast rumor has arrived on a discovery socket.
+    /// Handles a beacon or a multicast rumor that has arrived on a discovery socket.
     pub(super) fn receive_beacon(
         &mut self,
         now: Now,
@@ -131,8 +130,8 @@ impl Peer {
         let opened = match self.outbox.seal.open(Channel::Beacon, bytes) {
             Ok(Opened { plain, standing }) => match Beacon::decode(&plain, &self.config.cluster) {
                 Ok(beacon) => {
-                    // Only beacons count here. Multicast rumors come on the
-                    // same link, but have a check of their own.
+                    // This replay check is only for beacons. Multicast rumors arrive on
+                    // the same link, but have their own replay check.
                     if self.outbox.seal.is_old_beacon(provider, bytes) {
                         self.outbox.counters.dropped.replay += 1;
                         return;
@@ -141,15 +140,15 @@ impl Peer {
                     self.outbox.seal.heard_beacon(provider, &standing);
                     return self.handle_beacon(now, beacon, provider);
                 }
-                // An examiner also sends beacons with the names of other
-                // clusters, and nodes of its own cluster receive them, too. The
-                // examiner exits soon, so this is not worth a report.
+                // An examiner also sends beacons with the names of other clusters, and
+                // nodes of its own cluster receive these beacons, too. The examiner exits
+                // soon, so the wrong cluster name is not reported.
                 Err(DecodeError::OtherCluster(_)) if Beacon::is_examination(&plain) => return,
                 Err(error @ DecodeError::OtherCluster(_)) => {
                     return self.refuse_undecoded(now, from, error);
                 }
-                // Without a key, decryption cannot distinguish a beacon from a
-                // multicast rumor. But decoding can distinguish them.
+                // Without a key, `open` cannot distinguish a beacon from a multicast rumor. The
+                // bytes are not a valid beacon, so try to read them as a rumor.
                 Err(_) => self.outbox.seal.open(Channel::Packet, bytes),
             },
             Err(OpenError::Forged) => self.outbox.seal.open(Channel::Packet, bytes),
@@ -210,8 +209,8 @@ impl Peer {
         if self.outbox.seal.keyed() {
             answer.challenge = Some(self.outbox.seal.cookie());
         } else if let Some(seq) = packet.probe.ping {
-            // Any node may ask for the id of the node at this address. The
-            // sender needs no proof for that, and learns nothing else.
+            // Without a key, answer the ping although the sender has not proven its address. The
+            // ack reveals only the id of this node, which any node may ask for.
             answer = self.answer_to_ping(now, seq, false);
         }
         // The other node may have sent a challenge, too. Echoing its cookie costs nothing.
@@ -219,15 +218,15 @@ impl Peer {
         self.send_both_ways(path, packet.from, answer);
     }
 
-    /// A new replay window may have evicted another window. In that case, this
-    /// node has a new cookie.
+    /// Updates our member record if our cookie differs from `before`. The cookie changes
+    /// when a new replay window evicts another window.
     fn after_admission(&mut self, before: u64) {
         if self.outbox.seal.cookie() != before {
             self.membership.set_cookie(self.outbox.seal.cookie());
         }
     }
 
-    /// A packet of this length has arrived without encryption.
+    /// Handles an unencrypted packet. `bytes` is the length of the packet.
     fn handle_in_clear(&mut self, now: Now, from: SocketAddr, bytes: usize, packet: &mut Packet) {
         let path = Path::Packet(from);
         let echoes = |echo| echo == self.outbox.seal.cookie_for(from);
@@ -245,8 +244,9 @@ impl Peer {
         self.outbox.reach.limit(bytes);
         self.handle_packet(now, path, packet);
         if self.outbox.reach.left_out() {
-            // This packet contains the cookie. If the other node echoes the
-            // cookie, it can get the answers that were left out.
+            // Some answers were dropped because of the byte limit. Send an empty packet,
+            // to which `send_packet` adds our cookie. After the other node has echoed the
+            // cookie, the limit no longer applies.
             let packet = self.outbox.packer.empty();
             self.send_packet(from, None, packet);
         }

@@ -3,8 +3,8 @@
 //! All nodes store the same small record, the leader news (see [`LeaderNews`]). It spreads as a
 //! rumor. A node forwards news that is newer than its own, and ignores older news. If a node misses
 //! the rumor, its digest differs from the digest of a peer. Then the two nodes reconcile. The first
-//! ranges of a reconciliation start at the lowest key. Their sender adds its own news. If the
-//! receiver has newer news, it sends that news back.
+//! message of a reconciliation has ranges that start at the lowest key. The sender adds its own
+//! news to this message. If the receiver has newer news, it sends that news back.
 //!
 //! ```text
 //! ann                                      bo
@@ -34,11 +34,10 @@ use crate::reconcile::{LOWEST, Range};
 use crate::types::{Event, LeaderNews};
 use crate::wire::{Greeting, Packet};
 
-/// Maximum number of open claims. Further ones are dropped. They will arrive
-/// again.
+/// Maximum number of open claims. Further claims are dropped, because peers will send them again.
 const CLAIMS_MAX: usize = 8;
-/// Maximum number of claims that no manager has confirmed. The node does not
-/// ask about them again for [`DENIED_FOR`].
+/// Maximum number of denied claims, which no manager has confirmed. The node does not ask
+/// about a denied claim again for [`DENIED_FOR`].
 const DENIED_MAX: usize = 16;
 const DENIED_FOR: Duration = Duration::from_secs(5);
 
@@ -142,10 +141,10 @@ impl Leading {
         let ours = self.news.as_ref()?;
         let begins = packet.members.ranges.first().is_some_and(begins);
         let lacks = match &packet.leader {
-            // The sender may use newer, unconfirmed news that this node does
-            // not accept. So the sender needs an answer even if our news is
-            // older. But older news is never sent in reply to an answer.
-            // Otherwise two such nodes would answer each other for ever.
+            // If the sender begins a reconciliation with different news, send our news
+            // even if it is older. The sender may use newer, unconfirmed news that this
+            // node does not accept. In all other cases, send only newer news. Otherwise
+            // two such nodes would answer each other for ever.
             Some(theirs) => ours.is_newer_than(theirs) || (begins && ours != theirs),
             None => packet.meeting.greeting == Some(Greeting::Welcome) || begins,
         };
@@ -154,9 +153,9 @@ impl Leading {
 
     // --- inputs ---
 
-    /// A manager has confirmed this news. The node uses it if it is newer than
-    /// the current news, or if the current news is not confirmed. Returns
-    /// `true` if it replaces the current news.
+    /// Handles news that a manager has confirmed. The node uses this news if it is newer
+    /// than the current news, or if the current news is not confirmed. Returns `true` if
+    /// the current news was replaced.
     pub(super) fn handle_confirmed(&mut self, news: &LeaderNews) -> bool {
         if !news.is_decodable() {
             return false;
@@ -183,8 +182,8 @@ impl Leading {
         self.claims.contains(news)
     }
 
-    /// News has arrived from any node. Returns `true` if this node uses it now.
-    /// If a manager has to confirm it, the application gets a request.
+    /// Handles news from any node. Returns `true` if this node now uses the news. If a
+    /// manager has to confirm the news, the application gets a `LeaderClaimed` event.
     pub(super) fn handle_news(&mut self, now: Mono, news: &LeaderNews) -> bool {
         let mut verdict = self.judge(news, self.me);
         if self.forgets(news) || (verdict == Verdict::Doubted && self.is_gullible(news)) {
@@ -209,7 +208,7 @@ impl Leading {
         }
     }
 
-    /// No manager has confirmed this claim.
+    /// Moves a claim that no manager has confirmed to the denied claims.
     pub(super) fn deny(&mut self, now: Mono, news: &LeaderNews) {
         let before = self.claims.len();
         self.claims.retain(|claim| claim != news);
@@ -253,8 +252,8 @@ impl Leading {
             true if news.follows(held, me) => Verdict::Believed { confirmed: true },
             true => Verdict::Doubted,
             false if known => Verdict::Old,
-            // Without this rule, two nodes that cannot reach a manager might
-            // keep different news.
+            // Newer unconfirmed news replaces older unconfirmed news. Otherwise two nodes
+            // that cannot reach a manager might keep different news.
             false if newer && news.may_be_first() => Verdict::Believed { confirmed: false },
             // Older news is used only if a manager confirms it.
             false => Verdict::Doubted,
@@ -272,8 +271,8 @@ impl Leading {
         self.confirmed = confirmed;
     }
 
-    /// Adds a claim. Returns `true` if it is new, so that a manager has to be
-    /// asked.
+    /// Adds a claim. Returns `true` if the claim is new. Then the application has to ask
+    /// a manager about it.
     fn claim(&mut self, now: Mono, news: &LeaderNews) -> bool {
         let fresh = |(at, denied): &(Mono, LeaderNews)| denied == news && now < *at + DENIED_FOR;
         let known = self.claims.contains(news) || self.denied.iter().any(fresh);

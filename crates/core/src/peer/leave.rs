@@ -13,7 +13,8 @@ use crate::id::NodeId;
 use crate::membership::Membership;
 use crate::wire::RumorId;
 
-/// Number of peers that have to confirm, if there are that many.
+/// Number of peers that have to confirm the leave. If there are fewer peers, all of them
+/// have to confirm.
 const ACKS_WANTED: usize = 3;
 const REPEAT: Duration = Duration::from_millis(50);
 const REPEAT_MAX: Duration = Duration::from_secs(1);
@@ -60,7 +61,7 @@ impl Leave {
         self.leaving.is_some()
     }
 
-    /// Begins the leave. `rumor`: the announcement.
+    /// Begins the leave. `rumor` is the id of the rumor that announces it.
     pub(super) fn begin(&mut self, now: Mono, rumor: RumorId) {
         self.leaving = Some(Leaving {
             rumor,
@@ -72,7 +73,8 @@ impl Leave {
         });
     }
 
-    /// A peer confirms that it has received these rumors.
+    /// Handles a peer's confirmation of received rumors. The peer counts if our leave
+    /// rumor is one of them.
     pub(super) fn handle_confirmed(
         &mut self,
         from: NodeId,
@@ -85,8 +87,8 @@ impl Leave {
         }
     }
 
-    /// No process uses the port of this address. So this node does not wait for
-    /// the peer there, which may have failed or left just before.
+    /// Records that no process uses the port of this address. The peer there may have
+    /// just failed or left, so this node does not wait for its confirmation.
     pub(super) fn handle_refusal(&mut self, address: SocketAddr) {
         if let Some(leaving) = &mut self.leaving {
             leaving.gone.insert(address);

@@ -25,8 +25,8 @@ const CARDS: [Rate; 2] = [
         burst: 200,
     },
 ];
-/// Challenges, for each address, and for all addresses. If thousands of nodes
-/// start at once, each of them needs a few.
+/// The rates of challenges: one for each address, and one for all addresses together. If
+/// thousands of nodes start at once, each of them needs a few challenges.
 const CHALLENGES: [Rate; 2] = [
     Rate {
         per_second: 16,

@@ -38,8 +38,8 @@ impl Peer {
                 if by_stream {
                     self.send(Path::Packet(to), target, packet.clone());
                 }
-                // Also try a packet, because the stream may be stuck while
-                // packets get through again.
+                // A repeated ping also goes by packet during a detour. The stream may be
+                // stuck, and packets may reach the member again.
                 if by_packet || again {
                     self.send_packet(to, target, packet);
                 }
@@ -118,7 +118,8 @@ impl Peer {
     fn member_event(&mut self, now: Now, event: Event) {
         match &event {
             Event::MemberAlive(member) => {
-                // The member may run as a new process with another clock.
+                // The member may be a new process with another clock, so discard what we
+                // know about its clock.
                 self.entries.gate_mut().forget(member.id);
                 // Until a peer has reported its clock, ask the first few
                 // members for their clocks.

@@ -31,7 +31,7 @@ use crate::membership::Membership;
 use crate::reconcile::{self, Key, Range};
 use crate::wire::{self, Body, MemberRecord, OldEvent, Packet, Path};
 
-/// A difference is checked again after this time.
+/// If a peer's digest differs, the node requests the digest again after this time.
 const OUTLASTS: Duration = Duration::from_millis(200);
 /// If an answer takes longer than this, it counts as lost.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
@@ -114,8 +114,8 @@ impl MemberSync {
 
     // --- digests ---
 
-    /// The digest of a peer has arrived. `asks`: the digest came in a request,
-    /// so the peer gets our digest in the answer and compares the two itself.
+    /// Handles the result of comparing a peer's digest with ours. `asks` is true if the digest came
+    /// in a request. Then the peer gets our digest in the answer, and compares the two itself.
     /// Returns `true` if this node has to begin a reconciliation now.
     pub(super) fn handle_digest(
         &mut self,
@@ -165,14 +165,15 @@ impl MemberSync {
                 *difference = Difference::Asked { since: now };
                 true
             }
-            // The answer was lost. The next probe will show the difference.
+            // After `ANSWER_MAX`, assume that the answer was lost, and drop this peer
+            // from the map. The next probe will show the difference again.
             Difference::Asked { since } => now < *since + ANSWER_MAX,
             Difference::Seen { .. } => true,
         });
         ask
     }
 
-    /// This node is leaving, so it no longer compares.
+    /// Stops all comparisons, because this node is leaving.
     pub(super) fn stop(&mut self) {
         self.differing.clear();
         self.newcomer.stop();
@@ -180,8 +181,8 @@ impl MemberSync {
 
     // --- reconciliation ---
 
-    /// Whether to skip a reconciliation, because gossip will remove the difference. `wave`: the
-    /// current batching delay for arrivals. `known`: number of members in our view.
+    /// Whether to skip a reconciliation, because gossip will remove the difference. `wave` is the
+    /// current batching delay for arrivals. `known` is the number of members in our view.
     pub(super) fn leaves_to_gossip(&self, now: Mono, wave: Option<Duration>, known: usize) -> bool {
         let last = self
             .opened_at
@@ -190,8 +191,8 @@ impl MemberSync {
         is_recent && self.lacked <= known / LACKED_SHARE && !self.bugs.has(Bug::Impatient)
     }
 
-    /// Called when a member record from another node contains a member that we
-    /// did not know. `known`: number of members in our view.
+    /// Called when a member record from another node contains a member that we did not
+    /// know. `known` is the number of members in our view.
     pub(super) fn named(&mut self, now: Mono, known: usize) {
         self.lacked += 1;
         self.newcomer.named(now, known);
@@ -209,8 +210,7 @@ impl MemberSync {
         }
     }
 
-    /// A message of a reconciliation has arrived. It contains ranges, requested
-    /// keys, or both.
+    /// Handles a reconciliation message. The message contains ranges, requested keys, or both.
     pub(super) fn handle_packet(
         &mut self,
         held: Held<'_>,
@@ -283,8 +283,8 @@ impl MemberSync {
     /// that its id is forgotten. In these cases, this node informs the peer instead.
     fn give_members(&mut self, held: Held<'_>, with: With, give: &[Key], want: &[Key]) {
         let id = |key: &Key| wire::member_of_key(key).id;
-        // The keys are in ascending order, so a newer incarnation of the same
-        // id comes next.
+        // Do not send our record if the peer has a newer incarnation of the member.
+        // `want` is sorted, so such an incarnation is the next key after ours.
         let newer_there = |key: &Key| {
             let next = want.get(want.partition_point(|theirs| theirs <= key));
             next.is_some_and(|theirs| id(theirs) == id(key))
@@ -304,8 +304,7 @@ impl MemberSync {
                 ask.push(*key);
             }
         }
-        // One rumor is enough for one message, even if the message contains
-        // many forgotten ids.
+        // Start only one `Forget` rumor, even if the message contains many forgotten ids.
         if let Some(subject) = forgotten {
             self.acts.push_back(Act::Spread(Body::Forget(subject)));
         }

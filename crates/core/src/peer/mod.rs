@@ -103,8 +103,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Starts a node. `seed`: 32 random bytes from the system, or chosen by a
-    /// simulation.
+    /// Starts a node. `seed` is 32 random bytes, from the operating system or from a simulation.
     pub fn new(config: Config, now: Now, seed: [u8; 32]) -> Self {
         Self::tuned(config, &Tuning::default(), now, seed)
     }
@@ -201,8 +200,8 @@ impl Peer {
         if late > LATE_AFTER && !matches!(input, Input::Thawed { .. }) {
             self.membership.was_late(late + CATCH_UP);
         }
-        // More packets may be waiting. Rumors from all of them are sent
-        // together.
+        // After a packet, more packets may be waiting in the socket. Do not send
+        // rumors yet, to batch the rumors from all of these packets.
         let reads = matches!(input, Input::Datagram { .. } | Input::Beacon { .. });
         match input {
             Input::Datagram { from, bytes } => {
@@ -281,9 +280,9 @@ impl Peer {
 
     // --- helpers ---
 
-    /// An address has refused a packet or a stream. The refusal may be forged, so it does not count
-    /// if the member at that address answers. While many nodes start, that member may be in a
-    /// pause, so it gets more time to answer.
+    /// Called when an address has refused a packet or a stream. The refusal may be forged, so it
+    /// does not count if the member at that address answers a ping. While many nodes start, that
+    /// member may delay reading its socket (see `pause`), so it gets more time to answer.
     fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
         let pause = pause::PAUSE * u32::from(self.rumors.gossip.several_start(now.mono));
         self.membership.refused(now, address, pause, &mut self.rng);

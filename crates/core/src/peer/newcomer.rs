@@ -21,14 +21,13 @@ use crate::id::NodeId;
 /// Shortest and longest time between two comparisons.
 const WAIT_MIN: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The next comparison waits at least this many times as long as the last
-/// answer took.
+/// The wait before the next comparison is at least this multiple of the last response time.
 const PACE: u32 = 8;
 /// After this time without an answer, the node may ask another member for
 /// records.
 const ANSWER_MAX: Duration = Duration::from_millis(200);
-/// The view counts as complete when this many members in a row agree. One is
-/// not enough: two newcomers that know only each other would agree, too.
+/// The view counts as complete when this many members in a row have the same view as this node. One
+/// member is not enough: two newcomers that know only each other would have the same view, too.
 const AGREEMENTS: u32 = 3;
 /// Number of further comparisons after the view counts as complete. Each wait
 /// is twice as long as the one before. If thousands of nodes start at once,
@@ -50,12 +49,12 @@ const FOUND_SPAN: Duration = Duration::from_secs(1);
 /// How a node completes its view after its start.
 #[derive(Debug)]
 pub(super) struct Newcomer {
-    /// Whether too few members have agreed yet.
+    /// True until `AGREEMENTS` members in a row have had the same view as this node.
     active: bool,
     /// The time of the next comparison.
     compare_at: Option<Mono>,
-    /// The sequence number of the last comparison, and the time when it was
-    /// sent. `None` after the answer has arrived.
+    /// The sequence number of the last comparison, and the time when it was sent. It is
+    /// `None` after the answer has arrived.
     asked: Option<(u32, Mono)>,
     wait: Duration,
     /// The member that was asked for records, and the time of the request.
@@ -67,7 +66,7 @@ pub(super) struct Newcomer {
     /// Number of comparisons in a row in which the view of the other member was
     /// equal.
     agreed: u32,
-    /// Number of comparisons since enough members have agreed.
+    /// Number of comparisons since the view counts as complete.
     settled: u32,
     /// Number of arrival rumors that this node has forwarded since `arrivals_since`.
     arrivals: u32,
@@ -108,14 +107,15 @@ impl Newcomer {
         };
     }
 
-    /// This node is leaving, so it no longer compares.
+    /// Cancels the next comparison.
     pub(super) fn stop(&mut self) {
         self.compare_at = None;
     }
 
     // --- getters ---
 
-    /// Whether too few members have agreed yet.
+    /// Whether this node is still completing its view, because too few members have had
+    /// the same view.
     pub(super) fn is_active(&self) -> bool {
         self.active
     }
@@ -127,7 +127,7 @@ impl Newcomer {
 
     // --- inputs ---
 
-    /// A member has appeared, so there is a member to compare with.
+    /// Counts a new member. If the view is not complete yet, schedules a comparison.
     pub(super) fn met_somebody(&mut self, now: Mono) {
         self.learned += 1;
         if self.active {
@@ -135,8 +135,8 @@ impl Newcomer {
         }
     }
 
-    /// Called when a member record from another node contains a member that we
-    /// did not know. `known`: number of members in our view.
+    /// Called when a member record from another node contains a member that we did not
+    /// know. `known` is the number of members in our view.
     pub(super) fn named(&mut self, now: Mono, known: usize) {
         if now >= self.named_since + FOUND_SPAN {
             (self.named_since, self.named) = (now, 0);
@@ -147,7 +147,7 @@ impl Newcomer {
         }
     }
 
-    /// An arrival rumor was received. Returns `true` if this node does not forward the
+    /// Counts a received arrival rumor. Returns `true` if this node must not forward the
     /// rumor. Other nodes then learn of the member through comparisons.
     pub(super) fn leaves_out_arrival(&mut self, now: Mono) -> bool {
         if now >= self.arrivals_since + ARRIVALS_SPAN {
@@ -157,12 +157,12 @@ impl Newcomer {
         self.active && self.arrivals > ARRIVALS_MAX
     }
 
-    /// Records that a comparison with this sequence number was sent. `known`:
-    /// number of members in our view.
+    /// Records that a comparison with this sequence number was sent, and schedules the
+    /// next one. `known` is the number of members in our view.
     pub(super) fn compares(&mut self, now: Mono, seq: u32, known: usize) {
         let wait = if self.active {
-            // If only a few members were missing, the others will arrive by
-            // rumor.
+            // If the last comparison found many new members, compare again soon. Otherwise double
+            // the wait, because rumors will deliver the few remaining members.
             let lacked_much = self.learned > known / 8;
             self.wait = if lacked_much || self.bugs.has(Bug::Impatient) {
                 WAIT_MIN
@@ -179,7 +179,8 @@ impl Newcomer {
         self.compare_at = wait.map(|wait| now + wait);
     }
 
-    /// The answer to a comparison or a probe has arrived.
+    /// Called for each ack. If the ack answers our last comparison, delays the next
+    /// comparison according to the response time.
     pub(super) fn answered(&mut self, now: Mono, seq: u32) {
         if let Some((_, asked_at)) = self.asked.take_if(|(asked, _)| *asked == seq)
             && !self.bugs.has(Bug::Impatient)
@@ -189,7 +190,7 @@ impl Newcomer {
         }
     }
 
-    /// The view of a member is equal to ours.
+    /// Records that a member has the same view as this node.
     pub(super) fn agrees(&mut self, now: Mono) {
         self.agreed += 1;
         if self.active && self.agreed >= AGREEMENTS {
@@ -198,8 +199,8 @@ impl Newcomer {
         }
     }
 
-    /// The view of a member differs from ours. Returns `true` if this node has
-    /// to reconcile with it now.
+    /// Records that the view of `peer` differs from ours. Returns `true` if this node has
+    /// to reconcile with that peer now.
     pub(super) fn differs(&mut self, now: Mono, peer: NodeId) -> bool {
         self.agreed = 0;
         self.compare_at.get_or_insert(now + WAIT_MIN);
@@ -212,7 +213,8 @@ impl Newcomer {
         true
     }
 
-    /// A member has answered in a reconciliation.
+    /// Records that a member has answered in a reconciliation, so that another member can
+    /// be asked for records.
     pub(super) fn reconciled(&mut self, with: NodeId) {
         self.reconciles.take_if(|(peer, _)| *peer == with);
     }

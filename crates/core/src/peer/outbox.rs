@@ -16,7 +16,7 @@ use crate::seal::{Channel, Seal};
 use crate::types::{Counters, Event, Output, StreamId, Timer};
 use crate::wire::{FRAME_BYTES_MAX, PACKET_BYTES_MAX, Packet};
 
-/// If the empty output queue has room for more than this, its memory is freed.
+/// When the output queue is empty and its capacity exceeds this value, its memory is freed.
 const OUTPUTS_KEPT: usize = 64;
 
 /// See the [module](self).
@@ -29,7 +29,7 @@ pub(super) struct Outbox {
     pub(super) detours: Detours,
     pub(super) whereabouts: Whereabouts,
     pub(super) counters: Counters,
-    /// The time of the latest call.
+    /// The current time, as of the latest call to the peer.
     pub(super) present: Mono,
     pub(super) wake: Option<(Mono, Timer)>,
     pub(super) pauses: Pauses,
@@ -84,7 +84,8 @@ impl Outbox {
         wanted.then(|| self.seal.cookie_for(address))
     }
 
-    /// Sends a packet, even if packets might not reach the address.
+    /// Sends a UDP packet. This method never uses a detour, even if packets might not
+    /// reach the address.
     pub(super) fn send_packet(
         &mut self,
         address: SocketAddr,

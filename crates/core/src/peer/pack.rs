@@ -21,8 +21,8 @@ impl Packer {
         Packet::new(self.me)
     }
 
-    /// Adds a list to a packet, and to as many further packets as needed.
-    /// `len`: the bytes of an item. `put`: adds an item to a packet.
+    /// Adds `items` to the packet `first`, and to as many further packets as needed.
+    /// `len` returns the size of an item in bytes. `put` adds an item to a packet.
     pub(super) fn list<Item>(
         &self,
         path: Path,

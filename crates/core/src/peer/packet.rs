@@ -17,9 +17,9 @@ use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, secti
 const UNNAMED: usize = 2;
 /// After its first welcome, a newcomer knows at most this many members.
 const KNOWS_MANY: usize = WELCOME_MEMBERS + UNNAMED;
-/// A node knows *far more* members than another node if the ratio of their member counts
-/// is above this value. With a lower ratio, the other node may belong to a separate part
-/// of the cluster. Such a node would not start a comparison at once.
+/// A node knows *far more* members than another node if the ratio of their member counts is above
+/// this value. Then it assumes that the other node is a newcomer. With a lower ratio, the other
+/// node may belong to a separate part of the cluster, and would not start a comparison at once.
 const FAR_MORE: usize = 3;
 
 /// The kind of node that a packet's sender id belongs to.
@@ -62,8 +62,8 @@ impl Peer {
         }
     }
 
-    /// The sender has our own id. It is a copy of this node, or this is our own
-    /// multicast.
+    /// Handles a packet whose sender has our own id. The sender is a copy of this node,
+    /// or the packet is our own multicast.
     fn handle_own_id(&mut self, now: Now, path: Path, packet: &mut Packet) {
         let from = packet.from;
         for rumor in std::mem::take(&mut packet.rumors) {
@@ -175,15 +175,15 @@ impl Peer {
                 .digest
                 .is_some_and(|theirs| answer.digest != Some(theirs))
             {
-                // The other node is about to ask what differs, so give it the
-                // cookie now.
+                // The digests differ, so the other node will soon ask for data. Send the
+                // challenge now, so that its address is validated by then.
                 answer.challenge = self.outbox.wanted_echo(path.address());
             }
             if self.is_wronged(&packet.members.records) {
                 answer.members.records = records(&self.membership, &[self.config.id]);
             }
-            // Also tell the sender if we suspect it, because other packets may
-            // not reach its listed address.
+            // If we suspect the sender, tell it in this ack. Other packets might not
+            // reach its listed address.
             let accused = self.membership.accused(from);
             answer.members.records.extend(accused);
             self.send_both_ways(path, from, answer);
@@ -260,8 +260,8 @@ impl Peer {
             let is_news = self.leading.handle_news(now.mono, theirs);
             self.drain_leading(now);
             if is_news {
-                // This news did not come as a rumor, so other nodes nearby may
-                // lack it, too.
+                // This news did not come as a rumor, so other nodes nearby may lack it,
+                // too. Start a rumor for them.
                 if !leaves && !self.member_sync.newcomer.is_active() {
                     self.originate(now, Body::Leader(theirs.clone()));
                 }
@@ -298,8 +298,8 @@ impl Peer {
             if id == self.config.id {
                 self.handle_own_end(now, path);
             } else if self.handle_forget(id) == Heard::News {
-                // There is no hurry: if this node stops before the id is
-                // persisted, it learns the id again.
+                // The id need not be persisted at once. If this node stops before the
+                // write, it learns the id again from a peer.
                 self.persist_soon(now.mono);
                 self.drain_acts(now);
             }
@@ -309,18 +309,19 @@ impl Peer {
         }
     }
 
-    /// A peer reports that an operator has removed this id permanently.
+    /// Handles a peer's report that an operator has removed this id permanently.
     pub(super) fn handle_forget(&mut self, id: NodeId) -> Heard {
         let heard = self.membership.hear_forget(id);
         if heard == Heard::News {
-            // The id may no longer be listed, but discovery may still look for
-            // it.
+            // Discovery may still search for this id, even if the id is no longer in the
+            // member list. Stop that search.
             self.discovery.unmeet(id);
         }
         heard
     }
 
-    /// A packet says that our own id was forgotten.
+    /// Handles a packet that says that our own id was forgotten. This node checks the
+    /// claim with other nodes before it stops.
     pub(super) fn handle_own_end(&mut self, now: Now, path: Path) {
         if self.config.bugs().has(Bug::GullibleEnd) {
             self.ending.end();
@@ -334,8 +335,8 @@ impl Peer {
     /// Handles the messages of a reconciliation of members or events.
     fn handle_reconciliation(&mut self, now: Now, path: Path, packet: &Packet) {
         let from = packet.from;
-        // Without a key, any node that can echo a cookie can send a request.
-        // But only members get this data.
+        // Without a key, any node that can echo a cookie can send a request. So answer
+        // only nodes that are in the member list.
         let member = self.outbox.seal.keyed() || self.membership.table().get(from).is_some();
         if self.leave.is_begun() || !member {
             return;
@@ -415,8 +416,8 @@ impl Peer {
         answer.brief = brief;
         answer.probe.ack = Some(seq);
         answer.digest = Some(self.digest(seq));
-        // Only some acks contain the wall clock. This depends on the sequence
-        // number of the probe, which is random.
+        // Only some acks contain the wall clock. The random sequence number of the probe
+        // decides which acks contain it.
         answer.probe.clock = seq.is_multiple_of(CLOCK_EVERY).then_some(now.wall_ms);
         answer
     }
@@ -431,9 +432,9 @@ impl Peer {
         })
     }
 
-    /// A peer does not know our salt, so it has dropped a packet. Prove that
-    /// our packets are fresh. If the peer is not a live member, it has probably
-    /// dropped a hello. Then send the hello again.
+    /// Answers a challenge by echoing its cookie, which proves that our packets are fresh. The peer
+    /// has dropped one of our packets, because it does not know our salt. If the peer is not a live
+    /// member, that packet was probably a hello. Then the answer repeats the hello.
     pub(super) fn answer_challenge(&mut self, path: Path, from: NodeId, cookie: u64) {
         self.membership.set_introduced(from, 0);
         let mut answer = self.outbox.packer.empty();
@@ -446,8 +447,8 @@ impl Peer {
                 answer.meeting.greeting = Some(Greeting::Hello);
                 answer.digest = Some(self.digest(0));
             }
-            // Without a key, a member also sends challenges to nodes that it
-            // does not list. So send our record.
+            // Without a key, a member also sends challenges to nodes that it does not
+            // list. The member might not know this node, so send our record.
             if stranger || !self.outbox.seal.keyed() {
                 answer.rumors.push(self.rumors.my_alive());
             }
@@ -463,7 +464,7 @@ impl Peer {
     }
 
     /// Answers the sender if it has wrong information about its own state or about this
-    /// node's state. `incarnation`: our incarnation before this packet was handled.
+    /// node's state. `incarnation` is our incarnation before this packet was handled.
     fn correct(
         &mut self,
         path: Path,

@@ -1,10 +1,11 @@
-//! Pause: decides when the shell reads several packets after one wake-up.
+//! Pause: decides when the shell delays reading its socket, so that it handles several
+//! packets after one wake-up.
 //!
-//! A wake-up takes more CPU time than the packet that causes it, for the sender and for
-//! the receiver. While many nodes start, each node gets hundreds of packets in a second,
-//! and none of them is urgent. So if packets follow each other closely in this time, the
-//! shell *pauses*: packets and timers wait, and the shell handles all of them at the end
-//! of the pause. After a pause without a packet, each packet wakes the shell again.
+//! A wake-up takes more CPU time than the packet that causes it, for the sender and for the
+//! receiver. While many nodes start, each node gets hundreds of packets in a second, and none of
+//! them is urgent. So if packets then arrive in quick succession, the shell *pauses*: packets and
+//! timers wait, and the shell handles all of them at the end of the pause. If no packet arrives
+//! during a pause, the pauses stop, and each packet wakes the shell again.
 //!
 //! Source: network cards do the same, and call it interrupt moderation. Mogul,
 //! Ramakrishnan (TOCS 1997) describe the change between interrupts and polling.
@@ -13,8 +14,8 @@ use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// The length of a pause. It is short enough that a delayed timer does not
-/// count as late. A regular probe waits five times as long for its answer.
+/// The length of a pause. It is short enough that a delayed timer does not count as late.
+/// The timeout of a regular probe is five times as long.
 pub(super) const PAUSE: Duration = Duration::from_millis(18);
 /// More packets than this within [`PAUSE`] are a flood. With the usual system
 /// settings, a socket buffer has room for about 90 full packets.
@@ -37,8 +38,9 @@ pub(super) struct Pauses {
 }
 
 impl Pauses {
-    /// The shell has emptied its socket. Returns the length of the pause that follows.
-    /// `received`: the number of all packets so far. `many_start`: many nodes start now.
+    /// Call this when the shell has emptied its socket. Returns the length of the next
+    /// pause, or `None` for no pause. `received` is the total number of packets so far.
+    /// `many_start` is true if many nodes are starting now.
     pub(super) fn next(&mut self, now: Mono, received: u64, many_start: bool) -> Option<Duration> {
         let packets = received - std::mem::replace(&mut self.received, received);
         if packets == 0 {

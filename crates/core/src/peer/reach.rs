@@ -36,8 +36,8 @@ const FACTOR: usize = 3;
 /// Maximum number of proven addresses. An address that was dropped has to prove
 /// itself again.
 const PROVEN_MAX: usize = 8_192;
-/// Maximum number of pings whose acks count as a proof. The latest ones are
-/// kept.
+/// Maximum number of recent pings to remember. An ack validates an address only if it
+/// answers one of these pings.
 const ASKED_MAX: usize = 64;
 
 /// The addresses that have proved that they receive our packets.
@@ -47,8 +47,8 @@ pub(super) struct Reach {
     proven: BTreeMap<SocketAddr, Mono>,
     /// The sequence numbers of recent pings, with their target addresses.
     asked: VecDeque<(u32, SocketAddr)>,
-    /// How many bytes this node may still send in reaction to the current
-    /// packet. `None`: there is no limit.
+    /// How many bytes this node may still send in reaction to the current packet. It is
+    /// `None` if there is no limit.
     credit: Option<Credit>,
 }
 
@@ -60,7 +60,8 @@ struct Credit {
 }
 
 impl Reach {
-    /// Records that a ping is sent. Only its receiver learns the sequence number.
+    /// Records a sent ping. Only the receiver learns the sequence number, so a matching
+    /// ack validates the address.
     pub(super) fn asked(&mut self, seq: u32, address: SocketAddr) {
         if self.asked.len() == ASKED_MAX {
             self.asked.pop_front();
@@ -71,8 +72,8 @@ impl Reach {
     /// Notes that packets reach this address.
     pub(super) fn prove(&mut self, now: Mono, address: SocketAddr) {
         if self.proven.len() >= PROVEN_MAX && !self.proven.contains_key(&address) {
-            // Remove an eighth at once, because each removal has to search all
-            // addresses.
+            // The map is full. Remove the oldest eighth of the addresses at once, because
+            // each removal has to search all addresses.
             let mut times: Vec<Mono> = self.proven.values().copied().collect();
             let (_, &mut oldest, _) = times.select_nth_unstable(PROVEN_MAX / 8);
             self.proven.retain(|_, at| *at > oldest);
@@ -125,7 +126,7 @@ impl Reach {
         self.credit.as_ref().is_some_and(|credit| credit.exceeded)
     }
 
-    /// The current packet has been handled, so its limit ends.
+    /// Removes the limit after the current packet has been handled.
     pub(super) fn end_limit(&mut self) {
         self.credit = None;
     }

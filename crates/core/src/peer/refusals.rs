@@ -50,8 +50,8 @@ pub(super) struct Refusals {
 
 #[derive(Debug, Default)]
 struct List {
-    /// The refusals of each address. `None`: refusals that have an id instead
-    /// of an address.
+    /// The refusals of each address. The key `None` is for refusals that have a node id
+    /// instead of an address.
     lines: BTreeMap<Option<IpAddr>, Vec<Line>>,
     /// Number of refusals that are counted but not listed. `since` is the time
     /// of the first such refusal.
@@ -94,8 +94,8 @@ impl Refusals {
         self.list(sender).lines.entry(from).or_default().push(line);
     }
 
-    /// The refusals that were repeated, with their counts. Each is returned once a
-    /// minute. An item with `None` has the count of the refusals that are not listed.
+    /// Returns the refusals that were repeated, with their counts. Each refusal is returned at most
+    /// once a minute. An item with `None` counts the refusals that did not fit into the list.
     pub(super) fn came_again(&mut self, now: Mono) -> Vec<(Option<Refusal>, u64)> {
         if now < self.look_at {
             return Vec::new();
@@ -108,7 +108,7 @@ impl Refusals {
         told
     }
 
-    /// Recent refusals that come from nodes.
+    /// The recent refusals of messages that came from dui nodes.
     pub(super) fn recent(&self, now: Mono) -> Vec<Refusal> {
         let lists = [&self.sure, &self.claimed].into_iter();
         let lines = lists.flat_map(|list| list.lines.values().flatten());

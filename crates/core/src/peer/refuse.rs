@@ -53,7 +53,7 @@ impl Peer {
         }
     }
 
-    /// The shell has refused a stream during the handshake.
+    /// Counts and reports a stream that the shell has refused during the handshake.
     pub(super) fn refuse_stream(&mut self, now: Now, refusal: Refusal, stranger: Option<Stranger>) {
         match &refusal {
             Refusal::OtherCluster { .. } => self.outbox.counters.dropped.cluster += 1,
@@ -84,7 +84,7 @@ impl Peer {
         }
     }
 
-    /// A node has answered that its key differs from ours.
+    /// Passes a node's answer that its key differs from ours to the examination.
     pub(super) fn turned_away(&mut self, now: Now, from: SocketAddr, way: Way, by: Stranger) {
         let same_name = by.may_be_of(&self.config.cluster);
         self.examinations

@@ -17,7 +17,7 @@ pub(super) struct Rumors {
 }
 
 impl Rumors {
-    /// `info`: the record of this node for its first rumor.
+    /// Creates the first rumor of this node, which announces the record `info`.
     pub(super) fn new(gossip: Gossip, info: MemberInfo) -> Self {
         let id = RumorId {
             origin: info.id,
@@ -73,9 +73,9 @@ impl Rumors {
         rumor
     }
 
-    /// Whether this rumor has this node as its origin. Another node may have
-    /// forged the rumor. The receivers of a forged rumor consider all lower
-    /// counters old. So this node continues to count from the forged counter.
+    /// Whether this node is the origin of the rumor `id`. If the rumor's counter is
+    /// higher than ours, another node has forged the rumor. Its receivers now consider
+    /// all lower counters old. So this method raises our counter to the forged value.
     pub(super) fn is_own(&mut self, id: RumorId) -> bool {
         let own = id.origin == self.me && id.run == self.run;
         if own && id.counter > self.messages && id.counter.0 - self.messages.0 <= JUMP_MAX {
@@ -113,7 +113,7 @@ pub(super) fn group(ids: impl IntoIterator<Item = (RumorId, bool)>) -> Vec<Rumor
     lists
 }
 
-/// The ids in these lists. `true`: the rumor needs a stream.
+/// Returns the ids in these lists. Each id has a flag that is `true` if the rumor needs a stream.
 pub(super) fn ungroup(lists: &[RumorIds]) -> impl Iterator<Item = (RumorId, bool)> {
     lists.iter().flat_map(|list| {
         let id = |counter: &MessageCounter| RumorId {

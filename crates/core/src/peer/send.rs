@@ -23,9 +23,8 @@ impl Peer {
         }
     }
 
-    /// Sends a packet on a path, or by stream if packets do not reach the
-    /// member. `to`: the receiver, if it is known. The packet then echoes its
-    /// cookie.
+    /// Sends a packet on a path, or by stream if packets do not reach the member. `to` is the id of
+    /// the receiver, if it is known. With this id, the packet can echo the receiver's cookie.
     pub(super) fn send(&mut self, path: Path, to: Option<NodeId>, packet: Packet) {
         match path {
             Path::Packet(address) => match to.filter(|to| self.outbox.detours.is_taken(*to)) {
@@ -49,7 +48,8 @@ impl Peer {
         self.send(path, Some(to), packet);
     }
 
-    /// Sends a packet, even if packets might not reach the address.
+    /// Sends a UDP packet. This method never uses a detour, even if packets might not
+    /// reach the address.
     pub(super) fn send_packet(
         &mut self,
         address: SocketAddr,
@@ -83,8 +83,8 @@ impl Peer {
         (entry.introduced != self.outbox.standing() && cookie != 0).then_some(cookie)
     }
 
-    /// A member has acted on a packet of this node, so it has a replay window
-    /// for our salt.
+    /// Records that a member has a replay window for our salt. Call this when the member
+    /// has answered one of our packets.
     pub(super) fn introduced_to(&mut self, id: NodeId) {
         let standing = self.outbox.standing();
         self.membership.set_introduced(id, standing);
@@ -101,8 +101,8 @@ impl Peer {
         }
     }
 
-    /// Opens a stream with its first frame. Returns `None` if too many streams
-    /// are open, or if the frame has no purpose.
+    /// Opens a stream and sends its first frame. Returns `None` if too many streams are
+    /// open, or if `first.stream` does not contain a purpose.
     pub(super) fn open_stream(
         &mut self,
         to: SocketAddr,
@@ -175,8 +175,8 @@ impl Peer {
         }
     }
 
-    /// A stream has ended. If it was an idle stream and there was no goodbye,
-    /// the member may have crashed.
+    /// Handles the end of a stream. If it was an idle stream and there was no goodbye,
+    /// checks whether the member has crashed.
     pub(super) fn handle_stream_end(&mut self, now: Now, id: StreamId, how: EndOfStream) {
         self.entries.handle_stream_end(id);
         self.examinations.handle_stream_end(id, how);

@@ -115,15 +115,15 @@ impl Peer {
         taken.into_iter().next().unwrap_or(Ok(None))
     }
 
-    /// An operator decides which entries stay after two sides had no contact
-    /// for a long time. Returns how many entries this node kept or dropped.
+    /// Applies an operator's decision about which entries stay after two parts of the cluster had
+    /// no contact for a long time. Returns how many entries this node kept or dropped.
     ///
     /// Use [`Keep`](SharedChoice::Keep) on one node. The two sides then synchronize their
     /// entries through this node. Use [`Discard`](SharedChoice::Discard) on every node of
     /// the side that drops its entries.
     ///
     /// # Errors
-    /// [`NotParted`]: no decision is needed.
+    /// Returns [`NotParted`] if no decision is needed.
     pub fn recover_shared(&mut self, now: Now, choice: SharedChoice) -> Result<usize, NotParted> {
         let members = &self.membership;
         let held = self.entries.recover(Moment { now, members }, choice)?;
@@ -135,7 +135,7 @@ impl Peer {
 
     // --- inputs ---
 
-    /// The shell has stored a batch, or has failed to store it.
+    /// Handles the shell's report that a batch was stored, or that storing it failed.
     pub(super) fn handle_store(&mut self, now: Now, input: Input<'_>) {
         let members = &self.membership;
         match input {
@@ -173,7 +173,7 @@ impl Peer {
         }
     }
 
-    /// Whether this node exchanges entries with another one.
+    /// Whether this node exchanges shared entries with the node `id`.
     pub(super) fn shares_with(&mut self, now: Now, id: NodeId) -> bool {
         let members = &self.membership;
         let shares = self.entries.shares_with(Moment { now, members }, id);

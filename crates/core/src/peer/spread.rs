@@ -35,13 +35,14 @@ impl Peer {
         self.rumors.gossip.spread(now.mono, rumor, None);
     }
 
-    /// A rumor has arrived.
+    /// Handles a received rumor, and forwards it if it is news.
     pub(super) fn handle_rumor(&mut self, now: Now, path: Path, from: NodeId, rumor: &Rumor) {
         let id = rumor.id;
         if self.rumors.is_own(id) {
             return;
         }
-        // A node that leaves waits until the first receivers confirm its rumor.
+        // If a leaving node has sent its `Left` rumor directly to us, confirm the rumor.
+        // That node waits for such confirmations.
         if matches!(rumor.body, Body::Left(_))
             && from == id.origin
             && !matches!(path, Path::Multicast(_))
@@ -52,9 +53,9 @@ impl Peer {
         }
         if !self.rumors.gossip.receive(id, from) {
             self.outbox.counters.rumors_duplicate += 1;
-            // A member may have been dropped from the list after a long
-            // partition. Then its old rumor adds it to the list again. This is
-            // needed because the member has not sent a newer rumor.
+            // After a long partition, a member may have been dropped from the list. Apply
+            // its `Alive` rumor although the rumor is a duplicate. The member has not
+            // sent a newer rumor that could add it to the list again.
             if let Body::Alive(info) = &rumor.body
                 && self.membership.table().get(info.id).is_none()
             {
@@ -107,8 +108,8 @@ impl Peer {
                 news
             }
             Body::Left(subject) => self.membership.hear_left(now, *subject),
-            // Other nodes pass the rumor on. This node first checks whether the
-            // rumor is true.
+            // The rumor says that our own id was forgotten. Check whether that is true.
+            // Do not forward the rumor, because the other nodes forward it.
             Body::Forget(subject) if subject.id == self.config.id => {
                 self.handle_own_end(now, path);
                 Heard::Old
@@ -141,7 +142,7 @@ impl Peer {
         }
     }
 
-    /// The record of a member has arrived in a reconciliation.
+    /// Handles a member record that has arrived in a reconciliation.
     pub(super) fn handle_record(&mut self, now: Now, by: NodeId, record: MemberRecord) {
         let (info, state) = (record.info.clone(), record.state);
         let subject = Subject {
@@ -159,16 +160,18 @@ impl Peer {
             self.rumors.gossip.named(now, info.incarnation);
         }
         if unknown && !live && info.id != self.config.id && !self.membership.is_forgotten(info.id) {
-            // The sender says that this node is gone. Greet it, because it may
-            // still be running.
+            // The sender says that a member that we do not know has failed or left. Greet
+            // that member, because it may still be running.
             self.greet_back(info.address);
         } else if heard == Heard::News && !live && self.membership.is_live(info.id) {
-            // A suspicion from a reconciliation must also reach the suspect.
+            // The record has made the member a suspect. Start a rumor, so that the
+            // suspect learns of the suspicion.
             self.originate(now, Body::Suspect(vec![subject]));
         }
     }
 
-    /// Answers a rumor or record that this node refuses.
+    /// Reacts to a refused rumor or record. If its incarnation is too far ahead, reports
+    /// that to the application. If its id was forgotten, informs the node with that id.
     fn object(&mut self, now: Now, heard: Heard, id: NodeId, incarnation: u64, from: SocketAddr) {
         match heard {
             Heard::Ahead => {
@@ -233,7 +236,7 @@ impl Peer {
         }
     }
 
-    /// A peer asks for rumors that it lacks.
+    /// Sends the rumors that a peer has pulled.
     pub(super) fn answer_pull(&mut self, now: Now, path: Path, from: NodeId, lists: &[RumorIds]) {
         // Send each rumor once, even if the peer has requested it several times.
         let ids: BTreeSet<RumorId> = ungroup(lists).map(|(id, _)| id).collect();

@@ -97,8 +97,8 @@ impl Streams {
         );
     }
 
-    /// The other side has stated the purpose of a stream, or has sent a
-    /// goodbye.
+    /// Records the purpose that the other side has stated for a stream. If this node
+    /// opened the stream, only a goodbye changes the purpose.
     pub(super) fn spoken(&mut self, stream: StreamId, peer: NodeId, purpose: Purpose) {
         if let Some(stream) = self.open.get_mut(&stream)
             && (!stream.ours || purpose == Purpose::Goodbye)
@@ -108,7 +108,8 @@ impl Streams {
         }
     }
 
-    /// The successors on the ring may have changed.
+    /// Schedules an adjustment of the idle streams, because the successors on the ring
+    /// may have changed.
     pub(super) fn view_changed(&mut self, now: Mono) {
         // The wait begins with the first change. Otherwise frequent changes
         // would postpone the adjustment again and again.
@@ -146,7 +147,7 @@ impl Streams {
         Some(id)
     }
 
-    /// A stream was closed, or has ended. Returns `None` if it was not open.
+    /// Removes a stream that has closed. Returns `None` if the stream was not open.
     pub(super) fn remove(&mut self, id: StreamId) -> Option<Ended> {
         let stream = self.open.remove(&id)?;
         Some(Ended {

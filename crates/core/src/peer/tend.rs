@@ -54,8 +54,8 @@ impl Peer {
             self.ending.deadline().map(|at| (at, Timer::Ending)),
         ];
         let next = parts.into_iter().flatten().min();
-        // If a timer is overdue, it is due now. A time in the past would look
-        // like a suspension of the process.
+        // If a timer is overdue, schedule the wake-up for now. A wake-up time in the past
+        // would look like a suspension of the process.
         let next = next.map(|(at, why)| (at.max(now.mono), why));
         if let Some((at, why)) = next {
             self.outbox.push(Output::WakeAt { at, why });

@@ -1,13 +1,12 @@
 //! Reconciliation: finds the differences between two sets without sending the
 //! sets.
 //!
-//! Two nodes compare fingerprints of a range of keys. If the fingerprints are
-//! equal, the range has no difference. If they differ, a node divides the range
-//! into up to sixteen parts with the same number of keys. The nodes repeat this
-//! until a part has so few keys that a message can list them. The receiver of
-//! such a list knows what to send and what to ask for. The number of bytes
-//! grows with the difference. The number of rounds grows with the logarithm of
-//! the size:
+//! Two nodes compare fingerprints of a range of keys. If the fingerprints are equal, both
+//! nodes have the same keys in the range. If they differ, a node divides the range into
+//! up to sixteen parts with the same number of keys. The nodes repeat this until a part
+//! has so few keys that a message can list them. The receiver of such a list knows which
+//! items to send and which to request. The number of bytes sent grows with the number of
+//! differences. The number of rounds grows with the logarithm of the set size:
 //!
 //! ```text
 //! ann                                            bo
@@ -21,10 +20,10 @@
 //! message must ascend and must not overlap. Other ranges are ignored. So a
 //! node can answer any message in one pass over its own set.
 //!
-//! Source: Meyer, "Range-Based Set Reconciliation" (arXiv:2212.13567). Section
-//! V describes sums of hashes as fingerprints. A member could forge such a sum
-//! to hide a difference. But it could also hide the difference by not
-//! answering.
+//! Source: Meyer, "Range-Based Set Reconciliation" (arXiv:2212.13567). Section V
+//! describes sums of hashes as fingerprints. A member could forge such a sum to hide a
+//! difference. This is acceptable, because the member could also hide the difference by
+//! not answering.
 
 #[cfg(test)]
 mod tests;
@@ -55,8 +54,8 @@ pub const MISSING_MAX: usize = 8_192;
 /// Maximum number of parts into which a range is split.
 pub const PARTS_MAX: usize = 16;
 
-/// The planned number of keys in a part. It is half of [`KEYS_MAX`], because
-/// the other side may have more keys there.
+/// The target number of keys in each part of a split range. It is only half of
+/// [`KEYS_MAX`], because the other node may have more keys in the same part.
 const PART_KEYS: usize = KEYS_MAX / 2;
 
 /// The lowest possible key.
@@ -74,7 +73,7 @@ pub struct Fingerprint {
     pub sum: u64,
 }
 
-/// A range of keys, including both ends, and what the sender has in it.
+/// An inclusive range of keys, with a description of the sender's keys in this range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
     /// The lowest key of the range.
@@ -88,25 +87,25 @@ pub struct Range {
 /// The sender's keys in a range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RangeBody {
-    /// Only their fingerprint, because there are many.
+    /// Only the fingerprint of the keys, because there are too many keys to list.
     Fingerprint(Fingerprint),
-    /// All keys. The answer contains only the differences.
+    /// A list of all keys in the range. The answer contains only the differences.
     Keys(Vec<Key>),
 }
 
-/// The next steps after a message.
+/// The result of processing a received message: what to send, and what to request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
     /// Ranges to send back, in ascending order. Empty if all differences are
     /// found. There are at most [`PARTS_MAX`] for each received range. They may
     /// need several messages.
     pub reply: Vec<Range>,
-    /// Keys that only we have. Send their items. There are at most
-    /// [`MISSING_MAX`]. Otherwise the short message of a newcomer could produce
-    /// a list of a million keys.
+    /// Keys that only we have. The caller should send their items. The list has at most
+    /// [`MISSING_MAX`] keys. Without this limit, one short message from a new node could
+    /// produce a list of a million keys.
     pub theirs_missing: Vec<Key>,
-    /// Ranges in which the other side lacks further keys, beyond
-    /// [`MISSING_MAX`].
+    /// Ranges with further keys that only we have. These keys are not in
+    /// `theirs_missing`, because that list has reached [`MISSING_MAX`].
     pub cut_off: Vec<(Key, Key)>,
     /// Keys that only the other side has, in ascending order. Ask for their
     /// items. There are at most [`KEYS_TAKEN_MAX`] for each received range.
@@ -127,7 +126,7 @@ pub trait Set {
     }
 }
 
-/// The first message. It describes the whole set.
+/// Builds the first message of a reconciliation. The message describes the whole set.
 pub fn open(set: &(impl Set + ?Sized)) -> Vec<Range> {
     let ours = set.fingerprint(&LOWEST, &HIGHEST);
     let mut ranges = Vec::new();
@@ -193,8 +192,9 @@ fn describe(
         return;
     }
     let parts = count.div_ceil(PART_KEYS).min(PARTS_MAX);
-    // Each part except the first begins at a key of ours, and has fewer keys
-    // than the whole range. So after some rounds, the parts are small enough.
+    // Each part except the first begins at one of our keys, so each part has fewer keys
+    // than the whole range. So after some rounds, every part is small enough to be
+    // listed.
     let starts = (1..parts).filter_map(|i| set.nth(lo, hi, count * i / parts));
     let mut part_lo = *lo;
     for next in starts.map(Some).chain([None]) {
@@ -236,7 +236,8 @@ fn difference(set: &(impl Set + ?Sized), range: &Range, theirs: &[Key], answer: 
             && let Some(next) = ours.peek()
         {
             answer.cut_off.push((*next, range.hi));
-            // Still ask for the listed keys that only the other side has.
+            // `theirs_missing` is full. But we still request the remaining keys in their
+            // list that we do not have.
             answer
                 .ours_missing
                 .extend(theirs.filter(|key| !set.has(key)));

@@ -6,7 +6,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A simple set, to check the results of the sorted slice.
+/// A simple reference implementation of `Set`. The tests compare the implementation for
+/// sorted slices with it.
 impl Set for BTreeSet<Key> {
     fn fingerprint(&self, lo: &Key, hi: &Key) -> Fingerprint {
         Fingerprint::of(self.range(*lo..=*hi))
@@ -60,8 +61,8 @@ impl Talk {
         talk
     }
 
-    /// One node answers a message in pieces, as if each piece came in a packet
-    /// of its own.
+    /// Lets one node answer a message. The ranges are passed in chunks, as if each chunk
+    /// had arrived in its own packet.
     fn hear(&mut self, said: &[Range]) -> Vec<Range> {
         let listener = self.messages % 2;
         let mut reply = Vec::new();
@@ -110,7 +111,8 @@ fn a_newcomer_names_the_few_it_knows_and_gets_all_others_at_once() {
     let talk = Talk::between(set(0..24), set(0..4_000));
     assert!(talk.agree());
     assert_eq!(talk.messages, 1);
-    // If the large side begins, it first learns the size of the small one.
+    // If the node with the large set begins, it needs extra messages to learn that the
+    // other set is small.
     let talk = Talk::between(set(0..4_000), set([]));
     assert!(talk.agree());
     assert!(talk.messages <= 3, "{} messages", talk.messages);

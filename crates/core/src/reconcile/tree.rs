@@ -1,16 +1,16 @@
 //! Tree: an ordered map that can quickly compute the fingerprint of any range.
 //!
-//! This is a B+-tree whose inner nodes store the count and the sum of each
-//! child. So to find the fingerprint of a range, only the two ends of the range
-//! have to be searched. To compare two sets of a million keys, a node reads
-//! only some hundreds of keys. The map of the standard library has no such
-//! sums, and would have to read the whole set for each message.
+//! This is a B+-tree. For each child, an inner node stores the number of keys and the sum
+//! of their hashes. So to find the fingerprint of a range, only the two ends of the range
+//! have to be searched. To compare two sets of a million keys, a dui node reads only some
+//! hundreds of keys. The map of the standard library has no such sums, and would have to
+//! read the whole set for each message.
 //!
-//! A leaf has room for 64 items. A full leaf first moves some items to a
-//! neighbour. It is split only if the neighbours have no room. So leaves are
-//! about five sixths full, and an item needs little more memory than its key of
-//! 24 bytes and its value. If leaves grew by a few items at a time, they would
-//! be fuller. But this would fragment the memory.
+//! A leaf has room for 64 items. A full leaf first moves some items to a neighbour. It is
+//! split only if the neighbours have no room. So leaves are about five sixths full, and
+//! an item needs little more memory than its key of 24 bytes and its value. If the
+//! allocation of a leaf grew by a few items at a time, less space would be unused. But
+//! such reallocations would fragment the memory.
 
 mod due;
 mod preload;
@@ -24,13 +24,13 @@ const NEVER: u64 = u64::MAX;
 
 /// Maximum number of items in a node.
 const CAP: usize = 64;
-/// A node with fewer items is merged with a neighbour, if the neighbour has room.
+/// If a node has fewer than `FEW` items, it is merged with a neighbour that has room.
 const FEW: usize = CAP / 4;
 /// Number of items per leaf when the tree is built from sorted items. This leaves room
 /// for later inserts.
 const FILL: usize = CAP * 3 / 4;
-/// A neighbour takes items from a full leaf if it has room for at least this
-/// many.
+/// A full leaf moves items to a neighbour only if the neighbour has at least this many
+/// free slots.
 const ROOM: usize = CAP / 8;
 
 /// An ordered map that can quickly compute the fingerprint of any range.
@@ -236,7 +236,7 @@ impl<V> Tree<V> {
         }
     }
 
-    /// The number of keys below this one.
+    /// Returns the number of keys in the tree that are less than `key`.
     fn rank(&self, key: &Key) -> u64 {
         if *key == LOWEST {
             return 0;
@@ -298,7 +298,7 @@ fn guess<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> usize {
     };
     let last_place = items.len() - 1;
     let lowest = head(key_of(first));
-    // Drop the lowest bits, so that the product cannot overflow.
+    // Drop the lowest bits, so that the multiplication below cannot overflow.
     let span = head(key_of(last)).saturating_sub(lowest) >> 6;
     let far = head(key).saturating_sub(lowest) >> 6;
     let guess = far.saturating_mul(last_place as u64) / span.max(1);
@@ -413,8 +413,9 @@ impl<V> Node<V> {
         (before, right.and_then(Child::of))
     }
 
-    /// Returns the old value. If the new key belongs in another node, returns
-    /// the new value as an error.
+    /// Replaces an item in place, and returns the old value. If the new key does not
+    /// belong at the position of the old key, changes nothing and returns `Err` with the
+    /// new value.
     fn replace(&mut self, change: Change<'_>, value: V) -> Result<V, V> {
         let (before, key, gone, come) = change;
         match self {

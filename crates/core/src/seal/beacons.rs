@@ -27,8 +27,8 @@ impl Beacons {
         let windows = self.0.entry(link).or_default();
         match windows.judge(Channel::Beacon, &salt, counter) {
             Verdict::NoWindow => {
-                // If this evicts a window, the only effect is that a replayed beacon can
-                // cause another greeting.
+                // `open` may evict other windows. That is harmless here: at worst, a
+                // replayed beacon causes one more greeting.
                 windows.open(Channel::Beacon, salt, counter);
             }
             Verdict::News => windows.spend(Channel::Beacon, &salt, counter),

@@ -19,7 +19,7 @@ pub(super) type Salt = [u8; SALT_BYTES];
 pub enum Channel {
     /// Packets between the peer sockets.
     Packet,
-    /// Beacons by multicast or broadcast. A beacon proves nothing, and can only
-    /// cause an exchange of packets.
+    /// Beacons, which are sent by multicast or broadcast. A beacon may be a replay, so
+    /// the receiver uses it only as a reason to start an exchange of packets.
     Beacon,
 }

@@ -13,13 +13,13 @@
 //! even with a wrong clock, a copied file or a snapshot. The channel is part of the key,
 //! so a beacon can never be opened as a packet.
 //!
-//! A sealed packet proves who made it, but not when. An attacker can record a
-//! packet and send it again. So there is a replay window for each salt. But a
-//! node loses windows when it restarts, or when there are too many. If a salt
-//! has no window, its packets are [`Unproven`]. The node can read them, but
-//! must not act on them until one of them echoes our [`Seal::cookie`]. The
-//! cookie has 64 random bits, and the sender cannot have known them before we
-//! drew them. This proof needs three rules:
+//! A sealed packet proves who made it, but not when. An attacker can record a packet and
+//! send it again. So there is a replay window for each salt. But a node loses windows
+//! when it restarts, or when it has too many windows. If a salt has no window, packets
+//! with this salt are [`Unproven`]. The node can read such packets, but must not act on
+//! them until one of them echoes our [`Seal::cookie`]. The cookie is a random 64-bit
+//! number, so a packet that echoes it was created after we generated it. We call such a
+//! packet a *proof*. Proofs are safe only with three rules:
 //!
 //! - **Counters up to that of the proof count as seen.** Suppose that Bo acts
 //!   on Ann's packet 1, and then restarts. Ann proves herself to the new Bo
@@ -81,7 +81,7 @@ pub struct Seal {
     salt_generation: u64,
     windows: Windows,
     beacons: Beacons,
-    /// A reused buffer for decryption, so that a forged packet causes no
+    /// A buffer that is reused for each decryption, so that a forged packet causes no
     /// allocation.
     room: Vec<u8>,
 }
@@ -100,11 +100,12 @@ pub struct Opened {
 pub enum Standing {
     /// There is no key. Any host may have sent the packet, any number of times.
     Clear,
-    /// A node with our key made the packet, and it was not opened before.
+    /// A node with our key has sealed the packet, and this is the first time that we open
+    /// it.
     Proven,
-    /// A node with our key made the packet, but perhaps long ago. Send our
-    /// cookie to the sender. Do not act on the packet unless [`Seal::admit`]
-    /// accepts its echo.
+    /// A node with our key has sealed the packet, but it may be a replay of an old
+    /// packet. Send our cookie to the sender. Do not act on the packet unless
+    /// [`Seal::admit`] accepts the cookie that the packet echoes.
     Unproven(Unproven),
 }
 
@@ -126,11 +127,12 @@ pub enum OpenError {
     /// The packet has a wire version that this node does not support.
     #[error("packet speaks wire version {0}, this node speaks {VERSION}")]
     Version(u8),
-    /// The packet was sealed with a key that this node does not have.
-    /// `00000000`: it was not sealed.
+    /// The packet was sealed with a key that this node does not have. The fingerprint
+    /// `00000000` means that the packet was not sealed at all.
     #[error("packet is sealed with key {0}, which this node does not have")]
     Key(KeyFingerprint),
-    /// This is the answer of a node that does not have the key of our packet.
+    /// The packet is a rejection from another node. That node does not have the key with
+    /// which we sealed our packet.
     #[error("a node with key {} turned a packet away", .0.key)]
     TurnedAway(Stranger),
     /// The packet was changed on its way, was sealed for another channel, or is
@@ -190,8 +192,9 @@ impl Seal {
         u64::from_be_bytes([a, b, c, d, e, f, g, h]).max(1)
     }
 
-    /// A number that grows when our salt changes. Peers have no window for the
-    /// new salt. So the next packets to them contain their cookies again.
+    /// A counter that grows each time our salt changes. Peers have no replay window for
+    /// the new salt. So after a change, our next packet to each peer must echo that
+    /// peer's cookie again.
     pub fn salt_generation(&self) -> u64 {
         self.salt_generation
     }
@@ -205,9 +208,9 @@ impl Seal {
         }
     }
 
-    /// Sets the keys. If the first key changes, there is a new salt, because a
-    /// salt must be used with only one key. A node without keys cannot get any,
-    /// and a node with keys cannot lose all.
+    /// Replaces the keys. If the first key changes, a new salt is generated, because a
+    /// salt must be used with only one key. Panics if the change would turn encryption on
+    /// or off.
     pub fn replace_keys(&mut self, keys: Keyring, rng: &mut impl Rng) {
         assert_eq!(
             keys.primary().is_some(),
@@ -253,7 +256,7 @@ impl Seal {
     }
 
     /// The same as [`Seal::seal`], but also remembers the packet and its destination for
-    /// a while, for [`Seal::has_sent`].
+    /// a while. [`Seal::has_sent`] uses this to verify ICMP errors.
     pub fn seal_to(
         &mut self,
         now: Mono,
@@ -268,11 +271,11 @@ impl Seal {
         bytes
     }
 
-    /// Whether an ICMP error from this address quotes a packet that we sent. Only then
-    /// does the error count as evidence. Without a key, only the version and the
-    /// fingerprint have to match. With a key, the salt has to match, too. The counter
-    /// must also belong to a packet that we recently sent to this address, and no earlier
-    /// error must have quoted that packet. Some hosts quote only the 8 bytes of the UDP
+    /// Whether an ICMP error from this address quotes a packet that we sent. Only such an
+    /// error counts as evidence that the address refuses packets. Without a key, only the
+    /// version and the fingerprint have to match. With a key, the salt has to match, too.
+    /// The counter must also belong to a packet that we recently sent to this address,
+    /// and that no earlier error has quoted. Some hosts quote only the 8 bytes of the UDP
     /// header. Such a quote is too short to match.
     pub fn has_sent(&mut self, now: Mono, to: SocketAddr, quoted: &[u8]) -> bool {
         let Ok((fingerprint, rest)) = parse_prefix(quoted) else {
@@ -309,7 +312,7 @@ impl Seal {
     /// read only after the tag was checked.
     ///
     /// # Errors
-    /// See [`OpenError`]. If a packet is opened twice, the second error is
+    /// See [`OpenError`]. If the same packet is opened twice, the second call returns
     /// [`OpenError::Replayed`].
     pub fn open(&mut self, channel: Channel, bytes: &[u8]) -> Result<Opened, OpenError> {
         let (fingerprint, rest) = parse_prefix(bytes)?;
@@ -386,7 +389,8 @@ impl Seal {
         })
     }
 
-    /// The answer to a packet that was sealed with a key that we do not have.
+    /// Builds the rejection for a packet that was sealed with a key that we do not have.
+    /// Returns `None` for any other packet.
     pub fn turn_away(&self, bytes: &[u8], own: &Stranger) -> Option<Vec<u8>> {
         let (_, rest) = parse_prefix(bytes).ok()?;
         let (salt, ..) = parse_sealed(rest).ok()?;
@@ -405,12 +409,12 @@ impl Seal {
         }
     }
 
-    /// Checks the echo in an unproven packet. `true`: the echo is our cookie
-    /// and the packet is new, so act on it. `false`: drop the packet, and send
-    /// our cookie to the sender.
+    /// Checks the cookie that an unproven packet echoes. Returns `true` if `echo` is our
+    /// cookie and the packet is new. Then the caller may act on the packet. If the result
+    /// is `false`, the caller drops the packet, and sends our cookie to the sender.
     ///
-    /// If a packet arrives twice, both copies may be opened before one of them
-    /// is admitted. Then only the first is new. A beacon can never be admitted.
+    /// If a packet arrives twice, both copies may be opened before one of them is
+    /// admitted. Then only the first call returns `true`. A beacon is never admitted.
     #[must_use = "a packet that is not admitted must not be acted on"]
     pub fn admit(&mut self, packet: Unproven, echo: u64, rng: &mut impl Rng) -> bool {
         let Unproven {
@@ -445,7 +449,7 @@ impl Seal {
     }
 }
 
-/// This output contains neither keys nor cookies.
+/// The debug output contains neither secret keys nor cookies.
 impl fmt::Debug for Seal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Seal")
@@ -524,8 +528,8 @@ impl Own {
     }
 }
 
-/// Derives the cipher for a salt. This takes about 0.3 µs each time. Caching the ciphers
-/// would take 0.5 KiB for each salt.
+/// Derives the cipher for a salt. The result is not cached: a derivation takes only about
+/// 0.3 µs, and a cache would need 0.5 KiB for each salt.
 fn cipher(key: &Key, channel: Channel, salt: &Salt) -> LessSafeKey {
     let label: &[u8] = match channel {
         Channel::Packet => b"dui v1 packet",
@@ -599,7 +603,8 @@ fn take_counter(bytes: &[u8]) -> Result<(u64, &[u8]), OpenError> {
     for (i, &byte) in bytes.iter().enumerate() {
         let bits = u64::from(byte & 0x7f);
         let shift = 7 * i as u32;
-        // The tenth byte has room for only one bit.
+        // Reject a counter that overflows a `u64`. The tenth byte can contribute only one
+        // bit.
         if shift > 63 || bits << shift >> shift != bits {
             return Err(OpenError::Forged);
         }

@@ -1,13 +1,12 @@
 //! Sent: remembers the most recently sent packets, so that a node recognizes forged ICMP
 //! errors.
 //!
-//! An ICMP error quotes the beginning of the packet that was refused. Anybody
-//! can forge such an error. If a node did not check the quote, two forged
-//! errors would be enough to declare a member failed. Only the receiver and the
-//! hosts on the path know the header of a sealed packet (fingerprint, salt,
-//! counter). So an error counts only if it quotes a header with the present
-//! salt that was recently sent to the same address. Each packet can be refused
-//! only once.
+//! An ICMP error quotes the beginning of the packet that was refused. Anybody can forge
+//! such an error. If a node did not check the quote, two forged errors would be enough to
+//! declare a member failed. Only the receiver and the hosts on the path know the header
+//! of a sealed packet (fingerprint, salt, counter). So a node accepts an error only if it
+//! quotes the header of a packet that the node recently sent to the same address. The
+//! header must have the current salt. At most one error is accepted for each packet.
 //!
 //! The latest [`SLOTS`] packets are kept in a ring buffer. An error for an older packet
 //! is ignored. That does no harm, because the next probe will be refused as well.
@@ -45,8 +44,8 @@ struct Slot {
 }
 
 impl Slot {
-    /// An empty slot. Its counter is impossible, because counters stay below
-    /// 2^20.
+    /// An empty slot. Its counter never matches a packet, because real counters stay
+    /// below 2^20.
     const EMPTY: Self = Self {
         counter: u32::MAX,
         to: 0,
@@ -67,8 +66,8 @@ impl Sent {
         };
     }
 
-    /// Whether this packet was recently sent to this address, and was not
-    /// refused yet. If so, it counts as refused now.
+    /// Whether the packet with this counter was recently sent to `to`. If so, the packet
+    /// is removed from the ring buffer, so that a second ICMP error for it is ignored.
     pub(super) fn take(&mut self, now: Mono, counter: u64, to: SocketAddr) -> bool {
         let Some(slot) = self.ring.get_mut(place(counter)) else {
             return false;
@@ -129,7 +128,7 @@ mod tests {
         assert!(sent.take(Mono::ZERO, SLOTS as u64, address(1)));
     }
 
-    /// Every node has such a ring, so it must be small.
+    /// Every node has a ring buffer of these slots, so a slot must be small.
     #[test]
     fn what_is_remembered_is_small() {
         assert_eq!(size_of::<Slot>(), 12);

@@ -1,4 +1,4 @@
-//! Stranger: the answer to a packet with an unknown key.
+//! Stranger: the rejection with which a node answers a packet that has an unknown key.
 //!
 //! ```text
 //! packet  version 1 │ ff ff ff ff │ salt of the refused packet 16 │ card 14
@@ -24,8 +24,8 @@ pub const CARD_BYTES: usize = 14;
 /// The card: the information that a node returns to a sender that uses an unknown key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stranger {
-    /// The key with which the node encrypts. [`KeyFingerprint::NONE`]: it has
-    /// no key.
+    /// The fingerprint of the key with which the answering node encrypts. It is
+    /// [`KeyFingerprint::NONE`] if that node has no key.
     pub key: KeyFingerprint,
     /// The node's wall clock, in ms since 1970.
     pub wall_ms: u64,
@@ -48,8 +48,8 @@ impl Stranger {
         self.check == check_of(cluster)
     }
 
-    /// The bytes of the card: 4 for the fingerprint, 8 for the wall clock in ms
-    /// (big-endian), and 2 for the check.
+    /// Encodes the card: 4 bytes for the fingerprint, 8 for the wall clock in ms
+    /// (big-endian), and 2 for the checksum of the cluster name.
     pub fn to_bytes(&self) -> [u8; CARD_BYTES] {
         let mut bytes = [0; CARD_BYTES];
         bytes[..4].copy_from_slice(&self.key.0);

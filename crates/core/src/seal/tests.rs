@@ -17,7 +17,7 @@ struct Node {
 #[derive(Debug, PartialEq, Eq)]
 enum Heard {
     News(String),
-    /// The node did not act on the packet. The sender gets this cookie.
+    /// The node did not act on the packet, and challenges the sender to echo this cookie.
     Challenge(u64),
     Refused(OpenError),
 }
@@ -89,7 +89,8 @@ fn what_one_seals_the_other_opens_once_it_was_challenged() {
     assert_eq!(bo.hear(&ann.say("three", 0)), news("three"));
 }
 
-/// The answer of `by`, whose cluster name is "town", to these bytes.
+/// Returns the rejection that node `by` sends for the packet `bytes`. The cluster name of
+/// `by` is "town".
 fn turned_away(by: &Node, bytes: &[u8]) -> Option<Vec<u8>> {
     let own = Stranger::new(&by.seal.keys, &"town".parse().unwrap(), 1_234);
     by.seal.turn_away(bytes, &own)
@@ -138,7 +139,7 @@ fn nobody_is_turned_away_by_whom_it_did_not_speak_to() {
     assert_eq!(ann.hear(&guessed), Heard::Refused(OpenError::Forged));
     let short = &answer[..answer.len() - 1];
     assert_eq!(ann.hear(short), Heard::Refused(OpenError::Forged));
-    // A beacon cannot contain such an answer.
+    // A rejection is valid only as a packet, and not on the beacon channel.
     let beacon = ann.seal.open(Channel::Beacon, &answer);
     assert_eq!(beacon, Err(OpenError::Forged));
 }
@@ -151,7 +152,7 @@ fn nothing_is_answered_to_friends_to_what_is_in_clear_and_to_less_than_a_seal() 
     let sealed = ann.seal.seal(Channel::Packet, &[], &mut ann.rng);
     let eve = Node::with_keys(&[9], 2);
     assert_eq!(turned_away(&eve, &sealed[..sealed.len() - 1]), None);
-    // A node without a key also answers.
+    // A node without any key also sends a rejection for a sealed packet.
     let answer = turned_away(&open, &sealed).unwrap();
     let Heard::Refused(OpenError::TurnedAway(told)) = ann.hear(&answer) else {
         panic!("ann saw her own salt come back");
@@ -206,7 +207,8 @@ fn a_receiver_that_restarted_takes_no_recorded_packet_for_news() {
     for packet in &recorded {
         assert_eq!(bo.hear(packet), Heard::Challenge(cookie));
     }
-    // Ann's proof opens a window, but her earlier packets count as seen.
+    // Ann echoes the new cookie, so Bo creates a replay window for her. Her earlier
+    // packets count as already seen in this window.
     assert_eq!(bo.hear(&ann.say("three", cookie)), news("three"));
     for packet in &recorded {
         assert_eq!(bo.hear(packet), REPLAYED);
@@ -317,7 +319,8 @@ fn takes_the_keys(node: &mut Node, keys: &[u8]) {
     node.seal.replace_keys(keys, &mut node.rng);
 }
 
-/// Each bit of `order` chooses the node that makes the next step.
+/// Tries every order of the rotation steps. Each bit of `order` selects the node that
+/// takes the next step.
 #[test]
 fn two_nodes_change_their_key_and_hear_each_other_after_every_safe_step() {
     let mut completed = 0;
@@ -327,9 +330,9 @@ fn two_nodes_change_their_key_and_hear_each_other_after_every_safe_step() {
         for step in 0..6 {
             let turn = (order >> step & 1) as usize;
             let [before, other] = [steps[turn], steps[1 - turn]];
-            // Before a node swaps the keys, the other must have the new key.
-            // Before a node removes the old key, the other must encrypt with
-            // the new key.
+            // Stop at an unsafe step. A node may swap the keys only if the other node has
+            // the new key. A node may remove the old key only if the other node encrypts
+            // with the new key.
             if other < before {
                 break;
             }
@@ -531,7 +534,8 @@ fn a_refusal_that_quotes_what_was_not_sent_there_counts_for_nothing() {
     for quoted in [&in_clear[..4], &ours, &[2, 0, 0, 0, 0, 7]] {
         assert!(!clear.seal.has_sent(now, address(1), quoted), "{quoted:?}");
     }
-    // A refusal does not count if its packet had an earlier salt.
+    // After the salt has changed, an ICMP error that quotes a packet with the old salt is
+    // ignored.
     ann.seal.reseed(&mut ann.rng);
     assert!(!ann.seal.has_sent(now, address(1), &ours));
 }

@@ -17,7 +17,7 @@ use super::format::{Channel, Salt};
 /// Maximum number of windows. Each takes about 80 bytes.
 pub(super) const WINDOWS_MAX: usize = 8_192;
 
-/// The state of a counter under a salt.
+/// The result of checking a packet's counter against the replay window of its salt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The salt has no window.
@@ -28,7 +28,7 @@ pub(super) enum Verdict {
     Seen,
 }
 
-/// The windows of all salts whose senders have proved themselves.
+/// The replay windows, one for each salt whose sender has echoed our cookie.
 #[derive(Default)]
 pub(super) struct Windows {
     by_salt: BTreeMap<(Channel, Salt), Window>,
@@ -182,7 +182,8 @@ mod tests {
 
     #[test]
     fn a_window_is_small() {
-        // In the worst case, a node of the B-tree is half full.
+        // The factor 2 covers the worst case, in which each node of the B-tree is only
+        // half full.
         let entry = size_of::<(Channel, Salt)>() + size_of::<Window>();
         assert!(2 * entry <= 200, "{entry} bytes");
     }

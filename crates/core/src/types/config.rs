@@ -33,7 +33,7 @@ pub struct Config {
     pub address: SocketAddr,
     /// The cluster keys. If there are none, packets are not encrypted.
     pub keys: Keyring,
-    /// Peers that an earlier run has known.
+    /// The peers that this node knew in an earlier run.
     pub known: Vec<Known>,
     /// Ids that an operator has permanently removed, as persisted by an earlier run.
     pub forgotten: Vec<NodeId>,
@@ -72,17 +72,18 @@ pub struct Known {
 pub struct Record {
     /// This node's incarnation.
     pub incarnation: Incarnation,
-    /// Known peers, the latest first. At most 1,024.
+    /// Known peers, at most 1,024. The peer with the most recent contact comes first.
     pub known: Vec<Known>,
     /// Ids that an operator has permanently removed. At most 11,000.
     pub forgotten: Vec<NodeId>,
-    /// For each node: when this node last exchanged shared entries with it, in
-    /// ms of the hybrid clock. At most 4,096.
+    /// For each other node, the time at which this node last exchanged shared entries
+    /// with it. The times are in ms of the hybrid clock. At most 4,096 nodes are listed.
     pub contacts: Vec<(NodeId, u64)>,
     /// A reading of [`Mono`], and the wall time in ms at that moment. Later changes of
     /// the wall clock do not affect this pair. `None` if it is not known yet.
     pub reckoning: Option<(Mono, u64)>,
-    /// `true`: the incarnation has grown, or an id was forgotten. Sync the
-    /// record before the next output. `false`: the record may be written later.
+    /// `true` if the incarnation has grown, or an id was forgotten. Then the shell must
+    /// sync the record to disk before it handles the next output. Otherwise it may write
+    /// the record later.
     pub urgent: bool,
 }

@@ -63,44 +63,46 @@ pub enum Event {
         /// The entry after the change.
         entry: Entry,
     },
-    /// This node has left. Enough peers know it, or there are no peers.
+    /// This node has finished leaving the cluster.
     Left {
-        /// Number of peers that have confirmed.
+        /// Number of peers that have acknowledged that this node is leaving.
         acked: usize,
-        /// Number of peers that had to confirm.
+        /// Number of acknowledgements that were needed.
         wanted: usize,
     },
-    /// A node with another cluster or key was refused. This is reported once
-    /// for each address and cause. The counters count all refusals.
+    /// This node has refused a node with a different cluster name or key. The event is
+    /// reported once for each address and cause, but the counters include every refusal.
     Refused(Refusal),
-    /// The same refusal has come again. This is reported once a minute.
+    /// A refusal that was already reported has happened again. This event is reported
+    /// once a minute.
     RefusedAgain {
-        /// The refusal. Its source port may differ from that of the first report. `None`
-        /// stands for several other refusals together.
+        /// The refusal. Its source port may differ from the port in the first report. It
+        /// is `None` if this event summarizes several other refusals.
         refusal: Option<Refusal>,
         /// Number of refusals since the last report.
         times: u64,
     },
-    /// Packets to a live member no longer arrive, but streams do
-    /// (`udp: false`). Or packets arrive again (`udp: true`).
+    /// The working transport to a live member has changed. If `udp` is `false`, packets
+    /// no longer reach the member, but streams still work. If `udp` is `true`, packets
+    /// reach the member again.
     PathChanged {
         /// The member as this node sees it.
         member: Member,
         /// Whether packets arrive now.
         udp: bool,
     },
-    /// A live member sends packets, but cannot be reached. Its address refuses
-    /// packets, or does not answer on any path. This is reported once. It can
-    /// come again when the address has changed, or when the member was
-    /// reachable for some minutes. See [`UNREACHABLE_REMEDY`].
+    /// A live member sends packets to this node, but this node cannot reach the member.
+    /// The member's address refuses packets, or does not answer on any path. The event is
+    /// reported once. It can be reported again after the address has changed, or after
+    /// the member has been reachable for some minutes. See [`UNREACHABLE_REMEDY`].
     MemberUnreachable {
         /// The member as this node sees it.
         member: Member,
         /// The source address of the member's packets.
         from: Option<SocketAddr>,
     },
-    /// Other nodes see this node at another peer address than the advertised
-    /// one.
+    /// The peer address at which other nodes see this node differs from the address that
+    /// it advertises.
     AddressMismatch {
         /// The address that this node advertises.
         advertised: SocketAddr,
@@ -132,13 +134,14 @@ pub enum Event {
     /// The managers have agreed on this leader news. It is newer than all leader news
     /// that this node has reported since its start.
     ///
-    /// The revision grows, with one exception: a manager can confirm older
-    /// news, which then replaces unconfirmed news.
+    /// Each such event has a higher revision than the previous one, with one exception.
+    /// If a manager confirms older news, that news replaces newer news that is still
+    /// unconfirmed.
     LeaderNews(LeaderNews),
     /// A node has sent this leader news, and a manager has to confirm it. Send an RPC to
     /// a manager. Then call [`Peer::confirm_leader`](crate::Peer::confirm_leader) or
     /// [`Peer::deny_leader`](crate::Peer::deny_leader).
     LeaderClaimed(LeaderNews),
-    /// This node cannot go on with its id. Stop it with exit code 78.
+    /// This node cannot continue to run with its id. Stop the process with exit code 78.
     Fatal(Fatal),
 }

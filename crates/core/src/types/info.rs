@@ -16,7 +16,7 @@ pub struct SelfInfo {
     pub cluster: ClusterName,
     /// The fingerprint of the key that encrypts, if any.
     pub key: Option<KeyFingerprint>,
-    /// The awareness of this node: 0 is healthy, and 8 is the least healthy.
+    /// The health score of this node: 0 is healthy, and 8 is the least healthy.
     pub awareness: u32,
     /// The fingerprint of the member view.
     pub view: u64,
@@ -34,7 +34,7 @@ pub struct WhyEntry {
     /// `stream_ended`, `suspected`, `refuted`, `failed`, `left`, `alive` and
     /// others.
     pub what: &'static str,
-    /// The node that reported the event. `None`: this node has observed it
+    /// The node that reported the event. It is `None` if this node has observed the event
     /// itself.
     pub by: Option<NodeId>,
     /// Human-readable details.
@@ -46,7 +46,7 @@ pub struct WhyEntry {
 pub struct Why {
     /// The member.
     pub member: Member,
-    /// The awareness of this node now. 0 is healthy.
+    /// The current health score of this node. 0 is healthy.
     pub awareness: u32,
     /// The latest 16 events, the oldest first.
     pub story: Vec<WhyEntry>,
@@ -142,8 +142,8 @@ pub struct DiscoveryInfo {
     /// One entry for each provider that has found an address or received a
     /// beacon.
     pub providers: Vec<ProviderInfo>,
-    /// Addresses of known peers and addresses from providers, if no live member has them
-    /// now.
+    /// Addresses at which no live member is now, although they belong to known peers or
+    /// come from providers.
     pub lost: Vec<SocketAddr>,
 }
 
@@ -158,7 +158,7 @@ pub struct ProviderInfo {
     pub heard: u64,
     /// When the latest beacon or list arrived, in ms since the Unix epoch.
     pub last_ms: Option<u64>,
-    /// Whether a beacon has arrived, or a member was at one of the found
-    /// addresses.
+    /// Whether this provider has found another node: either a beacon has arrived, or a
+    /// member had one of the provider's addresses.
     pub answered: bool,
 }

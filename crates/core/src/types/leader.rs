@@ -1,7 +1,8 @@
-//! Leader news: the latest result on which the managers have agreed.
+//! Leader news: the message that tells all nodes who the leader and the voters are. It
+//! contains the latest state on which the managers have agreed.
 //!
-//! All nodes receive this result as one small message. Newer news replaces older news,
-//! and two messages are never merged. So if nodes have received the same messages, in any
+//! All nodes receive this state as one small message. Newer news replaces older news, and
+//! two messages are never merged. So if nodes have received the same messages, in any
 //! order, they hold the same news.
 //!
 //! Any node with the cluster key can send leader news. So a node does not
@@ -16,9 +17,9 @@
 //! [may be the first]: LeaderNews::may_be_first
 //! [follows]: LeaderNews::follows
 //!
-//! If news follows from confirmed news, its numbers are only a little higher. So if the
-//! leader receives such news from another source, it can always choose a higher revision
-//! for its own news.
+//! If news follows from confirmed news, its revision, term and view are only a little
+//! higher. So even if such news is forged, the real leader can always replace it by
+//! choosing a higher revision for its own news.
 
 use crate::id::NodeId;
 
@@ -26,17 +27,18 @@ use crate::id::NodeId;
 pub const VOTERS_MAX: usize = 16;
 /// The largest number that every version of dui can decode in leader news.
 pub const LEADER_NUMBER_MAX: u64 = 1 << 62;
-/// Maximum increase of each number from one received leader news to the next. It allows
-/// for a million elections, views and changes of voters while the node was away.
+/// Maximum increase of the revision, the term and the view between two leader news that a
+/// node receives. The limit allows for a million elections, views and changes of voters
+/// while the node was away.
 const STEP_MAX: u64 = 1 << 20;
-/// Maximum revision and term in the first news. The first revision of a cluster
-/// is at most 1,024 times the wall clock in ms (2^51), and each recovery adds
-/// 2^40. So a real cluster is below this limit, unless it was recovered a
-/// thousand times.
+/// Maximum revision and term in the first leader news that a node accepts. The first
+/// revision of a cluster is at most 1,024 times the wall clock in ms (2^51), and each
+/// recovery adds 2^40. So a real cluster stays below this limit, unless it was recovered
+/// a thousand times.
 const FIRST_MAX: u64 = 1 << 52;
 
-/// The result on which the managers have agreed. Every node holds the newest
-/// one.
+/// The leader, the voters and the view on which the managers have agreed. Every node
+/// holds the newest leader news.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderNews {
     /// The id of the formed cluster.
@@ -76,8 +78,8 @@ impl LeaderNews {
         numbers.iter().all(|number| *number <= LEADER_NUMBER_MAX)
     }
 
-    /// Whether a node without confirmed news can accept this news. Its numbers
-    /// must be possible for a real cluster.
+    /// Whether a node that has no confirmed news can accept this news. The revision, term
+    /// and view must have values that a real cluster can reach.
     pub fn may_be_first(&self) -> bool {
         self.is_consistent() && self.revision.max(self.term) <= FIRST_MAX
     }
@@ -90,8 +92,8 @@ impl LeaderNews {
         self.is_near(held) && !removes_me
     }
 
-    /// Whether this news is about the same cluster as `held`, and its numbers
-    /// are at most a little higher.
+    /// Whether this news is about the same cluster as `held`, and its revision, term and
+    /// view exceed those of `held` by at most `STEP_MAX`.
     pub fn is_near(&self, held: &LeaderNews) -> bool {
         let step = |before: u64, after: u64| after <= before.saturating_add(STEP_MAX);
         self.cluster_id == held.cluster_id
@@ -101,8 +103,8 @@ impl LeaderNews {
             && step(held.view, self.view)
     }
 
-    /// Each election and each view gets its own revision. So `elected_at` and `view`
-    /// cannot be higher than `revision`.
+    /// Whether `elected_at` and `view` are at most `revision`. This is always true for
+    /// real news, because each election and each view gets its own revision.
     fn is_consistent(&self) -> bool {
         self.elected_at.max(self.view) <= self.revision
     }

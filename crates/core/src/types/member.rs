@@ -33,8 +33,8 @@ impl Role {
 pub enum MemberState {
     /// The member answers.
     Alive,
-    /// The member did not answer a probe. If it does not refute in time, it
-    /// becomes failed.
+    /// The member did not answer a probe. If it does not refute the suspicion in time, it
+    /// is declared failed.
     Suspect,
     /// Others have observed that the member is gone.
     Failed,
@@ -90,18 +90,18 @@ pub struct Member {
     pub address: SocketAddr,
     /// The state of the member, as this node sees it.
     pub state: MemberState,
-    /// Whether the member has failed and its process is proven dead. The proof is that
-    /// its address refused the probes of every witness, or that its streams ended. Such a
-    /// process does not come back.
+    /// Whether the member has failed and there is proof that its process is dead. Either
+    /// its address refused the probes of every witness (a member that was asked to
+    /// check), or its streams ended. Such a process does not come back.
     pub crashed: bool,
     /// The incarnation, which orders the claims about this id.
     pub incarnation: Incarnation,
-    /// The highest message counter that this node has received from the present
+    /// The highest message counter that this node has received from the member's current
     /// run.
     pub messages: MessageCounter,
     /// The dui version of the node.
     pub version: Arc<str>,
-    /// The smoothed round-trip time. `None`: this node has not measured it yet.
+    /// The smoothed round-trip time, or `None` if this node has not measured it yet.
     pub rtt: Option<Duration>,
     /// When the present state began, by this node's wall clock, in ms since the
     /// Unix epoch.

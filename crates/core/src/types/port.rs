@@ -51,9 +51,9 @@ pub enum Input<'a> {
         /// `broadcast`.
         provider: &'static str,
     },
-    /// The ICMP message *port unreachable* has arrived for a packet to this address. The
-    /// message either came from that same address (the offender of `IP_RECVERR`), or is
-    /// forged.
+    /// The ICMP message *port unreachable* has arrived for a packet to `peer`. The sender
+    /// of the ICMP message (the offender in `IP_RECVERR`) is the address of `peer`,
+    /// unless the message is forged.
     Unreachable {
         /// The peer address that has refused the packet.
         peer: SocketAddr,
@@ -92,7 +92,7 @@ pub enum Input<'a> {
         how: EndOfStream,
     },
     /// A provider has found addresses of possible peers. This list replaces the
-    /// one before.
+    /// provider's previous list.
     Candidates {
         /// `static`, `dns` or `file`.
         provider: &'static str,
@@ -130,7 +130,7 @@ pub enum Input<'a> {
         /// A human-readable reason. It includes the value that caused the problem, and
         /// the remedy.
         reason: String,
-        /// `true`: there is no free space. `false`: the disk failed.
+        /// `true` if there is no free space, `false` if the disk has failed.
         full: bool,
     },
     /// The system has refused to send a packet to this address, because of this
@@ -139,8 +139,8 @@ pub enum Input<'a> {
         /// The destination of the packet.
         to: SocketAddr,
     },
-    /// The time of the last `WakeAt` has come. An additional timeout does no
-    /// harm.
+    /// The time in the last `WakeAt` output has been reached. It is harmless to pass this
+    /// input more often than requested.
     Timeout,
 }
 
@@ -175,25 +175,25 @@ pub enum Output {
         /// The frame without its length prefix.
         bytes: Vec<u8>,
     },
-    /// Close the stream after all earlier frames. Do not pass `StreamEnded` for
-    /// it.
+    /// Close the stream after all earlier frames are sent. Do not pass `StreamEnded` to
+    /// the core for this stream.
     StreamClose {
         /// The stream.
         stream: StreamId,
     },
     /// Persist this record.
     Persist(Record),
-    /// Make entries durable, and then pass [`Input::Stored`]. Batches are
-    /// numbered from 1. The shell may store several batches at once, in their
-    /// order. Later outputs do not have to wait.
+    /// Make entries durable, and then pass [`Input::Stored`]. Batches are numbered from
+    /// 1. The shell may store several batches at once, but must keep their order. The
+    /// shell may handle later outputs before the batch is durable.
     Store {
         /// The sequence number of the batch.
         batch: u64,
         /// Entries to write, in this order. If a key occurs twice, the last
         /// entry stays.
         entries: Vec<Entry>,
-        /// Entries to remove. Remove an entry only if its key still has this
-        /// version.
+        /// Entries to remove. Remove an entry only if the stored entry for its key still
+        /// has the same version.
         removed: Vec<Entry>,
     },
     /// A write is complete, or has failed.
@@ -235,7 +235,7 @@ pub enum Timer {
     Confirmation,
     /// Rumors are waiting to be sent.
     Gossip,
-    /// The ids of recent rumors have to be sent on further rings.
+    /// The ids of recent rumors have to be sent to the successors on the repair rings.
     Repair,
     /// The next beacon may be due.
     Beacon,
@@ -257,6 +257,7 @@ pub enum Timer {
     Expiry,
     /// A diagnostic check (`dui doctor`) repeats its requests.
     Examine,
-    /// This node checks with more members whether it was forgotten.
+    /// This node was told that an operator has removed it, and asks more members to
+    /// confirm this.
     Ending,
 }

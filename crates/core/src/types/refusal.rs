@@ -129,8 +129,8 @@ impl Refusal {
         }
     }
 
-    /// Whether the refused sender is a dui node. A program that uses another protocol is
-    /// not a node, but a node may run on the same host.
+    /// Whether the refused sender is a dui node. Returns `false` for a program that uses
+    /// another protocol, even though a node may run on the same host.
     pub(crate) fn is_of_node(&self) -> bool {
         !matches!(self, Self::OtherProtocol { .. })
     }
@@ -165,8 +165,8 @@ fn other_key(theirs: &KeyFingerprint, ours: &str, from: &SocketAddr) -> String {
     format!("packet from {from} is sealed with key {theirs}, this node has {ours}: {remedy}")
 }
 
-/// The cause of a refusal. Refusals with the same cause and address count as
-/// the same.
+/// The cause of a refusal. Two refusals count as duplicates if they have the same cause
+/// and the same address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause<'a> {
     Cluster(&'a str),
@@ -214,7 +214,7 @@ pub enum ForgetError {
     /// A node cannot forget itself.
     #[error("a node cannot forget itself: have it leave (\"dui leave\"), or ask another node")]
     Myself,
-    /// There is no room for another id. Forgotten ids are never dropped.
+    /// The list of forgotten ids is full. Ids are never removed from this list.
     #[error(
         "{max} ids are forgotten, and no more can be: remove the data directory of this node instead, and it can only come back as a new one"
     )]

@@ -189,9 +189,8 @@ fn compare_cluster(bytes: &[u8], cluster: &ClusterName) -> Result<(), DecodeErro
     Err(DecodeError::OtherCluster(name.into()))
 }
 
-/// Counts the fields. An empty item has two bytes on the wire, but takes
-/// hundreds of bytes in memory. So a frame with too many items is refused
-/// before it is decoded.
+/// Refuses a message that has too many fields, before it is decoded. An empty list item
+/// has two bytes on the wire, but takes hundreds of bytes in memory.
 fn count_fields(mut bytes: &[u8]) -> Result<(), DecodeError> {
     let mut fields = 0;
     while !bytes.is_empty() {

@@ -21,8 +21,8 @@ impl Packet {
         self.proto(cluster).encode_to_vec()
     }
 
-    /// Adds padding, so that the content has this many bytes before encryption.
-    /// A longer packet does not change.
+    /// Adds padding, so that the packet is `bytes` long before encryption. If the packet
+    /// is already longer, it does not change.
     pub fn pad(&mut self, cluster: &ClusterName, bytes: usize) {
         /// Bytes for the tag and the length prefix of the padding field.
         const HEAD_BYTES: usize = 4;
@@ -233,14 +233,13 @@ pub fn entry_len(item: &Entry) -> usize {
     in_list(item.key().len() + 3 + 18 + 9 + 11 + type_len + item.value().len() + 5)
 }
 
-/// Encodes a single shared entry. A large entry is sent in parts of this
-/// encoding.
+/// Encodes a single shared entry. If the entry is large, the result is sent in several parts.
 pub fn encode_entry(item: &Entry) -> Vec<u8> {
     entry(item).encode_to_vec()
 }
 
-/// Each item of a list also has a tag (up to 2 bytes) and a length prefix (up
-/// to 3 bytes).
+/// The size of a list item whose content has `len` bytes. Each item also has a tag (up to
+/// 2 bytes) and a length prefix (up to 3 bytes).
 fn in_list(len: usize) -> usize {
     len + 5
 }
@@ -423,7 +422,7 @@ fn role(role: Role) -> u32 {
     }
 }
 
-/// 4 or 16 bytes of address, and then 2 bytes of port, big-endian.
+/// Encodes an address: 4 or 16 bytes for the IP address, and then 2 bytes for the port, big-endian.
 fn address(address: SocketAddr) -> Vec<u8> {
     let mut bytes = match address.ip() {
         IpAddr::V4(ip) => ip.octets().to_vec(),

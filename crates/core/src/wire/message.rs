@@ -31,16 +31,16 @@ pub const VERSION_BYTES_MAX: usize = 32;
 pub struct OldEvent {
     /// The event.
     pub event: UserEvent,
-    /// The time since the event was published, in ms. Each node that held the
-    /// event has measured a part of this time with its own clock. `None`: the
-    /// sender runs an older version, which does not send the age.
+    /// The time since the event was published, in ms. Each node that stored the event has
+    /// measured a part of this time with its own clock. It is `None` if the sender runs
+    /// an older version, which does not send the age.
     pub age_ms: Option<u64>,
 }
 
 /// Length of the sender's id in a brief packet, in bytes.
 pub(super) const BRIEF_ID_BYTES: usize = 8;
 
-/// A request to ping `target` for the sender.
+/// A request to ping `target` on behalf of the sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Relay {
     /// The sequence number that the ack must contain.
@@ -130,8 +130,8 @@ pub struct Span {
 /// Marks the end of an answer in an exchange of shared entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Given {
-    /// The entry name at which the next answer must continue. `None`: the
-    /// answer is complete.
+    /// The entry name at which the next answer must continue. It is `None` if the answer
+    /// is complete.
     pub next: Option<Key>,
 }
 

@@ -19,7 +19,7 @@ use crate::id::{Incarnation, MessageCounter, NodeId, RunId};
 use crate::reconcile::{Fingerprint, Key, Range, RangeBody};
 use crate::types::{LeaderNews, MemberState, Role, UserEvent, VOTERS_MAX};
 
-/// Why a packet could not be decoded. It had no effect.
+/// Why a packet could not be decoded. Such a packet has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The packet belongs to a cluster with this name.
@@ -77,8 +77,8 @@ pub(super) fn address(bytes: &[u8]) -> Result<SocketAddr, DecodeError> {
         return Err(Bounds("address"));
     };
     let port = u16::from_be_bytes(*port);
-    // No node has such an address. A packet to a group address would reach all
-    // hosts.
+    // Refuse addresses that no node can have. Besides, a packet to a multicast or
+    // broadcast address would reach all hosts.
     let plain = ip.to_canonical();
     let broadcast = plain == IpAddr::V4(Ipv4Addr::BROADCAST);
     if port == 0 || plain.is_unspecified() || plain.is_multicast() || broadcast {
@@ -87,7 +87,7 @@ pub(super) fn address(bytes: &[u8]) -> Result<SocketAddr, DecodeError> {
     Ok(SocketAddr::new(ip, port))
 }
 
-/// An unknown role comes from a later version. Treat the node as a worker.
+/// Decodes a role. An unknown role comes from a later version, and is treated as a worker.
 pub(super) fn role(raw: u32) -> Role {
     match raw {
         0 => Role::Manager,
@@ -103,8 +103,8 @@ pub(super) fn relay(raw: proto::Relay) -> Result<Relay, DecodeError> {
     })
 }
 
-/// If the body of a rumor comes from a later version, the rumor is skipped.
-/// This is not an error.
+/// Decodes a list of rumors. If a rumor has an unknown kind from a later version, it is
+/// skipped. This is not an error.
 pub(super) fn rumors(mut raw: Vec<proto::Rumor>) -> Result<Vec<Rumor>, DecodeError> {
     Ok(list(&mut raw, rumor)?.into_iter().flatten().collect())
 }
@@ -370,7 +370,7 @@ pub(super) fn confirm(raw: proto::Confirm) -> Result<Confirm, DecodeError> {
     })
 }
 
-/// Returns `None` if the transport is known only to later versions. This node
+/// Decodes a request. Returns `None` if only later versions know its transport. This node
 /// cannot answer such a request, so it ignores the request.
 pub(super) fn examine(raw: proto::Examine) -> Result<Option<Examine>, DecodeError> {
     let Some(way) = way(raw.way) else {

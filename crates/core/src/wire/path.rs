@@ -42,13 +42,13 @@ impl Path {
 }
 
 impl Room {
-    /// `overhead`: the number of bytes that encryption adds to a packet.
+    /// Computes the space that remains if encryption adds `overhead` bytes to a packet.
     pub(crate) fn beside(overhead: usize) -> Self {
         let packet = PACKET_BYTES_MAX - overhead - FIXED_BYTES;
         Self { packet }
     }
 
-    /// The space in a packet. It is also the limit for a rumor or event.
+    /// The space in a packet. A larger rumor or event needs a stream.
     pub(crate) fn in_packet(self) -> usize {
         self.packet
     }

@@ -49,8 +49,8 @@ fn what_was_written_down_is_still_understood() {
     for message in messages() {
         let Written { clear, sealed } = &written[message.name];
         assert_eq!(open(&mut seal(&[]), &message.said, clear), message.said);
-        // Use another run to open the packet, because a node refuses packets
-        // with its own salt.
+        // Open the packet with a `Seal` that has a different salt, because a node refuses
+        // packets with its own salt.
         let mut receiver = Seal::new(keyring(&[0x6b]), &mut Counting(100));
         assert_eq!(open(&mut receiver, &message.said, sealed), message.said);
     }
@@ -73,7 +73,7 @@ fn every_field_of_v1_is_written_down() {
     assert_eq!(beacon, (1..=9).collect());
 }
 
-/// Each version can talk to the one before it.
+/// A node must skip unknown fields, so that it can talk to the next version of dui.
 #[test]
 fn fields_of_a_later_version_are_skipped() {
     for message in messages() {

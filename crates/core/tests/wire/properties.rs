@@ -337,7 +337,8 @@ fn any_rumor() -> impl Strategy<Value = Rumor> {
         any_leader_news().prop_map(Body::Leader),
     ];
     (any_id(), any_run(), any_counter(), body).prop_map(|(origin, run, counter, body)| {
-        // Some kinds of rumors can only come from the member that they are about.
+        // Some kinds of rumors can only come from the member that they are about. For
+        // these kinds, use that member as the origin.
         let (origin, run) = match &body {
             Body::Alive(info) => (info.id, info.run),
             Body::Left(subject) => (subject.id, run),

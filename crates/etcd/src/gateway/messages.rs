@@ -17,15 +17,15 @@ use tonic::Status;
 
 use crate::error::refused;
 
-/// The largest number of objects and items in one body. Each of them can take a
-/// kilobyte in memory. The longest valid transaction has fewer items.
+/// The largest number of JSON objects and list items in one body. Each object or item can
+/// need a kilobyte of memory. The longest valid transaction stays below this limit.
 const ITEMS_MAX: usize = 8_192;
 
 const READ: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
 const WRITE: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
 
-/// The messages in the `.proto` files. A test of `xtask` checks that `etcd.bin`
-/// has the same messages.
+/// The descriptors of the messages in the `.proto` files. They are loaded from `etcd.bin`.
+/// A test in `xtask` checks that `etcd.bin` matches the `.proto` files.
 static MESSAGES: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let messages = include_bytes!("../proto/etcd.bin");
     DescriptorPool::decode(messages.as_slice()).unwrap_or_default()
@@ -54,8 +54,8 @@ impl Types {
 
     /// Converts each request in a JSON body to Protobuf.
     pub(super) fn requests(&self, json: &[u8]) -> Result<Vec<Bytes>, Status> {
-        // Keys and values are base64, which contains neither `{` nor `,`. So
-        // this counts only objects and items.
+        // Count the characters `{` and `,`. Keys and values are base64, which contains
+        // neither character. So this counts only objects and items.
         let items = json.iter().filter(|byte| matches!(byte, b'{' | b','));
         if items.count() > ITEMS_MAX {
             return Err(refused(dui_kv::Error::TooManyOperations));
@@ -93,9 +93,9 @@ impl Types {
     }
 }
 
-/// Removes all line breaks from the JSON strings. Some programs put line breaks into
-/// base64, and etcd ignores them. The other strings in a request cannot contain line
-/// breaks.
+/// Removes all line breaks from the JSON strings. Some programs put line breaks into base64
+/// strings, and etcd ignores these line breaks. The other strings in a request cannot
+/// contain line breaks.
 fn without_breaks(json: &[u8]) -> Cow<'_, [u8]> {
     if !json.contains(&b'\\') {
         return json.into();
@@ -275,8 +275,8 @@ mod tests {
         assert_eq!(line.unwrap(), expected);
     }
 
-    /// These are all messages that this crate defines. Their fields have the
-    /// names and numbers of etcd.
+    /// This test covers all messages that this crate defines. Their fields must have the
+    /// same names and field numbers as in etcd.
     #[test]
     fn other_responses_are_those_of_etcds_gateway() {
         let header = None;

@@ -32,13 +32,14 @@ use crate::methods::{self, Access, Found, Handler, Length};
 use crate::service::{Etcd, apart};
 use crate::unary::{BodyError, REQUEST_BYTES_MAX};
 
-/// The longest request. In JSON, bytes take a third more space.
+/// The maximum size of a JSON request. It is a third larger than the limit for gRPC,
+/// because JSON encodes bytes as base64.
 const JSON_BYTES_MAX: usize = REQUEST_BYTES_MAX * 4 / 3;
 /// The size of the prefix that gRPC puts before each message.
 const FRAME_BYTES: usize = 5;
 /// If a response has more bytes than this, another thread encodes it.
 const BYTES_HERE_MAX: usize = 64 << 10;
-/// The header `hasleader` of gRPC has this name in the gateway.
+/// The gateway's name for the gRPC header `hasleader`.
 const WANTS_LEADER: &str = "grpc-metadata-hasleader";
 
 impl Etcd {
@@ -53,10 +54,10 @@ impl Etcd {
         access.or_else(|| methods::by_json(path).access())
     }
 
-    /// Whether a request changes nothing, although its method can change something.
-    /// Examples are a transaction that only reads, and a request that only shows alarms.
-    /// Then the client only needs [`Access::Read`]. `body` is the whole HTTP body. For
-    /// gRPC, it includes the message prefix.
+    /// Whether a request only reads, although its method can also write. Examples are a
+    /// transaction that only reads, and a request that only lists alarms. For such a
+    /// request, the client needs only [`Access::Read`]. `body` is the whole HTTP body. For
+    /// gRPC, `body` includes the message prefix.
     pub fn only_reads(path: &str, body: &Bytes) -> bool {
         only_reads(path, body).unwrap_or(false)
     }
@@ -130,7 +131,8 @@ impl Etcd {
         }
         let mut all: Requests = Box::pin(stream::iter(requests.map(Ok::<_, Status>)));
         if let Handler::Stream(_) = method.handler {
-            // The stream must not end after the last request. It ends when the client disconnects.
+            // Keep the stream open after the last request. The stream must end only when the
+            // client disconnects.
             all = Box::pin(all.chain(stream::pending()));
         }
         let mut responses = self.open(method, all, Origin::Client).await?;
@@ -165,7 +167,8 @@ pub fn in_json(error: &Status) -> Response<Body> {
     json(http_status(error.code()), refusal::body(error))
 }
 
-/// A response with one line for each message. If there is an error, it is the last line.
+/// Creates a streaming response with one line for each message. If an error occurs, the
+/// last line contains the error.
 fn lines(types: Types, responses: Responses) -> Response<Body> {
     let lines = responses.scan(false, move |has_ended, response| {
         if *has_ended {

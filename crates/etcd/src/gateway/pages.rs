@@ -30,7 +30,8 @@ pub(super) async fn page(etcd: &Etcd, uri: &Uri) -> (StatusCode, Bytes) {
     let query = uri.query().unwrap_or_default();
     let asks = |wanted: &str| query.split('&').any(|pair| pair == wanted);
     let allows_alarm = asks("exclude=NOSPACE");
-    // With this parameter, the client only wants to know whether the process answers.
+    // With `serializable=true`, the client only wants to know whether the process answers.
+    // So skip the checks for a leader and for alarms.
     let is_healthy = asks("serializable=true") || is_healthy(etcd, allows_alarm).await;
     match is_healthy {
         true => (StatusCode::OK, r#"{"health":"true"}"#.into()),
@@ -41,7 +42,7 @@ pub(super) async fn page(etcd: &Etcd, uri: &Uri) -> (StatusCode, Bytes) {
     }
 }
 
-/// Whether there is a leader, and enough space for entries.
+/// Whether there is a leader and no alarm is set. If `allows_alarm` is true, alarms are ignored.
 async fn is_healthy(etcd: &Etcd, allows_alarm: bool) -> bool {
     let Ok(alarms) = methods::by_path("/etcdserverpb.Maintenance/Alarm").method() else {
         return false;

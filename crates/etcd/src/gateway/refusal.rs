@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 #[derive(Serialize)]
 struct Refusal<'a> {
     error: &'a str,
-    /// The same text as `error`. Etcd sends it twice.
+    /// The same string as `error`. Etcd also sends this string in both fields.
     message: &'a str,
     code: i32,
 }

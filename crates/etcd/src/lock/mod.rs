@@ -1,4 +1,5 @@
-//! Lock: one client has the lock at a time. The next one is the client that has waited longest.
+//! Lock: etcd's lock API. One client holds a lock at a time. The next holder is the client
+//! that has waited longest.
 
 pub(crate) mod order;
 pub(crate) mod queue;

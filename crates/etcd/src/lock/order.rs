@@ -1,10 +1,11 @@
 //! Order: the queue of a lock or an election, sorted by creation revision. Each client in
 //! the queue has one key, which is called its *place*.
 //!
-//! The store sorts keys by name. So it must visit all places of a queue to find the
-//! predecessor of a place. With 10,000 clients, these visits would keep each new leader
-//! busy for many seconds. So all requests about a queue share one sorted list, and each
-//! request applies only the changes since the previous request.
+//! The store sorts keys by name, not by creation revision. So the store must visit all keys
+//! of a queue to find the predecessor of one key. With 10,000 clients, these visits would
+//! keep each new leader busy for many seconds. To avoid that, all requests for one queue
+//! share one sorted list. Each request updates this list with only the changes since the
+//! previous request.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,23 +21,24 @@ use crate::error::Problem;
 pub(crate) fn places(name: &[u8]) -> RangeRequest {
     RangeRequest {
         key: [name, b"/"].concat(),
-        // In ASCII, the character `0` comes directly after `/`.
+        // In ASCII, the character `0` comes directly after `/`. So the range covers all
+        // keys with the prefix `NAME/`.
         range_end: [name, b"0"].concat(),
         ..RangeRequest::default()
     }
 }
 
-/// The places of a queue at one revision.
+/// The keys of a queue at one revision, sorted by creation revision.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Order {
     revision: i64,
-    /// The places, by creation revision and key. The key breaks ties, because one
-    /// transaction can create several keys.
+    /// The records of the queue, sorted by creation revision and then by key. The key
+    /// breaks ties, because one transaction can create several keys.
     places: BTreeMap<(i64, Vec<u8>), Record>,
 }
 
 impl Order {
-    /// Sorts the places of the queue with this name.
+    /// Reads the keys of the queue `name` from `store`, and sorts them.
     pub(crate) fn of(store: &Store, name: &[u8]) -> Self {
         let range = places(name);
         let found = store.newest(Keys::new(&range.key, &range.range_end));
@@ -46,20 +48,20 @@ impl Order {
         }
     }
 
-    /// All places, the oldest first.
+    /// All keys of the queue, the oldest first.
     pub(crate) fn all(&self) -> impl ExactSizeIterator<Item = &Record> {
         self.places.values()
     }
 
-    /// The places that were created before this revision, the newest first.
+    /// The keys of the queue that were created before `revision`, the newest first.
     pub(super) fn before(&self, revision: i64) -> impl Iterator<Item = &Record> {
         let earlier = self.places.range(..(revision, Vec::new()));
         earlier.rev().map(|(_, place)| place)
     }
 
-    /// Catches up with `store`, which is a newer state of the same store. Returns `None` if
-    /// some of the needed changes are compacted, or if it takes less time to sort the
-    /// places again.
+    /// Updates this order to `store`, which is a newer state of the same store. Returns
+    /// `None` if some of the needed changes are compacted, or if it is faster to sort all
+    /// keys again.
     fn follow(&mut self, store: &Store, name: &[u8]) -> Option<()> {
         let range = places(name);
         let keys = Keys::new(&range.key, &range.range_end);
@@ -77,9 +79,10 @@ impl Order {
         Some(())
     }
 
-    /// Applies one change. A deletion record lacks the creation revision, by which the
-    /// places are sorted. So the deleted version `before` is used to find the place. If
-    /// `before` is `None`, this scans all places.
+    /// Applies one change to the queue. The queue is sorted by creation revision, but a
+    /// deletion record has no creation revision. So for a deletion, this function finds the
+    /// key through `before`, the deleted version. If `before` is `None`, it scans the whole
+    /// queue.
     pub(crate) fn apply(&mut self, change: &Record, before: Option<&Record>) {
         match (change.is_deletion(), before) {
             (false, _) => drop(self.places.insert(rank(change), change.clone())),
@@ -123,7 +126,8 @@ impl Orders {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Used>> {
-        // No code panics in the middle of a change.
+        // A poisoned mutex is safe to use, because no code can panic while the map is
+        // partly updated.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -144,7 +148,8 @@ impl SharedOrder<'_> {
         read: impl FnOnce(&Order, &Store) -> T,
     ) -> Result<T, Status> {
         let mut orders = self.orders.lock();
-        // Clone the store while the mutex is held. Then the clone is never older than the order.
+        // Clone the store while the mutex is held. Then no other request can update the
+        // shared order to a revision that is newer than this clone.
         let (used, (cluster, store)) = (orders.get_mut(self.name))
             .zip(entries.copy_with_cluster())
             .ok_or_else(|| Problem::NotLeader.status())?;
@@ -159,8 +164,8 @@ impl Drop for SharedOrder<'_> {
         if let Some(used) = orders.get_mut(self.name) {
             used.requests -= 1;
             if used.requests == 0 {
-                // Release the mutex before a large order is freed, so that other queues
-                // need not wait.
+                // Release the mutex before the order is freed. The order can be large, and
+                // requests for other queues should not wait for it.
                 let unused = orders.remove(self.name);
                 drop(orders);
                 drop(unused);
@@ -198,7 +203,7 @@ mod tests {
         apply(store, Change::Delete(delete));
     }
 
-    /// The places `q/9` to `q/0`, created in this order.
+    /// Creates a store with the keys `q/9` to `q/0`, written in this order.
     fn queue() -> Store {
         let mut store = Store::default();
         for number in (0..10).rev() {

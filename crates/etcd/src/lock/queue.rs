@@ -1,13 +1,14 @@
 //! Queue: the clients that want the same lock or leadership, in the order of
 //! their arrival.
 //!
-//! Each client has a key `NAME/LEASE`, which is deleted when the lease expires or is
-//! revoked. The client with the oldest key has the lock. Every other client waits until the
-//! key before its own key is deleted. So one deletion wakes only one client.
+//! Each client in the queue has a key `NAME/LEASE`, which is called its *place*. This key
+//! is deleted when the lease expires or is revoked. The client with the oldest key holds
+//! the lock. Every other client waits until the key of its predecessor is deleted. So one
+//! deletion wakes only one client.
 //!
-//! Etcd's clients can do the same without this API (`clientv3/concurrency`). They use the
-//! same keys. So such a client and a client of this API never hold the same lock at the
-//! same time.
+//! Etcd's client library (`clientv3/concurrency`) implements the same queue without this
+//! API, and uses the same keys. So a user of that library and a client of this API never
+//! hold the same lock at the same time.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -30,21 +31,22 @@ use crate::service::{Etcd, TIME_MAX};
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 
-/// If a client has no lease, it gets a lease with this time to live. Etcd has the same value.
+/// If a client has no lease, the node creates a lease with this time to live for the
+/// client. Etcd uses the same value.
 const TTL_S: i64 = 60;
-/// How often this lease is renewed while the client waits.
+/// How often the node renews a lease that it has created for a waiting client.
 const RENEW_EVERY: Duration = Duration::from_secs(20);
 
-/// A client watches at most this many places before its own place. If the lock has more
-/// slots than this, the client watches the whole queue.
+/// A waiting client watches at most this many predecessor keys. If the lock has more slots
+/// than this, the client watches the whole queue instead.
 const WATCHED_MAX: usize = 8;
 
-/// A client's place in a queue.
+/// A client's entry in the queue of a lock or an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     /// The name of the lock or election.
     pub(crate) name: Vec<u8>,
-    /// The key of the place. It exists as long as the client has the place.
+    /// The client's key. It exists as long as the client is in the queue.
     pub(crate) key: Vec<u8>,
     /// The revision that created the key. 0 if the key does not exist yet.
     pub(crate) revision: i64,
@@ -54,24 +56,26 @@ pub(crate) struct Place {
 /// Whether it is the client's turn.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// The place does not exist any more. Most likely its lease has expired.
+    /// The client's key no longer exists. Most likely the client's lease has expired.
     Lost,
     /// The client has the lock, or is the leader.
     First,
-    /// The client must wait until one of these places is free. The list has one place for
-    /// each slot of the lock. These places come directly before the client's own place.
+    /// The client must wait until one of these keys is deleted. They are the keys directly
+    /// before the client's own key in the queue. The list has one key for each slot of the
+    /// lock.
     Behind(Vec<Record>),
 }
 
 impl Place {
-    /// Takes the last place in the queue, unless this lease already has a place. Then waits
-    /// until this place is the first one. Returns the place, and the revision at which it
-    /// was the first one. This revision is `None` if the client has lost the place.
+    /// Adds the client to the end of the queue, unless its lease is already in the queue.
+    /// Then waits until the client is at the front of the queue. Returns the client's
+    /// `Place`, and the revision at which the client was at the front. This revision is
+    /// `None` if the client's key was deleted during the wait.
     ///
-    /// If the client stops waiting, it loses the place. After an error, it
-    /// keeps the place, because the request is then sent to the next leader. A
-    /// client without a lease gets a new lease from the next leader, and so
-    /// also a new place.
+    /// If the client stops waiting, its key is deleted. If the wait fails with an error,
+    /// the key stays, because the request is then sent to the next leader. The exception is
+    /// a client without a lease: the next leader gives it a new lease, and so also a new
+    /// key.
     pub(crate) async fn reach(
         etcd: &Etcd,
         name: Vec<u8>,
@@ -97,11 +101,11 @@ impl Place {
         Ok((place, first))
     }
 
-    /// Returns the place of this lease. If the lease has no place, takes the
-    /// last place in the queue.
+    /// Returns the queue entry of this lease. If the lease is not in the queue, adds an
+    /// entry at the end of the queue.
     ///
-    /// An existing place keeps its value. This request may be an old duplicate that arrives
-    /// late, and the client may have announced another value since then.
+    /// An existing entry keeps its value. The reason is that this request may be an old
+    /// duplicate that arrives late, after the client has announced a newer value.
     pub(super) async fn keep(
         etcd: &Etcd,
         name: Vec<u8>,
@@ -119,7 +123,8 @@ impl Place {
         Ok(place)
     }
 
-    /// Takes a place. Also returns the revision that has written its key.
+    /// Writes the client's key, which adds the client to the queue if it is not there yet.
+    /// Returns the `Place` and the revision of this write.
     async fn take(
         etcd: &Etcd,
         name: Vec<u8>,
@@ -136,8 +141,8 @@ impl Place {
         Ok((place, revision))
     }
 
-    /// Changes the value of the key. Returns the revision of this change.
-    /// Returns `None` if the client has lost the place.
+    /// Changes the value of the client's key. Returns the revision of this change, or
+    /// `None` if the client is no longer in the queue.
     pub(crate) async fn announce(&self, etcd: &Etcd, value: &[u8]) -> Result<Option<i64>, Status> {
         let announcement = Change::Txn(self.while_held(self.put(value)));
         let response = etcd.write(announcement).await?;
@@ -151,7 +156,8 @@ impl Place {
         Ok(is_held.then_some(response.revision))
     }
 
-    /// Gives up the place, if the client still has it. Returns the revision after that.
+    /// Removes the client from the queue, if it is still there. Returns the revision of the
+    /// store after this request.
     pub(crate) async fn leave(&self, etcd: &Etcd) -> Result<i64, Status> {
         let deletion = Change::Txn(self.while_held(self.deletion()));
         Ok(etcd.write(deletion).await?.revision)
@@ -162,9 +168,9 @@ impl Place {
         Ok((turn == Turn::First).then_some(revision))
     }
 
-    /// Waits until this place has one of the slots, or is lost. Returns the revision at
-    /// which this was the case. If the timeout `time` expires first, the result is
-    /// [`Turn::Behind`].
+    /// Waits until the client holds one of the lock's slots, or until its key is deleted.
+    /// Returns the client's state, and the revision at which this state was read. If the
+    /// timeout `time` expires first, the state is [`Turn::Behind`].
     pub(super) async fn wait(
         &self,
         etcd: &Etcd,
@@ -175,6 +181,7 @@ impl Place {
         let order = etcd.orders().share(&self.name);
         loop {
             // Another node may have become the leader, so this node's own copy can be stale.
+            // `read()` makes sure that the copy is up to date.
             etcd.consistent().read().await.map_err(status)?;
             let (turn, revision) = order.read(etcd.consistent(), |order, store| {
                 (self.turn(order, store, slots), store.revision())
@@ -183,9 +190,9 @@ impl Place {
                 return Ok((turn, revision));
             };
             let awaited: Vec<_> = match others.len() {
-                // No slot is free while all of these places exist. So watch only these
-                // places and this client's own place. Then only a few clients wake up when
-                // a client leaves the queue.
+                // The client cannot get a slot while all keys in `others` exist. So watch only
+                // these keys and the client's own key. Then only a few clients wake up when a
+                // client leaves the queue.
                 ..=WATCHED_MAX => {
                     let others = others.iter().map(|other| one(other.key()));
                     others.chain([self.range()]).collect()
@@ -225,7 +232,7 @@ impl Place {
         }
     }
 
-    /// The key of this lease, if it exists.
+    /// Returns the record of the client's key, if this key exists in `store`.
     fn held<'a>(&'a self, store: &'a Store) -> Option<&'a Record> {
         store.newest(Keys::One(&self.key)).next()
     }
@@ -250,9 +257,9 @@ impl Place {
         })
     }
 
-    /// A transaction that takes the place. It writes the key even if the lease
-    /// already has the place. After that, an earlier call of the same client
-    /// can no longer give up the place.
+    /// Creates a transaction that adds the client to the queue. The transaction writes the
+    /// key even if the key already exists. This write changes the key's `mod_revision`, so
+    /// an earlier call of the same client can no longer delete the key.
     fn taking(&self, value: &[u8]) -> TxnRequest {
         let held = Operation::Range(self.range());
         TxnRequest {
@@ -261,15 +268,16 @@ impl Place {
         }
     }
 
-    /// A transaction that gives up the place. It does nothing if a later call
-    /// of the same client has taken the place again. `taken` is the revision
+    /// Creates a transaction that deletes the client's key. The transaction does nothing if
+    /// a later call of the same client has written the key again. `taken` is the revision
     /// that [`Self::take`] returned.
     fn withdrawal(&self, taken: i64) -> TxnRequest {
         let (target, operand) = (CompareTarget::Mod, Operand::ModRevision(taken));
         self.only_if(target, operand, self.deletion())
     }
 
-    /// A transaction that carries out an operation only if the client has the place.
+    /// Creates a transaction that runs the operation `then` only if the client's key still
+    /// has the creation revision `self.revision`.
     fn while_held(&self, then: Operation) -> TxnRequest {
         let operand = Operand::CreateRevision(self.revision);
         self.only_if(CompareTarget::Create, operand, then)
@@ -291,11 +299,11 @@ impl Place {
     }
 }
 
-/// A guard that gives up a client's place when it is dropped. This happens when the client
-/// disconnects, and such a client must not get the lock.
+/// A guard that removes a client from the queue when the guard is dropped. The guard is
+/// dropped when the client disconnects. A disconnected client must not get the lock.
 struct Leaving<'a> {
     etcd: &'a Etcd,
-    /// The method and the request that give up the place.
+    /// The gRPC method and the request that remove the client from the queue.
     by: Option<(&'static str, Bytes)>,
 }
 
@@ -305,7 +313,7 @@ impl<'a> Leaving<'a> {
         Self { etcd, by }
     }
 
-    /// Disarms the guard, so the client keeps its place.
+    /// Disarms the guard, so that the client stays in the queue.
     fn stay(&mut self) {
         self.by = None;
     }
@@ -315,28 +323,31 @@ impl Drop for Leaving<'_> {
     fn drop(&mut self) {
         if let Some((method, request)) = self.by.take() {
             let etcd = self.etcd.clone();
-            // Another node may be the leader now.
+            // Send the request through `unary`, which finds the leader. Another node may be
+            // the leader now.
             self.etcd.tunnels().spawn(async move {
-                // If there is no leader, the place is deleted when its lease expires.
+                // Ignore an error. If there is no leader, the client's key is deleted later, when
+                // its lease expires.
                 let _ = etcd.unary(method, request).await;
             });
         }
     }
 }
 
-/// Waits for a result, and keeps renewing a lease until then.
+/// Waits until the future `waiting` completes, and renews `lease` periodically until then.
 async fn renewed<T>(etcd: &Etcd, lease: i64, waiting: impl Future<Output = T>) -> T {
     let mut waiting = pin!(waiting);
     loop {
         if let Ok(waited) = timeout(RENEW_EVERY, waiting.as_mut()).await {
             return waited;
         }
-        // Ignore an error here. If there is no leader, the wait also fails.
+        // Ignore a failed renewal. If there is no leader, `waiting` also fails, and returns
+        // the error.
         let _ = timeout(TIME_MAX, etcd.consistent().keep_alive(lease)).await;
     }
 }
 
-/// The suffix of a place's key. It contains the lease id.
+/// Returns the suffix of a client's key in a queue: a slash and the lease id in hexadecimal.
 pub(super) fn end_of_key(lease: i64) -> String {
     let sign = if lease < 0 { "-" } else { "" };
     format!("/{sign}{:x}", lease.unsigned_abs())
@@ -367,7 +378,8 @@ fn first_key(response: Response) -> Option<Record> {
     }
 }
 
-/// The key of the place that the lease already has. `None` if it had no place.
+/// Takes the response to the transaction from `Place::taking`. Returns the client's key as
+/// it was before the transaction, or `None` if the client was not in the queue.
 fn held_already(taken: Response) -> Option<Record> {
     match taken.body {
         Body::Txn { responses, .. } => responses.into_iter().find_map(first_key),
@@ -416,7 +428,7 @@ mod tests {
 
     use super::*;
 
-    /// Creates the leases 1 to 20. Each of them takes a place, in this order.
+    /// Creates the leases 1 to 20, and adds one client for each lease to the queue, in this order.
     fn queue(store: &mut Store) -> Vec<Place> {
         let places = (1..=20).map(|lease| {
             apply(
@@ -436,7 +448,7 @@ mod tests {
         store.apply(&Command { now_ms: 1, change }).unwrap()
     }
 
-    /// The client with this place gives it up.
+    /// Creates the change that removes this client from the queue.
     fn leave(place: &Place) -> Change {
         Change::Txn(place.while_held(place.deletion()))
     }
@@ -445,7 +457,7 @@ mod tests {
         place.turn(&Order::of(store, &place.name), store, slots)
     }
 
-    /// The index in `places` of the place that `place` waits for.
+    /// Returns the index in `places` of the client that `place` waits for.
     fn waits_for(place: &Place, places: &[Place], store: &Store) -> Option<usize> {
         match turn(place, store, 1) {
             Turn::Behind(other) => places.iter().position(|it| it.key == other[0].key()),
@@ -492,8 +504,8 @@ mod tests {
         assert_eq!(first(&store), [1, 2, 3]);
         apply(&mut store, leave(&places[1]));
         assert_eq!(first(&store), [1, 3, 4]);
-        // The last client only watches the places directly before its own. So
-        // few clients wake when one leaves.
+        // The last client watches only the three keys directly before its own key. So only
+        // a few clients wake up when a client leaves the queue.
         let Turn::Behind(others) = turn(&places[19], &store, 3) else {
             panic!("it has to wait");
         };
@@ -515,7 +527,8 @@ mod tests {
         again.revision = apply(&mut store, Change::Txn(txn)).revision;
         assert_eq!(waits_for(&again, &places, &store), Some(19));
         assert_eq!(turn(&places[0], &store, 1), Turn::Lost);
-        // The request that gives up the earlier place must not delete the new place.
+        // A late request to delete the client's old queue entry must not delete its new
+        // entry, although both entries have the same key.
         apply(&mut store, leave(&places[0]));
         assert_eq!(waits_for(&again, &places, &store), Some(19));
     }

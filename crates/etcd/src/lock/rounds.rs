@@ -1,11 +1,11 @@
 //! Rounds: long polling for locks. A dui client waits for a lock with a series of requests
-//! (*rounds*), and keeps its place in the queue between them.
+//! (*rounds*). The client keeps its position in the queue between these requests.
 //!
-//! A connection can be dead although neither side has noticed that. So the client sends one
-//! request after another, to any node. Each request waits for some seconds. The client
-//! keeps its place until its lease expires, or until it gives up the place. Etcd's method
-//! `Lock` is different: there, a client waits in a single call, and loses its place when
-//! this call ends.
+//! A connection can be dead although neither side has noticed. So the client does not rely
+//! on one long call. It sends one request after another, to any node, and each request
+//! waits for some seconds. The client stays in the queue until its lease expires, or until
+//! it leaves the queue. Etcd's method `Lock` is different: a client waits in a single call,
+//! and is removed from the queue when this call ends.
 
 use std::time::Duration;
 
@@ -19,16 +19,17 @@ use crate::codec::decode;
 use crate::error::refused;
 use crate::service::Etcd;
 
-/// The method by which a client waits for a lock or a leadership. Etcd does not have this method.
+/// The path of the gRPC method that a client calls to wait for a lock, or to wait until it
+/// wins an election. Etcd does not have this method.
 pub const WAIT: &str = "/dui.Lock/Wait";
 
-/// The request of a client that waits.
+/// A client's request to wait for a lock or an election.
 #[derive(Clone, PartialEq, Message)]
 pub struct Wanted {
     /// The name of the lock or election.
     #[prost(bytes = "vec", tag = "1")]
     pub name: Vec<u8>,
-    /// The lease of the place. The place is deleted together with this lease.
+    /// The client's lease. The client's key in the queue is deleted together with this lease.
     #[prost(int64, tag = "2")]
     pub lease: i64,
     /// The value that the client announces to all other clients.
@@ -37,15 +38,16 @@ pub struct Wanted {
     /// The number of clients that may have the lock at the same time. 0 means 1.
     #[prost(uint32, tag = "4")]
     pub slots: u32,
-    /// The maximum time to wait. With 0, the client learns at once whether it is its turn.
+    /// The maximum time to wait. If it is 0, the node answers at once whether the client
+    /// holds the lock.
     #[prost(uint64, tag = "5")]
     pub wait_ms: u64,
 }
 
-/// The response: the client's place in the queue.
+/// The response to `Wanted`: the client's state in the queue.
 #[derive(Clone, PartialEq, Message)]
 pub struct Standing {
-    /// The key of the place.
+    /// The client's key in the queue.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
     /// The revision that created the key.
@@ -60,7 +62,8 @@ pub struct Standing {
     pub first: Vec<u8>,
 }
 
-/// Takes a place if the client has none. Then waits until it is the client's turn.
+/// Adds the client to the queue if it is not there yet. Then waits until the client holds
+/// the lock, but at most for `wait_ms`.
 pub(crate) async fn wait(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let wanted: Wanted = decode(request)?;
     let place = Place::keep(etcd, wanted.name, wanted.lease, &wanted.value).await?;

@@ -1,8 +1,9 @@
-//! Shown: lists the clients that hold a lock or a leadership, or wait for one.
+//! Shown: lists the clients in the queues of locks and elections, both the holders and the
+//! waiting clients.
 //!
-//! The place of each client is a key `NAME/LEASE` that is attached to the lease `LEASE`. So
-//! all places can be found through the list of leases. This also finds the places of etcd's
-//! own clients.
+//! Each client in a queue has a key `NAME/LEASE` that is attached to the lease `LEASE`. So
+//! this module finds all queues by listing the keys of all leases. It also finds the keys
+//! that etcd's own clients have written.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,8 +22,8 @@ use crate::service::{Etcd, apart};
 
 /// The method that lists all queues. Etcd does not have this method.
 pub const LIST: &str = "/dui.Lock/List";
-/// The method that shows one queue. It can wait until the first place in the queue changes.
-/// Etcd does not have this method.
+/// The method that shows one queue. It can wait until the key at the front of the queue
+/// changes. Etcd does not have this method.
 pub const LOOK: &str = "/dui.Lock/Look";
 
 /// The largest number of clients that are shown for one queue.
@@ -34,11 +35,11 @@ pub struct Looked {
     /// The name of the lock or election.
     #[prost(bytes = "vec", tag = "1")]
     pub name: Vec<u8>,
-    /// The `mod_revision` of the first place, as the client last saw it. 0 means that the
-    /// queue was empty.
+    /// The `mod_revision` of the first key in the queue, as the client last saw it. 0 means
+    /// that the queue was empty.
     #[prost(int64, tag = "2")]
     pub known: i64,
-    /// The longest time to wait until the first place changes.
+    /// The longest time to wait for a change of the first key in the queue.
     #[prost(uint64, tag = "3")]
     pub wait_ms: u64,
 }
@@ -57,10 +58,10 @@ pub struct Queue {
     /// The name of the lock or election.
     #[prost(bytes = "vec", tag = "1")]
     pub name: Vec<u8>,
-    /// The first clients, in the order of their arrival.
+    /// The clients at the front of the queue (at most `SHOWN_MAX`), in the order of their arrival.
     #[prost(message, repeated, tag = "2")]
     pub places: Vec<Shown>,
-    /// The number of all clients in the queue.
+    /// The total number of clients in the queue.
     #[prost(uint64, tag = "3")]
     pub count: u64,
 }
@@ -68,7 +69,7 @@ pub struct Queue {
 /// One client in a queue.
 #[derive(Clone, PartialEq, Message)]
 pub struct Shown {
-    /// The key of the client's place.
+    /// The client's key in the queue.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
     /// The revision that created the key.
@@ -77,7 +78,7 @@ pub struct Shown {
     /// The revision that changed the key last.
     #[prost(int64, tag = "3")]
     pub mod_revision: i64,
-    /// The lease of the place. The place is deleted together with this lease.
+    /// The client's lease. The client's key is deleted together with this lease.
     #[prost(int64, tag = "4")]
     pub lease: i64,
     /// The value that the client announces.
@@ -96,7 +97,8 @@ pub(crate) async fn list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> 
     Ok(Queues { queues }.encode_to_vec().into())
 }
 
-/// Returns one queue. Waits until the first place differs from the one that the client has seen.
+/// Returns one queue. Before that, waits at most `wait_ms` until the first key in the queue
+/// differs from the version that the client last saw.
 pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let looked: Looked = decode(request)?;
     let time = Duration::from_millis(looked.wait_ms);
@@ -110,7 +112,8 @@ pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
             let first = order.all().next();
             let is_due = left.is_zero() || first.map_or(0, Record::mod_revision) != looked.known;
             let queue = is_due.then(|| queue(order, store, &looked.name, now_ms));
-            // Watch only the first place. No new client can get a place before it.
+            // Watch only the first key in the queue, because a new client cannot get in front
+            // of this key. If the queue is empty, watch its whole key range.
             let awaited = first.map_or_else(|| places(&looked.name), |first| one(first.key()));
             (queue, awaited, store.revision())
         })?;

@@ -34,7 +34,8 @@ const FREE: u16 = 16;
 /// Creates the first pages of the file: two meta pages and the list of free pages.
 pub(super) fn head(root: u64, all_pages: u64) -> Vec<u8> {
     let mut pages = Pages::default();
-    // The file has two versions of the head. If a crash damages one, the other is still valid.
+    // Write two meta pages with different version numbers. Bbolt keeps two, so that one is
+    // still valid if a crash damages the other.
     for version in 0..2_u64 {
         let numbers = [MAGIC, VERSION, PAGE_BYTES as u32, 0];
         let mut head = numbers.map(u32::to_le_bytes).concat();
@@ -65,7 +66,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Starts with the first page after the [`head`].
+    /// Creates a writer that starts at the first page after the [`head`].
     pub(super) fn behind_head() -> Self {
         Self {
             bytes: Vec::new(),
@@ -104,7 +105,8 @@ impl Pages {
     }
 }
 
-/// Writes a tree. The list holds one unfinished node for each level, and begins with the leaf.
+/// A writer for one B+ tree. The vector holds the unfinished node of each level, and begins
+/// with the leaf level.
 #[derive(Debug, Default)]
 pub(super) struct Tree(Vec<Node>);
 
@@ -124,7 +126,7 @@ impl Tree {
 
     /// Adds a bucket. `root` is the root of the bucket's tree.
     pub(super) fn add_bucket(&mut self, name: &str, root: u64, pages: &mut Pages) {
-        // The second number is a counter that etcd never uses.
+        // The value has two numbers: the id of the root page, and a counter that etcd never uses.
         let value = [root, 0].map(u64::to_le_bytes).concat();
         let item = Item {
             key: name.as_bytes(),
@@ -157,8 +159,9 @@ impl Tree {
         }
         let node = &mut self.0[level];
         if !node.has_room(&item) {
-            // Each branch must have at least two children. Otherwise etcd fails when it
-            // deletes keys from these children.
+            // Each branch node must have at least two children. Otherwise etcd fails when it
+            // deletes keys from these children. So a new branch node starts with the last
+            // child of the full node.
             let next = match level {
                 0 => Node::default(),
                 _ => node.split_last(),
@@ -174,7 +177,7 @@ impl Tree {
 struct Item<'a> {
     key: &'a [u8],
     value: &'a [u8],
-    /// In a branch, the page id of the child. In a leaf, the kind of the value.
+    /// In a branch node, this is the page id of the child. In a leaf, it is the kind of the value.
     link: u64,
 }
 

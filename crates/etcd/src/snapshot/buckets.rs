@@ -1,5 +1,5 @@
-//! Buckets: the content of the database file. It is the same as in an etcd 3.5 that has the
-//! same entries.
+//! Buckets: the content of the database file. An etcd 3.5 server with the same entries
+//! would have the same content in its file.
 //!
 //! The buckets for members, users and alarms are empty. The cluster that is restored from
 //! the file creates this data itself.
@@ -46,7 +46,8 @@ type Item<'a> = (Vec<u8>, Cow<'a, [u8]>);
 
 impl Buckets {
     pub(super) fn new(store: &Store) -> Self {
-        // At the agreed time 0, no lease has expired. So this returns all of them.
+        // Pass the time 0, at which no lease has expired. So `lease` returns the time to
+        // live of every lease.
         let ttl = |id| store.lease(id, 0).map(|lease| lease.ttl);
         let leases = store.leases();
         let leases = leases.filter_map(|id| Some(Lease { id, ttl: ttl(id)? }));

@@ -50,7 +50,8 @@ impl Iterator for File {
     }
 }
 
-/// The trees of all buckets, one after another. A final tree points to the roots of these trees.
+/// Generates the pages of the buckets' trees, one tree after another. At the end, it
+/// generates a tree that points to the roots of all these trees.
 #[derive(Debug)]
 struct Trees {
     buckets: Buckets,

@@ -1,8 +1,8 @@
 //! Snapshot: all consistent entries in a file that etcd's tools can read.
 //!
-//! `etcdctl snapshot save` stores this file, and `etcdctl snapshot restore`
-//! creates an etcd cluster from it. The file is created from a clone of the
-//! store while it is sent. So a slow client does not delay any writes.
+//! `etcdctl snapshot save` stores this file, and `etcdctl snapshot restore` creates an etcd
+//! cluster from it. The node generates the file during the transfer, from a clone of the
+//! store. So a slow client does not delay any writes.
 
 mod bolt;
 mod buckets;

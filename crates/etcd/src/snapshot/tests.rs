@@ -180,7 +180,8 @@ fn a_snapshot_has_all_versions_leases_and_the_compaction() {
     }
 }
 
-/// 123 items fit into a leaf. A branch also has room for 123 children.
+/// A leaf has room for 123 items, and a branch has room for 123 children. The tested sizes
+/// lie at the boundaries where the tree needs another node or another level.
 #[test]
 fn trees_of_any_size_can_be_read() {
     for count in [0, 1, 123, 124, 15_129, 15_130, 15_252, 15_253] {

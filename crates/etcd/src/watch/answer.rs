@@ -12,7 +12,8 @@ const NO_WATCH: i64 = -1;
 /// A response to a client.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Answer {
-    /// A response without events. The revision is the only field of its header.
+    /// A response without events. Only the revision is set in its header. `encode` adds the
+    /// other header fields.
     Notice(WatchResponse),
     /// Events of the watch with this id.
     Events(i64, Events),

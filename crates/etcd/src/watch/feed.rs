@@ -1,8 +1,8 @@
 //! Feed: passes the changes of the store to the streams of all clients.
 //!
-//! One task follows the store for all streams, as long as there is a stream. It runs on the
-//! thread that serves one of the clients. If this thread exits, another stream starts a new
-//! task.
+//! While at least one stream is open, a single task waits for changes of the store and
+//! passes them to all streams. This task runs on a thread that serves one of the clients.
+//! If that thread exits, another stream starts a new task.
 
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -35,13 +35,14 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
-    /// All streams. `None` if there are no streams, so that no old copy stays in memory.
+    /// All streams. This is `None` if no stream is open, so that no old copy of the store
+    /// stays in memory.
     streams: Option<Streams>,
     /// The cluster that the streams belong to.
     cluster: Option<ClusterId>,
     /// The id of the most recently opened stream.
     last: u64,
-    /// Whether a task follows the store at present.
+    /// Whether the `Follower` task is running.
     is_followed: bool,
 }
 
@@ -65,10 +66,10 @@ impl Feeds {
         }))
     }
 
-    /// Opens a stream. Its watches count towards the memory share of `client`.
+    /// Opens a stream. The stream's watches count towards the memory limit of `client`.
     ///
     /// # Errors
-    /// [`Problem::NotLeader`]: this node has no copy.
+    /// [`Problem::NotLeader`]: this node has no copy of the store.
     pub(crate) fn open(&self, client: Option<&Consumer>) -> Result<Feed, Status> {
         let mut state = self.lock();
         let copy = (self.0.copy)();
@@ -89,7 +90,8 @@ impl Feeds {
         })
     }
 
-    /// Runs `work` on the streams. Returns an error if this stream is closed.
+    /// Runs `work` on the set of all streams. Returns an error instead if the stream with
+    /// the id `stream` is closed.
     fn with<T>(&self, stream: u64, work: impl FnOnce(&mut Streams) -> T) -> Result<T, Status> {
         let mut state = self.lock();
         let streams = state.streams.as_mut();
@@ -97,7 +99,7 @@ impl Feeds {
         streams.map(work).ok_or_else(|| Problem::NotLeader.status())
     }
 
-    /// Starts the task that follows the store, if no such task runs.
+    /// Starts the `Follower` task, unless it is already running.
     fn follow(&self) {
         if !mem::replace(&mut self.lock().is_followed, true) {
             let follower = Follower(self.clone());
@@ -111,9 +113,11 @@ impl Feeds {
         let Some(streams) = &mut state.streams else {
             return false;
         };
-        // Read the copy under the lock. Otherwise an older copy could replace a newer one.
+        // Get the copy of the store while the mutex is held. Otherwise an older copy could
+        // replace a newer copy.
         match (self.0.copy)() {
-            // The node may have joined another cluster since.
+            // The node may have joined another cluster since the streams were opened. Continue
+            // only if the cluster is the same and the revision has not decreased.
             Some((cluster, store))
                 if state.cluster == Some(cluster) && store.revision() >= streams.revision() =>
             {
@@ -136,12 +140,13 @@ impl Feeds {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Ignore a poisoned lock. A panic in another thread cannot leave a half-finished change.
+        // A poisoned mutex is safe to use, because no code can panic while the state is
+        // partly updated.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The task that follows the store.
+/// The task that waits for changes of the store, and passes them to the streams.
 struct Follower(Feeds);
 
 impl Follower {
@@ -161,7 +166,7 @@ impl Drop for Follower {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         state.is_followed = false;
-        // Wake the other streams. One of them then starts a new task.
+        // Wake all open streams, so that one of them starts a new `Follower` task.
         if let Some(streams) = &state.streams {
             streams.wake();
         }
@@ -183,8 +188,9 @@ impl Feed {
 
     /// Handles a request of the client. Returns the answers that are ready at once.
     ///
-    /// `newest` is a revision that the client may have seen, although this
-    /// node's copy might not have it yet.
+    /// `newest` is a revision that the client may already have seen, even if this node's
+    /// copy does not have it yet. A new watch without a start revision begins after
+    /// `newest`.
     ///
     /// # Errors
     /// The same as [`Self::next`].
@@ -193,7 +199,8 @@ impl Feed {
         request: RequestUnion,
         newest: i64,
     ) -> Result<Vec<Answer>, Status> {
-        // A new watch must begin after all changes that this node already has.
+        // Update the streams first, because a new watch must begin after all changes that
+        // this node already has.
         self.feeds.update();
         self.feeds.with(self.stream, |streams| {
             streams.request(self.stream, request, newest)
@@ -219,7 +226,7 @@ impl Feed {
     /// Waits for the next answers to the client.
     ///
     /// # Errors
-    /// [`Problem::NotLeader`]: this node no longer has a copy.
+    /// [`Problem::NotLeader`]: this node no longer has a copy of the store.
     pub(crate) async fn next(&self) -> Result<Vec<Answer>, Status> {
         loop {
             self.feeds.follow();
@@ -310,7 +317,8 @@ mod tests {
         Builder::new_current_thread().enable_all().build().unwrap()
     }
 
-    /// Opens a stream that watches `a`. The task that follows the store runs on this runtime.
+    /// Opens a stream that watches the key `a`. If no `Follower` task is running yet, this
+    /// starts the task on `runtime`.
     fn client(feeds: &Feeds, runtime: &Runtime) -> Feed {
         let feed = feeds.open(None).unwrap();
         let request = WatchCreateRequest {
@@ -344,7 +352,7 @@ mod tests {
     fn streams_end_when_the_node_leaves_the_cluster() {
         let node = Node::new();
         let (feeds, runtime) = (node.feeds(), runtime());
-        // Another cluster may have a higher revision.
+        // The streams must also end if the node joins another cluster that has a higher revision.
         let other = || {
             let other = Node::new();
             (0..9).for_each(|_| other.put("a"));

@@ -1,11 +1,12 @@
-//! Watch: sends clients each change of their keys once and in order.
+//! Watch: sends each change of the watched keys to the clients, once and in order.
 //!
 //! ```text
 //!   store ─▶ feed, once for each batch ─▶ streams ─▶ the clients that have something to read
 //! ```
 //!
-//! Each manager serves watches from its own copy. A slow client needs no queue
-//! in memory. It reads its events from the history of the store.
+//! Each manager serves watches from its own copy of the store. The manager keeps no event
+//! queue for a slow client. Instead, it reads that client's events from the history of the
+//! store.
 
 mod answer;
 mod feed;
@@ -33,8 +34,9 @@ pub(crate) use feed::{Feed, Feeds};
 
 /// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
 const REPORT_EVERY: Duration = Duration::from_secs(600);
-/// Streams that began at the same time must not send progress notifications at the same
-/// time. So their intervals differ by a multiple of this duration.
+/// Streams that were opened at the same time must not send their progress notifications at
+/// the same time. So each stream adds a multiple of this duration to its notification
+/// interval.
 const REPORT_APART: Duration = Duration::from_secs(1);
 
 /// Serves all watches of a client.
@@ -59,7 +61,8 @@ pub(crate) async fn watch(etcd: &Etcd, requests: Requests) -> Result<Responses, 
     Ok(Box::pin(responses))
 }
 
-/// A request of the client, and a revision that the client may have seen.
+/// A request of the client, and the newest revision that the client may already have seen.
+/// `None` if the request is empty.
 type Asked = Option<(RequestUnion, i64)>;
 
 struct Client {
@@ -97,7 +100,8 @@ impl Client {
     }
 }
 
-/// Reads a request. The other watches of the client continue during that time.
+/// Decodes a request. For a new watch without a start revision, also gets the leader's
+/// current revision. The client's other watches keep running while this function waits.
 async fn asked_for(etcd: Etcd, request: Result<Bytes, Status>) -> Result<Asked, Status> {
     let request: WatchRequest = decode(request?)?;
     let Some(request) = request.request_union else {
@@ -117,9 +121,9 @@ async fn asked_for(etcd: Etcd, request: Result<Bytes, Status>) -> Result<Asked, 
 /// Asks the leader for its current revision. Returns 0 if this node leads, or if there is
 /// no leader.
 ///
-/// This node may learn of a change later than the leader. A client can make a
-/// change, and then start a watch without a revision. This watch must not
-/// report the earlier change.
+/// The revision is needed because this node may learn of a change later than the leader.
+/// Suppose that a client makes a change, and then starts a watch without a start revision.
+/// This watch must not report the client's earlier change.
 async fn newest(etcd: &Etcd) -> i64 {
     let leader = etcd.consistent().leader(Duration::ZERO).await;
     let Ok(Place::There(_)) = leader else {

@@ -1,8 +1,8 @@
 //! Streams: the watches of all clients of a node.
 //!
-//! Each client has one stream for all of its watches. A stream has no queue of
-//! events. Each watch is a position in the history, and the stream only knows
-//! which of its watches have something to read.
+//! Each client has one stream for all of its watches. A stream has no queue of events. Each
+//! watch is only a position in the store's history. The stream records which of its watches
+//! have unread events.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -22,8 +22,8 @@ const IS_TOO_MUCH: &str = "etcdserver: too many requests";
 
 /// The memory limit for all watches of a node. It is enough for 200,000 watches with short keys.
 const BYTES_MAX: usize = 128 << 20;
-/// The memory of one stream is limited to this factor times the memory that is still free.
-/// So a single stream can use three quarters of the limit.
+/// A stream may use at most this many times the watch memory that is still free. So a
+/// single stream can use at most three quarters of `BYTES_MAX`.
 const SHARE: usize = 3;
 /// The memory overhead of each watch, in addition to its keys.
 const WATCH_BYTES: usize = 600;
@@ -37,7 +37,8 @@ pub(super) struct Streams {
     owners: BTreeMap<u64, (u64, i64)>,
     /// The state of the store that the watches have seen last.
     store: Store,
-    /// The memory that all watches use. All streams of one client count towards the same share.
+    /// The memory that all watches use, counted per client. All streams of one client count
+    /// towards the same per-client limit.
     bytes: Shares,
 }
 
@@ -51,10 +52,10 @@ struct Stream {
     /// Memory for these watches.
     bytes: usize,
     next_id: i64,
-    /// Watches that have something to read. The first one has waited longest.
+    /// The ids of the watches that have unread events. The first watch has waited longest.
     behind: VecDeque<i64>,
-    /// Whether a progress request of the client is pending. It is answered after all events
-    /// are sent.
+    /// Whether a progress request of the client is pending. The node answers this request
+    /// after it has sent all events.
     is_asked: bool,
     /// Wakes the task that serves the client.
     woken: Arc<Notify>,
@@ -132,7 +133,8 @@ impl Streams {
         }
     }
 
-    /// Call this when the store has changed. Wakes the streams that have something to read.
+    /// Passes a new state of the store to the watches, and wakes the streams that have
+    /// unread events. Call this when the store has changed.
     pub(super) fn update(&mut self, store: Store) {
         for watch in self.watches.update(&store) {
             if let Some((stream, id)) = self.owners.get(&watch)
@@ -146,8 +148,9 @@ impl Streams {
 
     /// Handles a request of a client. Returns the answers that are ready at once.
     ///
-    /// `newest` is a revision that the client may have seen, although this
-    /// node's copy might not have it yet.
+    /// `newest` is a revision that the client may already have seen, even if this node's
+    /// copy does not have it yet. A new watch without a start revision begins after
+    /// `newest`.
     pub(super) fn request(
         &mut self,
         stream: u64,
@@ -239,9 +242,9 @@ impl Streams {
         true
     }
 
-    /// The next answers to a client. Returns `None` if there is nothing to send now. Then
-    /// the stream is woken later. Returns an empty list if there is more to read, but the
-    /// caller should first let other streams run.
+    /// Returns the next answers for a stream. Returns `None` if there is nothing to send
+    /// now. In that case, the stream is woken when there are new events. Returns an empty
+    /// list if there is more to read, but the caller should first let other streams run.
     pub(super) fn next(&mut self, stream: u64) -> Option<Vec<Answer>> {
         let client = self.all.get_mut(&stream)?;
         let Some(id) = client.behind.pop_front() else {
@@ -293,7 +296,8 @@ impl Streams {
 }
 
 impl Stream {
-    /// The id of a new watch. `None` if the client has chosen an id that is already in use.
+    /// Returns the id for a new watch. `chosen` is the id that the client has requested, or
+    /// 0 to assign an unused id. Returns `None` if the requested id is already in use.
     fn new_id(&mut self, chosen: i64) -> Option<i64> {
         if chosen != 0 {
             return (!self.watches.contains_key(&chosen)).then_some(chosen);
@@ -374,9 +378,8 @@ mod tests {
             next.flatten().collect()
         }
 
-        /// The same as [`Self::heard`], but only with the ids of the watches
-        /// and the revisions of their events. A response without events has an
-        /// empty list.
+        /// Like [`Self::heard`], but reduces each answer to its watch id and the revisions
+        /// of its events. For an answer without events, the list of revisions is empty.
         fn revisions(&mut self) -> Vec<(i64, Vec<i64>)> {
             let revisions = |answer| match answer {
                 Answer::Notice(notice) => (notice.watch_id, Vec::new()),
@@ -544,7 +547,8 @@ mod tests {
     #[test]
     fn a_new_watch_skips_what_was_acknowledged_before_it() {
         let mut node = Node::new();
-        // The client has already made two changes that this node's copy does not have yet.
+        // The client has already made two changes (revisions 2 and 3) that this node's copy
+        // does not have yet. The new watch must skip them.
         let request = RequestUnion::CreateRequest(key("a"));
         let created = node.streams.request(CLIENT, request, 3);
         assert_eq!(created, [Answer::created(0, 3)]);

@@ -1,8 +1,9 @@
 //! Alarms: while an alarm is set, the store only accepts deletions and compactions.
 //!
 //! The store itself sets the quota alarm. This alarm does not belong to a specific member.
-//! A setting decides whether it is cleared automatically when there is space again. Clients
-//! can set further alarms, each for one member. Only a client can clear those alarms.
+//! The setting `is_alarm_manual` decides whether the store also clears this alarm when it
+//! has free space again. Clients can set further alarms, each for one member. Only a client
+//! can clear those alarms.
 
 use std::collections::BTreeSet;
 use std::mem;

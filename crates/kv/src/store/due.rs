@@ -16,15 +16,16 @@ const KEYS_MAX: usize = 1_000;
 const SWEEP: u64 = 1_000;
 /// A compaction removes at least this many revisions. Fewer revisions are not worth a log record.
 const COMPACT_MIN: i64 = 1_000;
-/// The time between two marks. A mark is a revision with its timestamp.
+/// The minimum time between two marks. A mark stores a revision with its timestamp.
+/// Compaction uses the marks to find the revisions that are old enough.
 const MARK_EVERY_MS: u64 = 60_000;
 /// The largest number of marks. They cover one day.
 const MARKS_MAX: usize = 1_440;
 /// The history may use 1 / `HISTORY` of the quota.
 const HISTORY: u64 = 4;
 
-/// How much history is kept. The store keeps less if the history uses more than
-/// a quarter of the quota.
+/// How much history the store keeps. The store keeps less history than this if the history
+/// uses more than a quarter of the quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keep {
     /// Keeps all changes that are younger than this. Default: one hour. Maximum: one day.
@@ -43,9 +44,9 @@ impl Default for Keep {
 }
 
 impl Store {
-    /// The next command that the leader must propose at this agreed time. The
-    /// leader calls this again after it has applied that command, after every
-    /// other change, and at [`Self::next_due_ms`].
+    /// Returns the next command that the leader must propose at the agreed time `now_ms`.
+    /// The leader calls this function again after it has applied that command, after every
+    /// other change, and at the time that [`Self::next_due_ms`] returns.
     ///
     /// `keep` says how much history is kept. With `None`, the whole history is kept until a
     /// client compacts it.
@@ -93,8 +94,8 @@ impl Store {
         }
         let since_ms = now_ms.checked_sub(keep.age.as_millis() as u64)?;
         let later = self.marks.partition_point(|(ms, _)| *ms <= since_ms);
-        // The last command counts as a mark, because it is possible that no further command
-        // follows.
+        // If even the last command is old enough, treat it as a mark. Marks are added only
+        // when a command is applied, and there may be no further command.
         let marked = match self.now_ms <= since_ms {
             true => now,
             false => self.marks.get(later.checked_sub(1)?)?.1,

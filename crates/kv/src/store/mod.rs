@@ -1,10 +1,10 @@
 //! Store: the replicated state of the consistent entries.
 //!
-//! It is the state machine of the managers' log. The same commands in the same order make
-//! the same store on every manager, because the store reads no clock, no random numbers and
-//! no configuration. The leader checks each request before it writes a record (see
-//! [`Change::check`]). The store does not repeat this check, so a later version of dui can
-//! accept more requests.
+//! The store is the state machine of the managers' log. The same commands in the same order
+//! produce the same store on every manager, because the store reads no clock, no random
+//! numbers and no configuration. The leader validates each request before it writes the
+//! request to the log (see [`Change::check`]). The store does not validate the request
+//! again. So a later version of dui can relax the validation rules.
 
 mod alarms;
 mod due;
@@ -33,18 +33,20 @@ const FREE: u64 = 16;
 /// The quota counts this many bytes for each key and lease, in addition to its own bytes.
 const ITEM_BYTES: u64 = 64;
 /// When a cluster is restored from a copy of the store, its revision jumps by this amount.
-/// The copy may be outdated, and a revision must never be used twice.
+/// The jump is needed because the copy may be outdated, and a revision must never be used
+/// twice.
 const RAISE: i64 = 1 << 40;
 /// The maximum number of keys that a writing transaction may visit. Every manager visits
 /// these keys when it applies the record, and can do nothing else meanwhile.
 const VISITS_WITH_WRITES_MAX: usize = 250_000;
-/// The same limit for a transaction that only reads. It limits the memory usage.
+/// The maximum number of keys that a read-only transaction may visit. This limits the
+/// memory usage of such a transaction.
 const VISITS_MAX: usize = 4_000_000;
 
 /// Consistent entries with their history, and leases.
 ///
-/// A clone costs nothing and never changes. So snapshots, long reads and
-/// watches use a clone, while writes continue.
+/// A clone costs nothing, and later writes to the original do not change it. So snapshots,
+/// long reads and watches use a clone, while writes continue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     versions: Versions,
@@ -105,8 +107,8 @@ impl Store {
         }
     }
 
-    /// The settings that the managers have agreed on. If a new leader has other
-    /// settings, it writes them with [`Change::Configure`].
+    /// The settings that the managers have agreed on. If a new leader is configured
+    /// differently, it writes its own settings with [`Change::Configure`].
     pub fn settings(&self) -> Settings {
         self.settings
     }
@@ -121,13 +123,14 @@ impl Store {
         Ok(self.respond(Body::Range(range)))
     }
 
-    /// The newest versions of some keys, sorted by key. This copies nothing.
+    /// Returns the newest versions of `keys`, sorted by key. The records are borrowed, not copied.
     pub fn newest<'a>(&'a self, keys: Keys<'a>) -> impl Iterator<Item = &'a Record> {
         self.versions.read(keys, self.revision())
     }
 
-    /// An upper bound for the number of keys that a transaction visits in conditions and
-    /// reads. A leader calls this before it runs the transaction, or writes its record.
+    /// Returns an upper bound for the number of keys that a transaction visits in its
+    /// conditions and reads. The leader calls this before it runs the transaction or writes
+    /// the transaction to the log.
     ///
     /// # Errors
     /// [`Error::TooManyKeys`].
@@ -155,7 +158,7 @@ impl Store {
         self.versions.changes(keys, from)
     }
 
-    /// The next changes for a watch. Also returns the last revision that they cover.
+    /// Returns the next batch of changes for a watch, and the last revision that this batch covers.
     pub(crate) fn next_changes<'a>(
         &'a self,
         keys: Keys<'a>,
@@ -164,19 +167,20 @@ impl Store {
         self.versions.next_changes(keys, from)
     }
 
-    /// The version that a change has replaced. `None` if it does not exist any more.
+    /// Returns the version that `change` has replaced. Returns `None` if the change created
+    /// the key, or if the replaced version was compacted.
     pub fn before(&self, change: &Record) -> Option<&Record> {
         self.versions.before(change)
     }
 
-    /// All versions that still exist, the oldest first. For a million keys this
-    /// takes a second. So call it on a clone, while writes continue.
+    /// Returns all versions that still exist, the oldest first. For a million keys this
+    /// takes a second. So call this on a clone of the store, which lets writes continue.
     pub fn versions(&self) -> AllVersions {
         self.versions.all()
     }
 
-    /// The hash of all versions up to a revision. 0 means the newest revision.
-    /// For a million keys this takes a second. So call it on a clone, while
+    /// Returns the hash of all versions up to `revision`. 0 means the newest revision. For
+    /// a million keys this takes a second. So call this on a clone of the store, which lets
     /// writes continue.
     ///
     /// # Errors
@@ -238,9 +242,12 @@ impl Store {
     }
 
     /// Prepares this copy of the store for a new cluster, after the old cluster was lost.
+    ///
     /// The copy may lack the last changes of the old cluster. So the revision jumps above
-    /// every revision that the old cluster may have reached, and at least to `least`. All
-    /// earlier revisions are compacted. So no client can mistake old changes for new ones.
+    /// every revision that the old cluster may have reached, and the new revision is at
+    /// least `least`. All earlier revisions are compacted, so that no client can mistake
+    /// old changes for new changes.
+    ///
     /// The copy may also lack lease renewals. So every lease is reset to its full time to
     /// live.
     #[must_use]
@@ -283,7 +290,8 @@ impl Store {
             }
             Change::Expire(LeaseIds { ids }) => {
                 for id in ids {
-                    // A client may have renewed the lease after the leader proposed this command.
+                    // Check the expiry time again. A client may have renewed the lease after the
+                    // leader proposed this command.
                     let lease = self.leases.get(*id);
                     if lease.is_some_and(|lease| lease.ends_ms <= self.now_ms) {
                         self.revoke(*id);
@@ -310,8 +318,9 @@ impl Store {
         Ok(self.respond(body))
     }
 
-    /// Applies a change, unless a request with the same id was already applied. A refused
-    /// request has changed nothing, so a client may try it again.
+    /// Applies a change, unless a request with the same id was already applied. If the
+    /// change is refused, its id is not stored. A refused request has changed nothing, so a
+    /// client may retry it.
     fn once(&mut self, Once { id, change }: &Once) -> Result<Response, Error> {
         if let Some(answer) = self.answers.get(*id) {
             return answer;

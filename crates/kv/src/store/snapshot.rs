@@ -1,9 +1,9 @@
 //! Snapshot: serializes a store in chunks (*parts*), to save it or to send it to another manager.
 //!
-//! The parts are made one by one from a clone of the store, while writes continue. Each
-//! part contains its offset, which is the count of all items in earlier parts. So an
-//! interrupted transfer can continue at [`Loading::place`]. The receiver also detects
-//! duplicate parts.
+//! The parts are generated one by one from a clone of the store, while writes continue.
+//! Each part contains its offset, which is the number of items in all earlier parts. So an
+//! interrupted transfer can continue at the offset [`Loading::place`]. The receiver also
+//! uses the offset to detect duplicate parts.
 
 use std::sync::Arc;
 
@@ -103,9 +103,9 @@ impl Store {
         self.snapshot_from(0)
     }
 
-    /// An iterator over the remaining parts. `place` comes from
-    /// [`Loading::place`]. The store must be a clone of the one that made the
-    /// first parts.
+    /// Returns an iterator over the parts from the offset `place` on. `place` comes from
+    /// [`Loading::place`]. `self` must be a clone of the store that generated the earlier
+    /// parts.
     pub fn snapshot_from(&self, place: u64) -> Snapshot {
         let store = self.clone();
         Snapshot { store, place }
@@ -134,7 +134,8 @@ impl Iterator for Snapshot {
     fn next(&mut self) -> Option<Vec<u8>> {
         let store = &self.store;
         let head = (self.place == 0).then(|| store.head());
-        // The first item is the head. It is in none of these lists.
+        // `self.place` counts the head as the first item. Subtract it, because the lists
+        // below do not contain the head.
         let mut sent = self.place.saturating_sub(1) as usize;
         let mut room = PART_BYTES;
         let [current, older] = store.versions.lists();
@@ -166,10 +167,10 @@ fn records(list: &Sequence<Record>, sent: &mut usize, room: &mut usize) -> Vec<B
         .collect()
 }
 
-/// Returns the next items of `list` that fit into the part. `sent` counts the items that
-/// were already sent, from the start of this list. It can exceed the length of the list.
-/// This function subtracts that length from `sent`, so that `sent` is ready for the next
-/// list.
+/// Returns the next items of `list` that fit into the part. `sent` is the number of items
+/// that were already sent, counted from the start of this list. `sent` can exceed the
+/// length of the list. This function subtracts the length of the list from `sent`, so that
+/// the caller can pass `sent` on for the next list.
 fn items<T: Clone>(
     list: &Sequence<T>,
     sent: &mut usize,
@@ -197,9 +198,11 @@ impl Loading {
     /// Reads the next part.
     ///
     /// # Errors
-    /// [`BadSnapshot`]. If the part does not follow the last one, nothing changes.
+    /// [`BadSnapshot`]. If the offset of the part is not the expected offset, `self` stays
+    /// unchanged.
     pub fn read(&mut self, part: &[u8]) -> Result<(), BadSnapshot> {
-        // All records in this part are slices of this copy.
+        // Copy the part into one `Bytes` buffer. The decoded records are then slices of
+        // this buffer.
         let part = Bytes::copy_from_slice(part);
         let part = Part::decode(part).map_err(|_| BadSnapshot("not readable"))?;
         if part.place != self.place || part.head.is_some() != (part.place == 0) {
@@ -251,8 +254,9 @@ impl Loading {
     }
 }
 
-/// Adds records to a list. The records must be sorted by key. If `order` also returns a
-/// `Place`, records with the same key must be sorted by it.
+/// Appends `records` to `list`, and checks their order. The records must be sorted by key.
+/// If `order` also returns a `Place`, records with the same key must be sorted by that
+/// `Place`.
 fn add_all(
     list: &mut Vec<Record>,
     records: &[Bytes],

@@ -1,8 +1,9 @@
 //! All versions: the versions in the order in which they were made. Etcd stores
 //! them in this order.
 //!
-//! The history already has the newest versions in this order. Only the older
-//! ones must be sorted. This sorts pointers, and copies no version.
+//! The index `history` already contains the recent versions in this order. Only the
+//! versions before the start of `history` must be sorted. The sort moves pointers, and does
+//! not copy any version.
 
 use super::Versions;
 use crate::record::Record;

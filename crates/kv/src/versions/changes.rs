@@ -13,7 +13,8 @@ use crate::keys::Keys;
 use crate::record::Record;
 use crate::sequence::Iter;
 
-/// The largest number of changes that a watch visits at a time. This takes less than a millisecond.
+/// The largest number of changes that a watch visits in one read. Such a read takes less
+/// than a millisecond.
 const VISITED_MAX: usize = 4_096;
 
 /// The changes of some keys, the oldest first. A deletion has the version 0.
@@ -22,7 +23,7 @@ pub struct Changes<'a>(Source<'a>);
 
 #[derive(Debug)]
 enum Source<'a> {
-    /// All changes in the history. Only some of them are about these keys.
+    /// A range of the history. The iterator skips the changes of other keys.
     History(Take<Iter<'a, Record>>, Keys<'a>),
     /// All versions of these keys, sorted by revision.
     Versions(vec::IntoIter<&'a Record>),
@@ -37,10 +38,10 @@ impl Versions {
         Ok(self.changes_at(self.since(from)..self.history.len(), keys))
     }
 
-    /// The next changes for a watch that has read everything before `from`.
-    /// Also returns the last revision that these changes cover. They include
-    /// compacted changes that are still in memory, because a change can be
-    /// compacted directly after it was made.
+    /// Returns the next changes for a watch that has read everything before `from`. Also
+    /// returns the last revision that these changes cover. The result includes compacted
+    /// changes that are still in memory. The reason is that a change can be compacted
+    /// directly after it was made, before the watch could read it.
     ///
     /// Each call visits a limited number of changes, unless a single revision has more. So
     /// a call is short, even if ten thousand watches restart.
@@ -69,14 +70,15 @@ impl Versions {
         Ok((changes, last))
     }
 
-    /// The changes of these keys within the index range `places` of the history.
+    /// Returns the changes of `keys` that lie within the index range `places` of the history.
     fn changes_at<'a>(&'a self, places: ops::Range<usize>, keys: Keys<'a>) -> Changes<'a> {
         let history = self.history.iter_from(places.start).take(places.len());
         Changes(Source::History(history, keys))
     }
 
-    /// The versions in the index ranges `now` of `current` and `old` of `older`, sorted by
-    /// revision. Versions before the revision `from` are omitted.
+    /// Returns versions from two index ranges, sorted by revision. `now` is a range of
+    /// `self.current`, and `old` is a range of `self.older`. Versions before the revision
+    /// `from` are omitted.
     fn changes_among(
         &self,
         now: ops::Range<usize>,
@@ -92,7 +94,8 @@ impl Versions {
         Changes(Source::Versions(records.into_iter()))
     }
 
-    /// The version that a change has replaced. `None` if it does not exist any more.
+    /// Returns the version that `change` has replaced. Returns `None` if the change created
+    /// the key, or if the replaced version was compacted.
     pub(crate) fn before(&self, change: &Record) -> Option<&Record> {
         let fields = change.fields();
         let revision = fields.mod_revision - 1;
@@ -113,7 +116,8 @@ impl<'a> Iterator for Changes<'a> {
         }
     }
 
-    /// The upper bound is also the number of changes that the iterator visits.
+    /// The returned upper bound is also the number of changes that the iterator has to
+    /// visit. So callers can use it to estimate the cost of the iteration.
     fn size_hint(&self) -> (usize, Option<usize>) {
         match &self.0 {
             Source::History(history, _) => (0, history.size_hint().1),

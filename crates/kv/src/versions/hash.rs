@@ -13,7 +13,7 @@ use crate::record::Record;
 pub struct KvHash {
     /// The hash.
     pub hash: u32,
-    /// The first revision that was not compacted. -1 if none was compacted.
+    /// The first revision that was not compacted. It is -1 if there was no compaction.
     pub compact_revision: i64,
     /// The last revision that the hash covers.
     pub revision: i64,
@@ -28,8 +28,9 @@ impl Versions {
             ..=0 => self.revision(),
             revision => revision,
         };
-        // Two managers may have freed different parts of the compacted revisions. So free
-        // the rest in this copy. Then managers with the same history compute the same hash.
+        // Two managers may be at different points of the sweep that frees compacted
+        // revisions. So finish the sweep in a clone. Then managers with the same history
+        // compute the same hash.
         let mut swept = self.clone();
         swept.sweep(u64::MAX);
         let has_keys = swept.count(Keys::ALL, revision) > 0;

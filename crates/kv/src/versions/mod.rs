@@ -7,8 +7,8 @@
 //! - `history`: all changes in their order. Watches read it.
 //! - `leased`: current versions with a lease, sorted by lease and key.
 //!
-//! A key that was written only once is not in `older`. Reads of the newest
-//! state do not visit old versions. So old versions do not make them slower.
+//! A key that was written only once is not in `older`. A read of the newest state visits
+//! only `current`. So old versions do not slow down such a read.
 
 mod all;
 mod changes;
@@ -39,8 +39,8 @@ pub(crate) struct Versions {
     changes: u64,
     compacted: i64,
     /// The number of changes at the beginning of `history` that the sweep has visited but
-    /// not removed. A watch may begin at the compacted revision, so these changes must
-    /// stay.
+    /// not removed. These changes belong to the revision `compacted`. They must stay,
+    /// because a watch may begin at that revision.
     swept: usize,
     /// The last revision whose changes were removed from `history`.
     removed: i64,
@@ -179,8 +179,9 @@ impl Versions {
         self.committed = revision;
         self.compacted = revision;
         self.swept = 0;
-        // This makes existing watches fail with `Compacted`. The restored store may lack
-        // changes that these watches have already reported.
+        // Setting `removed` makes existing watches fail with `Compacted`. They must fail
+        // because the restored store may lack changes that these watches have already
+        // reported.
         self.removed = revision - 1;
     }
 
@@ -192,7 +193,8 @@ impl Versions {
         record
     }
 
-    /// Called when a newer version or a deletion replaces this version.
+    /// Moves a version to `older`, and removes it from `leased`. Call this when a newer
+    /// version or a deletion has replaced the version.
     fn retire(&mut self, record: Record) {
         let fields = record.fields();
         if fields.lease != 0 {

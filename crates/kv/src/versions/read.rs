@@ -63,9 +63,9 @@ impl Versions {
         }
     }
 
-    /// An upper bound for the number of versions that [`Self::range`] visits for this
-    /// request. It assumes that `added` new keys are written to the range first. This
-    /// function does not visit the versions.
+    /// Returns an upper bound for the number of versions that [`Self::range`] visits for
+    /// this request. The bound assumes that `added` new keys are written to the range
+    /// before the read. This function itself does not visit the versions.
     pub(crate) fn visits(&self, request: &RangeRequest, added: usize) -> usize {
         let keys = Keys::new(&request.key, &request.range_end);
         if matches!(keys, Keys::One(_)) {
@@ -125,8 +125,9 @@ impl Versions {
         if self.history.len() - since > now {
             return self.read(keys, revision).count();
         }
-        // Subtract the later changes. The version number shows whether a change
-        // created a key (1) or deleted it (0).
+        // Start from the current count, and undo the effect of all changes after
+        // `revision`. A change with the version number 1 created a key. A change with the
+        // version number 0 deleted a key.
         let changes = self.history.iter_from(since);
         let changes = changes.filter(|record| keys.contain(record.key()));
         let more = changes.map(|record| match record.fields().version {
@@ -169,8 +170,9 @@ pub(crate) struct Read<'a> {
     revision: i64,
     /// The versions that are current now.
     now: Peekable<Take<Iter<'a, Record>>>,
-    /// The index in `older` of the next key that may have changed since the revision.
-    /// `None` if the newest revision is read. Then no older versions are needed.
+    /// The index in `older` of the next key that may have changed since `revision`. This is
+    /// `None` if the iterator reads the newest revision, because it then needs no older
+    /// versions.
     older: Option<usize>,
 }
 
@@ -205,8 +207,8 @@ fn is_sorted_by_key(request: &RangeRequest) -> bool {
     request.sort_target() == SortTarget::Key && request.sort_order() != SortOrder::Descend
 }
 
-/// Sorts partially: afterwards, `kvs` begins with the first `limit` records in the
-/// requested order. The other records stay unsorted. This matters for locks, because each
+/// Sorts `kvs` partially, so that it begins with the first `limit` records in the requested
+/// order. The other records stay unsorted. A partial sort is faster for locks, because each
 /// client of a lock requests only the oldest key of the queue.
 fn sort_first(kvs: &mut [Record], limit: usize, request: &RangeRequest) {
     if is_sorted_by_key(request) {

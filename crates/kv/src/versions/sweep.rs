@@ -1,10 +1,12 @@
-//! Sweep: compacts old revisions at once, and frees their memory step by step.
+//! Sweep: compaction of old revisions. A compaction takes effect at once, and a *sweep*
+//! then frees the memory step by step.
 //!
-//! A compaction only sets the first revision that can still be read. Afterwards, a sweep
-//! visits each change before this revision once. It removes the version that this change
-//! has replaced. A million changes take seconds, so the leader distributes the work over
-//! many log records. All managers remove the same versions when they apply such a record.
-//! That is necessary because the quota counts all remaining versions.
+//! A compaction only sets the first revision that can still be read. Afterwards, the sweep
+//! visits each change before this revision once. For each change, it removes the version
+//! that the change has replaced. A million changes take seconds, so the leader distributes
+//! the work over many log records. All managers remove the same versions when they apply
+//! such a record. They must do so, because the remaining versions count towards the quota,
+//! and all managers must compute the same quota usage.
 
 use super::Versions;
 use crate::error::Error;
@@ -35,7 +37,7 @@ impl Versions {
         next.filter(|next| next.mod_revision() <= self.compacted)
     }
 
-    /// Visits at most this many changes, and frees their memory.
+    /// Visits at most `most` compacted changes, and frees their memory.
     pub(crate) fn sweep(&mut self, most: u64) {
         for _ in 0..most {
             let Some(change) = self.to_sweep().cloned() else {
@@ -51,8 +53,8 @@ impl Versions {
                 self.forget(place - 1);
             }
             if change.mod_revision() == self.compacted {
-                // A watch may begin at this revision, and it also reports
-                // deletions. So these changes must stay.
+                // A watch may begin at the revision `compacted`, and must then report all changes
+                // of that revision, including deletions. So keep this change in the history.
                 self.swept += 1;
                 continue;
             }
@@ -64,7 +66,8 @@ impl Versions {
         }
     }
 
-    /// The index of a change in `older`. If the change is not there, returns its insertion point.
+    /// Returns the index of `change` in `older`. If `older` does not contain the change,
+    /// returns the index at which it would be inserted.
     fn place_of_old(&self, change: &Record) -> usize {
         let sought = (change.key(), change.place());
         self.older

@@ -1,10 +1,10 @@
 //! Index: finds all watches of a key.
 //!
-//! Each watch has a range of keys. A single key is a range, too. The index is a search
-//! tree, sorted by the first key of each range. Each node stores the highest range end in
-//! its subtree. So a search can skip a subtree if all its ranges end before the key. Random
-//! priorities keep the tree balanced for any order of watches (a treap: Seidel and Aragon,
-//! Algorithmica 1996).
+//! Each watch covers a range of keys. A single key counts as a range, too. The index is a
+//! search tree, sorted by the first key of each range. Each node stores the highest range
+//! end in its subtree. So a search can skip a subtree if all ranges in the subtree end
+//! before the searched key. Random priorities keep the tree balanced for any insertion
+//! order (a treap: Seidel and Aragon, Algorithmica 1996).
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ struct Node {
     right: Tree,
 }
 
-/// The end of a range: the first key after it.
+/// The exclusive end of a key range.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum End {
     Before(Arc<[u8]>),

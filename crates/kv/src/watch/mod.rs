@@ -1,9 +1,9 @@
-//! Watch: sends each client every change of its keys once and in order.
+//! Watch: reports each change of the watched keys to a client, once and in order.
 //!
-//! A watch is a position in the history, not a queue. So a slow client needs no memory.
-//! When the client reads again, the watch continues at its position, unless that position
-//! was compacted. After each batch of commands, only the watches of changed keys have
-//! something to read. The other watches cost no time.
+//! A watch is a position in the history, not a queue of events. So a slow client needs no
+//! extra memory. When the client reads again, the watch continues at its position, unless
+//! that position was compacted. After each batch of commands, only the watches of changed
+//! keys are woken. The other watches cost no time.
 //!
 //! The watches are not part of the replicated state. Each manager has the watches of its
 //! own clients.
@@ -22,7 +22,8 @@ use crate::request::{FilterType, WatchCreateRequest};
 use crate::response::{Header, bytes_field, number_field};
 use crate::store::Store;
 
-/// When the events in a response reach this size, no further revision is added to it.
+/// When the events in a response reach this size, no events of a further revision are added
+/// to the response.
 const READ_BYTES: usize = 1 << 20;
 /// If a response has more bytes than this and the client accepts fragments, the
 /// response is sent in fragments.
@@ -62,8 +63,9 @@ impl Watch {
         !self.request.filters().any(|unwanted| unwanted == kind())
     }
 
-    /// Called when the keys of the watch may have changed at this revision. Returns `true`
-    /// if the watch was idle and now has something to read.
+    /// Marks the watch as having unread events from `revision` on. Call this when the
+    /// watched keys may have changed at that revision. Returns `true` if the watch was idle
+    /// before and has been woken.
     fn wake(&mut self, revision: i64) -> bool {
         if self.is_behind || revision < self.next {
             return false;
@@ -74,7 +76,7 @@ impl Watch {
     }
 }
 
-/// Changes of the keys of a watch.
+/// A batch of events for one watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Events {
     /// With this response, the client has all events up to this revision.
@@ -90,8 +92,8 @@ pub struct Events {
 pub struct Event {
     /// The new version, or the deletion.
     pub change: Record,
-    /// The version before the change. `None` if the client does not want it, or
-    /// if it was compacted.
+    /// The version before the change. It is `None` if the client has not requested it, if
+    /// the change created the key, or if the version was compacted.
     pub before: Option<Record>,
 }
 
@@ -114,9 +116,9 @@ impl Watches {
         self.all.get(&id).is_some_and(|watch| watch.is_behind)
     }
 
-    /// Whether the client of a watch has all events up to the last
-    /// [`Self::update`]. Returns `false` if the watch has something to read, or
-    /// if it begins at a later revision.
+    /// Whether the client of a watch has received all events up to the last call of
+    /// [`Self::update`]. Returns `false` if the watch has unread events, or if the watch
+    /// begins at a future revision.
     pub fn is_current(&self, id: u64) -> bool {
         let watch = self.all.get(&id);
         watch.is_some_and(|watch| !watch.is_behind && watch.next <= self.seen + 1)
@@ -127,8 +129,8 @@ impl Watches {
     /// Adds a watch, and returns its id.
     ///
     /// # Errors
-    /// [`Error::Compacted`]: the first revision of the watch was compacted. The
-    /// client then needs [`Store::compacted`].
+    /// [`Error::Compacted`]: the start revision of the watch was compacted. The caller
+    /// should then report the revision [`Store::compacted`] to the client.
     pub fn add(&mut self, mut request: WatchCreateRequest, store: &Store) -> Result<u64, Error> {
         let start = request.start_revision;
         if start < 0 || start > 0 && start < store.compacted() {
@@ -165,8 +167,9 @@ impl Watches {
         }
     }
 
-    /// Call this when the store has changed. Returns the ids of the watches that were idle
-    /// and now have something to read.
+    /// Finds the watches that match the new changes in `store`. Call this when the store
+    /// has changed. Returns the ids of the watches that were idle and now have something to
+    /// read.
     pub fn update(&mut self, store: &Store) -> Vec<u64> {
         let from = self.seen + 1;
         self.seen = store.revision();
@@ -183,9 +186,9 @@ impl Watches {
                     }
                 }
             }
-            // There are too many changes, or the store came from another
-            // manager and lacks some changes. So every watch must check its
-            // keys by itself.
+            // There are too many changes to check here, or the store was copied from another
+            // manager and lacks some changes. So wake every watch. Each watch then searches
+            // for the changes of its own keys.
             _ => {
                 for (id, watch) in &mut self.all {
                     let revision = watch.next.max(from);
@@ -284,7 +287,8 @@ impl Events {
                 event.encode(response);
             }
         }
-        // Every fragment except the last one says that another fragment follows.
+        // Set field 7 (`fragment`) in every response except the last. This field tells the
+        // client that another fragment follows.
         let before_last = responses.len() - 1;
         for response in &mut responses[..before_last] {
             number_field(7, 1, response);

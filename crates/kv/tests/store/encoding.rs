@@ -296,8 +296,8 @@ fn a_large_revision_comes_in_fragments_to_those_that_take_them() {
     let puts = ["a1", "a2", "a3"].map(|key| RequestOp {
         request: Some(Operation::Put(put(key, &large))),
     });
-    // A client cannot send so much in one request. But the expiry of a lease can delete
-    // this much data in one revision.
+    // A real client cannot send this much data in one request. But a revision can still be
+    // this large, because the expiry of a lease deletes all its keys in one revision.
     let txn = TxnRequest {
         success: puts.into(),
         ..TxnRequest::default()
@@ -341,7 +341,8 @@ fn a_large_revision_comes_in_fragments_to_those_that_take_them() {
     assert!(response.events == [deleted], "too large to print");
 }
 
-/// The log on disk has these bytes. Managers of different versions also send them to one another.
+/// The encoding of commands must not change. The log on disk contains these bytes, and
+/// managers with different versions of dui send these bytes to one another.
 #[test]
 fn the_bytes_of_commands_stay_the_same() {
     let key = || b"a".to_vec();
@@ -422,7 +423,8 @@ fn the_bytes_of_commands_stay_the_same() {
     }
 }
 
-/// Data directories and backups contain these bytes.
+/// The encoding of snapshots must not change, because data directories and backups contain
+/// these bytes.
 #[test]
 fn the_bytes_of_a_snapshot_stay_the_same() {
     let mut store = Store::default();

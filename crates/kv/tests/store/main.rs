@@ -1,4 +1,5 @@
-//! Tests of the store. They compare it with a simple model, after random commands.
+//! Tests of the store. They apply random commands to the store and to a simple model, and
+//! compare the results.
 
 #![allow(clippy::unwrap_used)]
 
@@ -47,7 +48,8 @@ fn all_at(revision: i64) -> RangeRequest {
     }
 }
 
-/// Compares the state at every revision, and the changes since that revision.
+/// Compares the store with the model. For every readable revision, compares the state at
+/// that revision and the changes since that revision.
 fn compare(store: &Store, model: &Model) {
     let first = store.compacted().max(1);
     assert_eq!(first, model.compacted.max(1));
@@ -72,7 +74,8 @@ fn compare(store: &Store, model: &Model) {
     );
 }
 
-/// Sends a store in parts. The connection breaks once, after the first `lost` parts.
+/// Copies a store through a snapshot, and returns the copy. The transfer is interrupted
+/// once, after the first `lost` parts, and is then resumed.
 fn sent(store: &Store, lost: usize) -> Store {
     let mut loading = Loading::default();
     for part in store.snapshot().take(lost) {

@@ -99,7 +99,7 @@ impl Answer {
 /// The simple store.
 #[derive(Clone, Debug)]
 pub(crate) struct Model {
-    /// The state after each revision. The first one is revision 0.
+    /// The state after each revision. The index in this vector is the revision, starting at 0.
     states: Vec<State>,
     pub(crate) changes: Vec<Changed>,
     pub(crate) compacted: i64,

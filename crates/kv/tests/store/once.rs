@@ -40,7 +40,8 @@ fn a_request_that_comes_again_changes_nothing_and_gets_its_old_answer() {
     assert_eq!(store.revision(), before.revision());
     assert_eq!(bytes(again), bytes(first));
 
-    // Send the next request of this series, and the first request of another series.
+    // The store applies requests with new ids: the next number in series 7, and the first
+    // number in series 8.
     for other in [id(7, 2), id(8, 1)] {
         let revision = store.revision();
         apply(&mut store, 2, put("z").once(other)).unwrap();
@@ -128,7 +129,8 @@ fn answers_are_forgotten_with_time_and_if_they_take_too_much_memory() {
     apply(&mut store, 11 * MINUTE_MS, put("x").once(id(1, 1))).unwrap();
     assert_eq!(store.revision(), revision + 2);
 
-    // The response has the previous value, which makes it too large to be stored.
+    // The response to request 4 contains the previous value of the key (100,000 bytes). So
+    // the response is too large to be stored, and a retry gets an error.
     apply(&mut store, 11 * MINUTE_MS, put(vec![7; 100_000])).unwrap();
     apply(&mut store, 11 * MINUTE_MS, put("x").once(id(4, 1))).unwrap();
     let again = apply(&mut store, 11 * MINUTE_MS, put("x").once(id(4, 1)));
@@ -143,7 +145,8 @@ fn answers_are_forgotten_with_time_and_if_they_take_too_much_memory() {
         )
         .unwrap();
     }
-    // About 550 responses of 60,000 bytes fit into the memory.
+    // The response cache has room for about 550 responses of 60,000 bytes. So the oldest of
+    // these 600 responses were dropped, and a retry of such a request is applied again.
     let mut again = |series| {
         let before = store.revision();
         apply(&mut store, 12 * MINUTE_MS, put("").once(id(series, 1))).unwrap();

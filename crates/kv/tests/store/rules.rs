@@ -86,7 +86,8 @@ fn a_full_store_admits_deletions_and_compactions_and_recovers_by_itself() {
         apply(&mut store, 1, compact(revision));
         lead(&mut store, 1, None);
         assert_eq!(store.is_full(), is_alarm_manual);
-        // Another manager may have become the leader since the alarm was shown.
+        // The quota alarm is shown for member 8, but is cleared with the id of member 7.
+        // This must work, because the leader can change between the two requests.
         let shown: Vec<u64> = is_alarm_manual.then_some(8).into_iter().collect();
         assert_eq!(members(store.alarms(8)), shown);
         let ended = alarm(&mut store, AlarmAction::Deactivate, 7);
@@ -182,7 +183,8 @@ fn a_lease_ends_at_its_time_and_takes_its_keys_in_one_revision() {
     for key in ["b", "a", "c"] {
         apply(&mut store, 1_000, put(key, "", 7));
     }
-    // The last write decides: "c" gets another lease, and "d" gets none.
+    // The last write to a key decides its lease. So "c" moves from lease 7 to lease 8. "d"
+    // has no lease.
     apply(&mut store, 1_000, put("c", "", 8));
     apply(&mut store, 1_000, put("d", "", 0));
     assert!(store.lease_keys(7).eq([b"a", b"b"]));
@@ -194,7 +196,8 @@ fn a_lease_ends_at_its_time_and_takes_its_keys_in_one_revision() {
         (Some(11_000), None)
     );
 
-    // A client renews the lease while the leader proposes its expiry.
+    // A client renews the lease after the leader has decided to expire it, but before the
+    // `Expire` command is applied. The lease must survive.
     let expire = store.due(11_000, None).unwrap();
     assert_eq!(expire, Change::Expire(LeaseIds { ids: vec![7] }));
     let renew = Change::KeepAlive(LeaseIds { ids: vec![7, 9] });
@@ -208,8 +211,8 @@ fn a_lease_ends_at_its_time_and_takes_its_keys_in_one_revision() {
         (revision, left(9))
     );
 
-    // The renewal is late because the disks were slow. The lease still has its keys, so the
-    // renewal succeeds.
+    // The next renewal arrives after the expiry time, as it could with slow disks. The
+    // lease was not removed yet and still has its keys, so the renewal succeeds.
     assert_eq!(store.lease(7, 20_999), None);
     let late = apply(&mut store, 20_999, renew);
     assert_eq!(late.body, Body::Leases(renewed.into()));
@@ -229,7 +232,8 @@ fn a_lease_ends_at_its_time_and_takes_its_keys_in_one_revision() {
     assert_eq!(refused(grant(8, 5)), Error::LeaseExists);
     assert_eq!(refused(grant(9, 9_000_000_001)), Error::LeaseTtlTooLarge);
     assert_eq!(refused(put("a", "", 7)), Error::LeaseNotFound);
-    // A lease must last longer than an election. So this short one gets 2 s.
+    // A lease must last longer than an election. So the requested time to live of 0 s is
+    // raised to 2 s.
     let short = apply(&mut store, 21_000, grant(9, 0));
     assert_eq!(short.body, Body::Lease(LeaseTtl { id: 9, ttl: 2 }));
 }
@@ -250,12 +254,14 @@ fn an_hour_of_history_is_kept_unless_it_takes_too_much_of_the_quota() {
         lead(&mut store, now_ms, Some(&keep));
         after.push(store.revision());
     }
-    // The store still has some revisions of the first 40 minutes, because each
-    // compaction removes at least a thousand revisions.
+    // The revisions of the first 40 minutes are older than an hour. The store still has
+    // some of them, because it compacts only when it can remove at least a thousand
+    // revisions.
     let kept = after[39] - store.compacted();
     assert!((0..1_500).contains(&kept), "{kept}");
     assert!(store.revision() - store.compacted() >= keep.revisions);
-    // Without further writes, another compaction is due later.
+    // Even without further writes, another compaction becomes due when enough revisions are
+    // older than an hour.
     let next_ms = store.next_due_ms(Some(&keep)).unwrap();
     assert_eq!(store.due(next_ms - 1, Some(&keep)), None);
     assert!(store.due(next_ms, Some(&keep)).is_some());
@@ -323,7 +329,9 @@ fn a_transaction_is_refused_if_its_ranges_have_too_many_keys_together() {
     let nested = vec![Operation::Txn(txn(reads(&all)))];
     assert_eq!(store.visits(&with_put(nested)), refused);
 
-    // A limit helps only if the read can end early.
+    // A `limit` reduces the number of visited keys only if the read can stop at the limit.
+    // It does not help for a read that sorts by value, has a filter, or reads a past
+    // revision.
     let first = RangeRequest { limit: 1, ..all };
     assert_eq!(store.visits(&with_put(reads(&first))), Ok(127));
     let (mut sorted, mut filtered, mut past) = (first.clone(), first.clone(), first);
@@ -413,7 +421,8 @@ fn a_cluster_that_goes_on_from_a_copy_repeats_no_revision() {
         panic!("a range was asked for");
     };
     assert_eq!(range.kvs[0].fields().value, b"x");
-    // The lost cluster may have made changes that only its clients know. So the watch must fail.
+    // The lost cluster may have made changes that its clients have seen, but that the
+    // restored copy lacks. So the existing watch must fail.
     assert_eq!(watches.update(&store), [id]);
     assert_eq!(watches.read(id, &store), Err(Error::Compacted));
     apply(&mut store, 1, put("a", "y", 0));

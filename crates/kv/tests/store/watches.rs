@@ -14,7 +14,7 @@ struct Client {
     request: WatchCreateRequest,
     /// The first revision that the client wants.
     from: i64,
-    /// A fast client reads after each update. The others read only at the end.
+    /// Whether the client reads after each update. If not, it reads only at the end of the test.
     is_fast: bool,
     got: Vec<Event>,
 }
@@ -52,7 +52,7 @@ impl Client {
             let old = changed.old.clone().filter(|_| self.request.prev_kv);
             let old = old.map(|old| (changed.key.clone(), old));
             let before = event.before.as_ref().map(pair);
-            // The previous version may have been compacted.
+            // The event may lack the previous version, if that version was compacted.
             let is_gone = before.is_none() && model.compacted > 0;
             assert!(before == old || is_gone, "{before:?}, not {old:?}");
         }
@@ -88,8 +88,9 @@ proptest! {
                     }
                 }
             }
-            // Several commands can come between two updates. But a leader only
-            // proposes a sweep after an update.
+            // Sometimes skip the update, because several commands can be applied between two
+            // updates. But never skip it if a sweep is due: a real leader proposes a sweep
+            // only after an update.
             if dice < 6 || !store.is_swept() {
                 let woken = watches.update(&store);
                 prop_assert!(woken.iter().all(|id| watches.is_behind(*id)));

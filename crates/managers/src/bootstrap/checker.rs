@@ -27,15 +27,17 @@ struct Report {
     wrong: Option<String>,
 }
 
-/// Searches every state within the limits, after the steps in `first`.
+/// Applies the steps in `first`, and then visits every state that is reachable within
+/// `bounds`.
 fn explore(bounds: Bounds, without: Without, first: &[Step]) -> Report {
     let begin = State::begin(bounds, without);
     let begin = first
         .iter()
         .fold(begin, |state, step| state.after(step, without));
     let mut numbers: HashMap<u128, usize> = HashMap::from([(print(&begin), 0)]);
-    // Each of these lists has an item for each state: the step that led to the
-    // state, whether the state is settled, and the states before it.
+    // Each of the next three lists has one item for each state. `origins` has the step that
+    // first led to the state. `fine` says whether the state is settled, or needs an
+    // operator. `leads` has the states that lead to this state in one step without a fault.
     let mut origins: Vec<Option<(usize, Step)>> = vec![None];
     let mut fine = vec![begin.is_settled()];
     let mut leads: Vec<Vec<usize>> = vec![Vec::new()];
@@ -123,7 +125,8 @@ const SMALL: [Bounds; 5] = [
     Bounds::of(3, 3, 1).crashes(1).losses(1),
     Bounds::of(3, 4, 2),
 ];
-/// Checked only with `DUI_BOOTSTRAP=large`, because it takes some minutes.
+/// The test checks these limits only if `DUI_BOOTSTRAP=large` is set, because they take
+/// several minutes.
 const LARGE: [Bounds; 5] = [
     Bounds::of(2, 3, 3).crashes(2),
     Bounds::of(2, 2, 3).crashes(2).losses(1),

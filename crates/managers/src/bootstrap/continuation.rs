@@ -1,4 +1,5 @@
-//! Continuation: how an operator's command changes a manager's durable record.
+//! Continuation: tests how `continue_as` changes the durable record of a manager. An
+//! operator causes this call to create a new cluster.
 
 use super::*;
 
@@ -11,8 +12,8 @@ fn proposal() -> Proposal {
     Proposal::received(ClusterId(7), voters).unwrap_or_else(|| unreachable!("in order"))
 }
 
-/// The manager Ann, which has accepted a proposal. With `member`, Ann belongs to
-/// that cluster.
+/// Returns the manager Ann, which has accepted a proposal. If `member` is set, Ann belongs
+/// to this cluster.
 fn ann(member: Option<ClusterId>) -> Bootstrap {
     let record = Record {
         slot: Some(proposal()),
@@ -30,8 +31,8 @@ fn one_write_moves_a_manager_from_the_old_cluster_to_the_new_one() {
     assert_eq!(ann.record().member, Some(NEW));
     assert_eq!(ann.record().slot, None);
     assert!(ann.record().abandoned.contains(&old));
-    // Bo still asks about the old proposal. Ann answers that it was abandoned, so
-    // Bo can give it up.
+    // Bo still asks about the old proposal. Ann answers that the proposal was abandoned, so
+    // Bo can give up the proposal.
     let answers = ann.handle(BO, &proposal(), Message::Query, true);
     let message = Message::Decided(Decision::Abandoned);
     assert_eq!(answers, [send(BO, &proposal(), message)]);

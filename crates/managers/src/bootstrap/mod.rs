@@ -1,13 +1,13 @@
 //! Bootstrap: decides which managers may create a cluster, so that there is never a
 //! second one.
 //!
-//! N fresh managers create a cluster together. The manager with the lowest id makes
-//! a proposal. Each of the others accepts it, writes that to disk, and holds only
-//! this one proposal. The proposer accepts last. So its acceptance proves that all
-//! have accepted. Then these managers form a Raft group, which makes one final
-//! decision: the cluster is created, or the proposal is abandoned. A manager that
-//! cannot accept a proposal vetoes it, and writes that to disk. So no manager waits
-//! for ever.
+//! N fresh managers create a cluster together. The manager with the lowest id makes a
+//! proposal. Each other manager accepts the proposal and writes its acceptance to disk.
+//! From then on, this manager *holds* the proposal, and accepts no other one. The proposer
+//! accepts last. So its acceptance proves that all managers have accepted. Then these
+//! managers form a Raft group, which makes one final decision: the cluster is created, or
+//! the proposal is abandoned. If a manager cannot accept a proposal, it vetoes the proposal
+//! and writes the veto to disk. So no manager waits for ever.
 //!
 //! ```text
 //! ann (lowest) ── Propose ──▶ bo, cy          bo, cy: write, start the group
@@ -35,23 +35,24 @@ use dui_core::NodeId;
 use crate::bugs::{Bug, Bugs};
 use crate::ids::ClusterId;
 
-/// How many vetoes a manager can write to its record. After that, it answers
-/// further proposals with "pending". Normally there are only a few vetoes.
+/// The maximum number of vetoes in a manager's record. When the record is full, the manager
+/// answers with `Pending` instead of a new veto. Normally there are only a few vetoes.
 const VETOED_MAX: usize = 1_024;
 
 /// A proposal that certain managers create a cluster together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Proposal {
     id: ClusterId,
-    /// Ascending. There is at least one voter.
+    /// The ids of the voters, in ascending order. There is at least one voter.
     voters: Vec<NodeId>,
 }
 
-/// What a manager has promised. A fresh manager has the default.
+/// The promises that a manager has made during the bootstrap. A fresh manager has the
+/// default record.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Record {
-    /// The proposal that this manager has accepted. It holds at most one at any
-    /// time.
+    /// The proposal that this manager has accepted. A manager holds at most one proposal at
+    /// a time.
     pub slot: Option<Proposal>,
     /// Proposals that this manager will never accept.
     pub vetoed: BTreeSet<ClusterId>,
@@ -153,8 +154,8 @@ impl Proposal {
         })
     }
 
-    /// Decodes a proposal from another manager. `None` unless the ids are ascending
-    /// and each occurs once.
+    /// Builds a proposal that another manager has sent. Returns `None` if `voters` is
+    /// empty, is not in ascending order, or contains an id twice.
     pub fn received(id: ClusterId, voters: Vec<NodeId>) -> Option<Self> {
         let in_order = voters.is_sorted_by(|a, b| a < b) && !voters.is_empty();
         in_order.then_some(Self { id, voters })
@@ -165,7 +166,7 @@ impl Proposal {
         self.id
     }
 
-    /// The managers that would create the cluster, ascending.
+    /// The managers that would create the cluster, in ascending order of their ids.
     pub fn voters(&self) -> &[NodeId] {
         &self.voters
     }
@@ -213,8 +214,9 @@ impl Bootstrap {
         holds || self.current.is_some()
     }
 
-    /// The decision that this manager wants if it leads the group of its proposal.
-    /// `late`: the manager has waited long enough for the proof that all have
+    /// Returns the decision that this manager proposes if it leads the Raft group of its
+    /// proposal. Returns `None` if the manager has to wait, or holds no proposal. `late` is
+    /// `true` if the manager has waited long enough for the proof that all managers have
     /// accepted.
     pub fn wish(&self, late: bool) -> Option<Decision> {
         self.record.slot.as_ref()?;
@@ -245,15 +247,16 @@ impl Bootstrap {
         outputs
     }
 
-    /// Gives up this manager's own proposal, unless this manager has accepted it. A
-    /// proposal that was given up is never used again. If other managers hold the
-    /// proposal, they ask about it and get a veto. Then they give it up, too.
+    /// Drops the proposal for which this manager is collecting acceptances. A dropped
+    /// proposal is never used again. Other managers that hold this proposal will ask about
+    /// it, get a veto, and drop it too. This call has no effect once this manager has
+    /// accepted its own proposal.
     pub fn abort(&mut self) {
         self.current = None;
     }
 
-    /// Asks the other managers of the held proposal for the status of this
-    /// proposal. The caller repeats this every second.
+    /// Sends a query about the proposal that this manager holds to all other managers of
+    /// this proposal. The caller repeats this call every second.
     pub fn ask(&self) -> Vec<Output> {
         let Some(proposal) = &self.record.slot else {
             return Vec::new();
@@ -295,8 +298,8 @@ impl Bootstrap {
 
     // --- events ---
 
-    /// Handles a message from another manager. `reachable`: whether the
-    /// proposer can be reached.
+    /// Handles a message from another manager. `reachable` says whether this manager can
+    /// reach the proposer.
     pub fn handle(
         &mut self,
         from: NodeId,
@@ -328,14 +331,15 @@ impl Bootstrap {
                     self.give_up(&mut outputs);
                 }
             }
-            // This manager's own group applies this decision, and then calls
-            // `decided`.
+            // Ignore this message. This manager learns the same decision from its own Raft
+            // group, and the caller then calls `decided`.
             Message::Decided(Decision::Created) => {}
         }
         outputs
     }
 
-    /// Handles the first decision of the group of the held proposal.
+    /// Handles the first decision that the Raft group has made about this manager's
+    /// proposal.
     pub fn decided(&mut self, decision: Decision) -> Vec<Output> {
         let mut outputs = Vec::new();
         match (&self.record.slot, decision) {
@@ -363,8 +367,8 @@ impl Bootstrap {
         if proposal.proposer() == self.id || !self.is_fresh() || refused {
             return false;
         }
-        // A manager that holds a proposal stops collecting acceptances for its own
-        // proposal.
+        // This manager now holds another manager's proposal. So it stops collecting
+        // acceptances for its own proposal.
         self.current = None;
         self.take(proposal.clone(), outputs);
         true
@@ -431,8 +435,9 @@ impl Bootstrap {
         if proposal.proposer() == self.id {
             let collects = self.current.as_ref();
             let collects = collects.is_some_and(|current| current.proposal == *proposal);
-            // This manager made the proposal and gave it up. It never makes the
-            // same proposal again, so it needs no record of the veto.
+            // This manager is the proposer. If it no longer collects acceptances, it has
+            // given up the proposal, and answers with a veto. It never makes the same
+            // proposal again, so it does not have to store this veto.
             return if collects || self.bugs.has(Bug::NobodyVetoes) {
                 Message::Pending
             } else {
@@ -446,8 +451,8 @@ impl Bootstrap {
         if self.bugs.has(Bug::NobodyVetoes) {
             return Message::Pending;
         }
-        // A member of a cluster never accepts a proposal again, so it needs no
-        // record of the veto.
+        // Store the veto only if this manager belongs to no cluster. A member of a cluster
+        // never accepts a proposal again, so it does not have to remember its vetoes.
         if self.record.member.is_none() && !self.record.vetoed.contains(&id) {
             if self.record.vetoed.len() >= VETOED_MAX {
                 return Message::Pending;

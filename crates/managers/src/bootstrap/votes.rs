@@ -50,7 +50,8 @@ fn two_lead(lives: [usize; MANAGERS], by_responder: bool) -> bool {
             }
             for asked in (0..MANAGERS).filter(|asked| *asked != candidate) {
                 let mut next = term.clone();
-                // The manager that has this address now gives the answer.
+                // The request goes to the address `asked`. The manager that now has this
+                // address answers.
                 let Some(responder) = lives.iter().position(|address| *address == asked) else {
                     continue;
                 };

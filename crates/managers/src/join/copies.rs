@@ -31,9 +31,10 @@ impl Copies {
         self.0.clear();
     }
 
-    /// Whether all managers in `left` have a shorter log than `me`, whose log ends
-    /// at `log`. `false` if one of them has not answered. If two logs are equally
-    /// long, the log of the manager with the lower id counts as shorter.
+    /// Whether every manager in `left` has a shorter log than this manager (`me`), whose
+    /// log ends at `log`. Returns `false` if one of these managers has not answered yet. If
+    /// two logs are equally long, the log of the manager with the lower id counts as
+    /// shorter.
     pub(super) fn are_shorter(&mut self, log: LogEnd, me: NodeId, left: &[NodeId]) -> bool {
         self.0.retain(|id, _| left.contains(id));
         for id in left {
@@ -46,8 +47,9 @@ impl Copies {
         })
     }
 
-    /// Handles the status of a manager of this cluster. `None`: the manager did not
-    /// answer. Returns whether the answer differs from the one before.
+    /// Stores the end of the log that the manager `id` reports in its `status`. `status` is
+    /// `None` if the manager did not answer. Returns `true` if the stored answer has
+    /// changed.
     pub(super) fn handle(
         &mut self,
         own: ClusterId,

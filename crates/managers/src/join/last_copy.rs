@@ -29,8 +29,9 @@ use crate::bugs::Bug;
 use crate::ids::ClusterId;
 
 impl Join {
-    /// What this manager does if there can never be a majority again. `None` if a
-    /// majority is possible, or if this manager has no part in the decision.
+    /// Returns the actions of this manager if its cluster has lost its majority
+    /// permanently. Returns `None` if a majority is still possible, or if this manager runs
+    /// no Raft group.
     pub(super) fn continue_alone(
         &mut self,
         own: ClusterId,
@@ -41,8 +42,8 @@ impl Join {
             self.copies.clear();
             return None;
         }
-        // Another manager may have continued the cluster, and may have exited after
-        // that.
+        // Check whether another manager has already created a successor of this cluster.
+        // That manager may have exited since then, so ignore news of a dead cluster.
         let other = observed.news.as_ref();
         let other = other.filter(|news| news.cluster_id != own.0 && !self.is_over(news, observed));
         if let Some(other) = other {
@@ -59,10 +60,10 @@ impl Join {
         Some(vec![next, JoinAction::WakeIn(CHECK_AGAIN)])
     }
 
-    /// Whether most voters of this manager's cluster have exited, according to the
-    /// log and the news. This can only be known on loopback, for managers without a
-    /// data directory. In other setups, a missing voter may be cut off and still
-    /// work with other voters, or it may come back with its data.
+    /// Whether most voters of this manager's cluster have exited, according to the Raft log
+    /// and the leader news. A manager can be sure of this only on loopback, and only if no
+    /// voter has a data directory. In other setups, a missing voter may be cut off and
+    /// still work with other voters, or it may come back with its data.
     fn has_lost_its_majority(
         &self,
         own: ClusterId,

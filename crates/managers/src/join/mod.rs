@@ -29,8 +29,8 @@ use copies::Copies;
 
 /// Time between two checks while a manager bootstraps a cluster.
 pub const BOOTSTRAP_TICK: Duration = Duration::from_millis(100);
-/// A manager that holds a proposal asks the other managers for its status at this
-/// interval.
+/// A manager that holds a proposal asks the other managers at this interval whether the
+/// proposal is decided.
 const QUERY_EVERY: Duration = Duration::from_secs(1);
 /// Time between two checks while a manager waits for others to come or go.
 const CHECK_AGAIN: Duration = Duration::from_secs(1);
@@ -42,12 +42,12 @@ const PROPOSAL_MIN: Duration = Duration::from_secs(2);
 /// Each further proposal may take twice as long as the one before, because a disk
 /// may be slow. This is the upper limit.
 const PROPOSAL_MAX: Duration = Duration::from_secs(64);
-/// How long a learner waits for an election before it gives up its cluster. The
-/// learner may have become a voter without knowing it. Then another voter, which
-/// knows that, is elected within this time.
+/// How long a learner waits for an election before it gives up its cluster. The learner may
+/// have become a voter without knowing about this change. In that case, another voter knows
+/// about the change, and is elected within this time.
 const ELECTED: Duration = Duration::from_secs(5);
-/// A leader stops reporting that it leads if it cannot reach a majority for this
-/// long.
+/// A leader stops reporting itself as the leader after this much time without contact with
+/// a majority.
 const SILENT_MAX: Duration = Duration::from_secs(2);
 /// The maximum number of ids in each list of members that are gone.
 const REMEMBERED_MAX: usize = 1_024;
@@ -75,8 +75,8 @@ pub struct Observed {
     pub now: Duration,
     /// The members of the cluster, in every state.
     pub members: Vec<Member>,
-    /// The managers that an operator has removed permanently. The set contains only
-    /// ids that this manager has asked about.
+    /// The managers that an operator has removed permanently. The caller looks up only the
+    /// ids that are relevant to this manager, so the set can be incomplete.
     pub forgotten: BTreeSet<NodeId>,
     /// The newest news of a leader.
     pub news: Option<LeaderNews>,
@@ -100,7 +100,7 @@ impl Observed {
         self.news.as_ref().filter(|_| !self.unconfirmed)
     }
 
-    /// The managers that are alive, ascending.
+    /// The ids of the managers that are alive, in ascending order.
     pub fn managers(&self) -> impl Iterator<Item = NodeId> {
         let mut here: Vec<NodeId> = self
             .members
@@ -149,7 +149,7 @@ pub enum JoinAction {
     Explain(String),
     /// Start the Raft group for this manager's stored data, or for the proposal that it holds.
     Resume,
-    /// Ask the other managers that hold this manager's proposal for its status.
+    /// Ask the other managers of this manager's proposal whether the proposal is decided.
     AskHolders,
     /// Ask these managers for their status.
     Ask(Vec<NodeId>),
@@ -186,20 +186,21 @@ pub enum JoinAction {
 pub struct Join {
     setup: Setup,
     readiness: Option<Readiness>,
-    /// The status of each manager that was asked; `None` until the manager answers.
+    /// The status of each manager that was asked. The value is `None` until the manager
+    /// answers.
     answers: BTreeMap<NodeId, Option<ManagerStatus>>,
     /// The latest news of this manager's own cluster.
     own_news: Option<LeaderNews>,
-    /// Ids of members that have left, and ids whose address another node has taken
-    /// over.
+    /// `departed` has the ids of members that have left. `superseded` has the ids of
+    /// members whose address another node has taken over.
     departed: BTreeSet<NodeId>,
     superseded: BTreeSet<NodeId>,
-    /// Ids of silent members that are no longer listed. Their processes may only be
-    /// stopped, and may run again later.
+    /// The ids of failed members that were removed from the member list without proof of a
+    /// crash. Their processes may only be suspended, and may run again later.
     unseen: BTreeSet<NodeId>,
     /// When to ask the other holders about the proposal again.
     ask_at: Duration,
-    /// The time of this manager's open proposal, and its managers.
+    /// When this manager made its current proposal, and which managers this proposal lists.
     proposed: Option<(Duration, BTreeSet<NodeId>)>,
     /// How long the next proposal may take.
     proposal_timeout: Duration,
@@ -258,8 +259,8 @@ impl Join {
             // A leaving manager must not become a voter, so it reports no cluster.
             member: bootstrap.record().member.filter(|_| !departing),
             ephemeral: self.setup.ephemeral,
-            // The managers with the lowest ids bootstrap the cluster, so the lowest
-            // 64 ids are enough.
+            // Report only the 64 lowest ids. Higher ids do not matter, because the managers
+            // with the lowest ids bootstrap the cluster.
             sees: observed.managers().take(64).collect(),
             log: group.runs.map(|_| group.log),
         }
@@ -301,16 +302,17 @@ impl Join {
         }
     }
 
-    /// The last revision of dead clusters other than `own`; 0 if there are none.
-    /// New fencing tokens must be higher.
+    /// Returns the highest known revision of all dead clusters other than `own`, or 0 if
+    /// there is no such cluster. New fencing tokens must be higher than this revision.
     pub fn revision_of_the_dead(&self, own: ClusterId, observed: &Observed) -> u64 {
         let news = observed.news.iter().chain(&observed.claims);
         let dead = news.filter(|news| news.cluster_id != own.0 && self.is_over(news, observed));
         dead.map(|news| news.revision).max().unwrap_or(0)
     }
 
-    /// Whether this voter's own Raft state contradicts the news that there is a leader. This is the
-    /// case if it knows no leader, or if it is the leader and cannot reach a majority.
+    /// Whether this manager is a voter, and its own Raft state contradicts the news that
+    /// there is a leader. The state contradicts the news if Raft knows no leader, or if
+    /// this manager leads but cannot reach a majority.
     pub fn doubts(&self, raft: &RaftStatus) -> bool {
         let me = self.setup.me;
         let news = self.own_news.as_ref();
@@ -321,9 +323,10 @@ impl Join {
         votes && (raft.leader.is_none() || alone)
     }
 
-    /// Whether this manager campaigns when it has no contact with a leader. A voter
-    /// that was removed must not campaign. Its own log ends at `revision`, and
-    /// might not contain the removal yet.
+    /// Whether this manager may campaign when it has no contact with a leader. A voter that
+    /// was removed must not campaign. This manager's state is at `revision`, and might not
+    /// contain the removal yet. So if the leader news is newer, the news must also list
+    /// this manager as a voter.
     pub fn may_campaign(&self, cluster: ClusterId, raft: &RaftStatus, revision: u64) -> bool {
         let me = self.setup.me;
         let news = self.own_news.as_ref();
@@ -333,9 +336,10 @@ impl Join {
         raft.voters.contains(&me) && reported
     }
 
-    /// Decides how to handle a message about a proposal. `kind` is the kind of the
-    /// manager that sent it. `None`: ignore the message. `Some(false)`: the
-    /// proposer counts as unreachable, so this manager answers a query with a veto.
+    /// Decides how to handle a message about a proposal. `kind` says whether the sender has
+    /// a data directory. Returns `None` if the message must be ignored. Otherwise, returns
+    /// whether the proposer counts as reachable. If the proposer counts as unreachable,
+    /// this manager answers a query with a veto.
     ///
     /// Managers with a data directory and managers without one do not bootstrap
     /// together. After a power loss, the managers with a data directory would
@@ -395,7 +399,8 @@ impl Join {
         match (record.member, &record.slot) {
             (Some(own), _) if own.0 == news.cluster_id => Vec::new(),
             (Some(own), _) => self.handle_other_cluster(own, news, group, observed),
-            // This manager's own proposal must be decided first.
+            // This manager holds a proposal. It cannot join another cluster before this
+            // proposal is decided.
             (None, Some(_)) => Vec::new(),
             (None, None) if self.is_over(news, observed) => {
                 vec![JoinAction::WakeIn(Duration::ZERO)]
@@ -404,8 +409,9 @@ impl Join {
         }
     }
 
-    /// Handles the status of a manager. `None`: the manager did not answer. If that
-    /// manager belongs to a cluster, a fresh manager joins the same cluster.
+    /// Handles the status that the manager `id` has sent. `status` is `None` if that
+    /// manager did not answer. If that manager belongs to a cluster and this manager is
+    /// fresh, this manager joins the same cluster.
     pub fn handle_status(
         &mut self,
         bootstrap: &Bootstrap,
@@ -427,8 +433,8 @@ impl Join {
             if !news.is_some_and(|news| self.is_over(news, observed)) {
                 return vec![JoinAction::Join(cluster)];
             }
-            // The other manager will also notice that its cluster is dead. So ask
-            // it again.
+            // The cluster of the other manager is dead, but that manager has not noticed
+            // this yet. Discard its answer, and ask it again later.
             self.answers.insert(id, None);
             return Vec::new();
         }
@@ -437,34 +443,34 @@ impl Join {
         check_if(answered)
     }
 
-    /// Called when a member has left.
+    /// Remembers that this member has left.
     pub fn handle_left(&mut self, id: NodeId) {
         remember(&mut self.departed, id);
     }
 
-    /// Called when another node has taken over the address of a member. The member
-    /// is then gone permanently.
+    /// Remembers that another node has taken over the address of this member. The member is
+    /// then gone permanently.
     pub fn handle_superseded(&mut self, id: NodeId) {
         remember(&mut self.superseded, id);
     }
 
-    /// Called when a member is removed from the member list. If the member has
-    /// failed, but is not proven dead, it may come back.
+    /// Handles the removal of a member from the member list. If the member has failed, but
+    /// its crash is not proven, remembers that the member may come back.
     pub fn handle_reaped(&mut self, member: &Member) {
         if member.state == MemberState::Failed && !member.crashed {
             remember(&mut self.unseen, member.id);
         }
     }
 
-    /// Called when the Raft group of this manager's proposal has started. From now
-    /// on, this group decides on the proposal.
+    /// Stops the timeout of this manager's proposal. Called when the Raft group of the
+    /// proposal has started, because this group now decides on the proposal.
     pub fn handle_started(&mut self, now: Duration) {
         self.proposed = None;
         self.proposal_timeout = PROPOSAL_MIN;
         self.ask_at = now + QUERY_EVERY;
     }
 
-    /// Called when an operator has abandoned this manager's proposal.
+    /// Forgets this manager's proposal. Called when an operator has abandoned the proposal.
     pub fn handle_abandoned(&mut self) {
         self.proposed = None;
     }
@@ -536,8 +542,9 @@ impl Join {
             actions.push(JoinAction::Crowd);
         }
         if let Some((at, voters)) = &self.proposed {
-            // A manager that is not alive cannot accept the proposal, and may never
-            // come back.
+            // Abort the proposal if it has timed out, or if one of its managers is no
+            // longer alive. Such a manager cannot accept the proposal, and may never come
+            // back.
             let lost = voters.iter().any(|id| !observed.is_here(*id));
             let late = observed.now.saturating_sub(*at) >= self.proposal_timeout;
             if !lost && !late {
@@ -573,7 +580,8 @@ impl Join {
             .collect();
         let next = if here.is_empty() {
             let cluster = ClusterId(news.cluster_id);
-            // The voters may no longer be in the member list.
+            // Show the ids of the voters, because the voters may no longer be in the member
+            // list.
             let voters: Vec<String> = others.map(NodeId::to_string).collect();
             let voters = voters.join(", ");
             JoinAction::Explain(format!(
@@ -596,7 +604,8 @@ impl Join {
         group: OwnGroup<'_>,
         observed: &Observed,
     ) -> Vec<JoinAction> {
-        // Only a leader uses news of a dead cluster: it needs the revision.
+        // Ignore news of a dead cluster here. Only a leader needs such news, to keep its
+        // fencing tokens above the revision of the dead cluster.
         if self.is_over(news, observed) {
             return Vec::new();
         }
@@ -614,8 +623,8 @@ impl Join {
         actions
     }
 
-    /// The next actions of a manager that belongs to a cluster. A stand-by manager
-    /// notices here when all voters are gone.
+    /// Returns the next actions of a manager that belongs to a cluster. This function also
+    /// detects that all voters of the cluster are gone.
     fn stand_by(
         &mut self,
         own: ClusterId,
@@ -644,10 +653,11 @@ impl Join {
     /// Whether all voters of this manager's cluster are gone permanently. `false` if this
     /// manager is a voter, or if other managers may still rely on its promises.
     ///
-    /// Both the news and this manager's log may be stale. Suppose that this manager
-    /// has become a voter without knowing it. If it started over, it would forget
-    /// its vote, although a majority relies on that vote. If the cluster died just
-    /// after this manager joined it, there may be no news at all.
+    /// This function checks both the leader news and this manager's log, because each of
+    /// them may be stale. For example, this manager may have become a voter without knowing
+    /// about the change. If it then left the cluster, it would forget a vote on which a
+    /// majority relies. There may also be no news at all, if the cluster died just after
+    /// this manager joined.
     fn has_no_voters_left(
         &mut self,
         own: ClusterId,

@@ -30,8 +30,8 @@ const QUIET: Duration = Duration::from_millis(300);
 const VIEW_DELAY_MAX: Duration = Duration::from_secs(5);
 /// Time between two checks while a view is due but has to wait.
 const VIEW_TICK: Duration = Duration::from_millis(10);
-/// If the proposer has not accepted after this time, the group abandons the
-/// proposal.
+/// The leader waits this long for proof that the proposer has accepted its own proposal.
+/// After this time, the group abandons the proposal.
 const PROOF_MAX: Duration = Duration::from_secs(5);
 /// A failed round is repeated after this time.
 const TRY_AGAIN: Duration = Duration::from_millis(50);
@@ -79,7 +79,7 @@ pub struct LeaderFacts<'a> {
     pub raft: &'a RaftStatus,
     /// The agreed state.
     pub state: &'a State,
-    /// The rules for all clusters.
+    /// The limits that decide how many managers vote, and when a voter is replaced.
     pub rules: &'a Rules,
     /// Whether the leader has no data directory.
     pub ephemeral: bool,
@@ -151,8 +151,9 @@ impl Leadership {
         self.claimed && !self.claiming
     }
 
-    /// Whether this leaving leader may hand over now, because another manager has
-    /// replaced it as a voter. This concerns leaders without a data directory.
+    /// Whether this leader, which is leaving, may hand over leadership now. It may do so
+    /// when another manager has replaced it as a voter. Only a leader that will not come
+    /// back with the same id waits for a replacement.
     pub fn is_prepared(&self) -> bool {
         self.prepared
     }
@@ -167,18 +168,20 @@ impl Leadership {
         QUIET
     }
 
-    /// Handles the status of a manager. `None`: the manager did not answer.
+    /// Stores the status of the manager `id`. `status` is `None` if the manager did not
+    /// answer.
     pub fn handle_status(&mut self, id: NodeId, status: Option<ManagerStatus>) {
         self.statuses.insert(id, status);
     }
 
-    /// Called when a leaving manager has given up its vote. It never votes again.
+    /// Remembers that a leaving manager has given up its vote. This leader never makes that
+    /// manager a voter again.
     pub fn handle_removed(&mut self, id: NodeId) {
         self.removed.insert(id);
     }
 
-    /// Handles the end of a round. `worked`: whether the round succeeded. Returns
-    /// how long to wait until the next check.
+    /// Marks a round as finished. `worked` says whether the round succeeded. Returns how
+    /// long to wait until the next check.
     pub fn handle_done(&mut self, round: Round, worked: bool) -> Duration {
         match round {
             Round::Claim => {
@@ -235,14 +238,17 @@ impl Leadership {
         };
         self.claiming = true;
         let known = observed.highest_revision();
-        // There may have been an earlier cluster that no remaining node knows. Its data was only in
-        // memory, so all of its fencing tokens are lower than the current time in ms.
+        // The first revision must be higher than all earlier fencing tokens. Without a data
+        // directory, there may have been an earlier in-memory cluster that no remaining
+        // node knows. All tokens of such a cluster are lower than the current time in ms,
+        // so start at this time.
         let unknown_max = if facts.ephemeral { facts.wall_ms } else { 0 };
         let base = known.max(unknown_max);
         LeaderAction::Write(Round::Claim, Command::Decide { decision, base })
     }
 
-    /// Whether this leader still has to claim leadership, or is claiming it now.
+    /// Adds the action that claims leadership, if a claim is due and no claim is being
+    /// written. Returns `true` if a claim is still due.
     fn claims(
         &mut self,
         facts: &LeaderFacts<'_>,
@@ -253,12 +259,14 @@ impl Leadership {
         let election = facts.state.election();
         let elected = election
             .is_some_and(|election| election.leader == facts.me && election.term == self.term);
-        // A dead cluster may have reached a higher revision than this cluster.
+        // A dead cluster may have reached a higher revision than this cluster. Then this
+        // leader needs a new fencing token above that revision.
         let above = join.revision_of_the_dead(facts.cluster, observed);
         let revision = facts.state.revision();
-        // All nodes believe the news with the highest revision, even if this leader
-        // did not send it. So the leader claims leadership again, with a higher
-        // revision, unless the revision is at its limit.
+        // All nodes believe the news with the highest revision, even if this leader did not
+        // send it. If another node has sent such news, this leader claims leadership again
+        // with a higher revision. It cannot do so if the disputed revision is already at
+        // the limit.
         let disputed = facts
             .disputed
             .filter(|known| (revision..LEADER_NUMBER_MAX).contains(known));
@@ -309,7 +317,8 @@ impl Leadership {
         if self.stepping {
             return Vec::new();
         }
-        // An earlier leader began this change and did not finish it.
+        // An earlier leader began a change of the voters and did not finish it. Finish this
+        // change first.
         if raft.is_changing() {
             self.stepping = true;
             return vec![LeaderAction::Take(Step::FinishChange)];
@@ -317,7 +326,8 @@ impl Leadership {
         if facts.state.demoted().contains(&facts.me) {
             return self.resign(facts, observed);
         }
-        // A leader that will come back keeps its vote.
+        // A departing leader gives up its vote only if it will not come back with the same
+        // id.
         let leaving = facts.departing && facts.gives_up;
         let managers = self.candidates(facts, join, observed);
         let situation = Situation {
@@ -348,8 +358,10 @@ impl Leadership {
             .collect();
         let remain = raft.voters.len().saturating_sub(usize::from(leaving));
         let wanting = remain < max && !unknown.is_empty();
-        // If the number of remaining voters is even, one more manager may be able
-        // to vote. A learner will soon become a voter.
+        // A leaving leader waits while another manager may still become a voter. This is
+        // the case if there is a learner. It is also the case if the number of remaining
+        // voters is even, and some managers have not yet confirmed that they belong to the
+        // cluster.
         let filled = unknown.is_empty() || !remain.is_multiple_of(2);
         self.prepared = leaving && filled && raft.learners.is_empty();
         let gone = managers.values().any(|manager| manager.gone.is_some());
@@ -425,8 +437,9 @@ impl Leadership {
     }
 }
 
-/// The difference between the newest view and this node's member list. One record can hold
-/// only a limited number of changes. The remaining changes go into the next view.
+/// Returns the command that updates the newest view (`seen`) to match this node's member
+/// list. Returns `None` if there is no difference. One record can hold only a limited
+/// number of changes. The remaining changes go into the next view.
 fn changes(seen: &BTreeMap<NodeId, ViewMember>, members: &[Member]) -> Option<Command> {
     let here = |member: &&Member| matches!(member.state, MemberState::Alive | MemberState::Suspect);
     let present: BTreeMap<NodeId, ViewMember> = members

@@ -16,8 +16,8 @@ fn member(id: u128, state: MemberState) -> Member {
     join::tests::member(NodeId(id), state)
 }
 
-/// The leader Ann, which is the only voter of its cluster, and everything that Ann
-/// sees.
+/// A test setup with the leader Ann, and everything that Ann observes. Ann is the only
+/// voter of its cluster.
 struct Fixture {
     leadership: Leadership,
     raft: RaftStatus,
@@ -170,7 +170,7 @@ fn a_leader_that_restarts_in_its_old_term_gets_a_new_token() {
     let mut fixture = Fixture::new();
     fixture.settle(0);
     let token = fixture.state.election().unwrap().revision;
-    // Another process leads in the same term.
+    // Simulate a restart: a new process of Ann leads in the same term.
     fixture.leadership = Leadership::begin(3, Duration::ZERO);
     fixture.settle(0);
     assert!(fixture.state.election().unwrap().revision > token);
@@ -219,8 +219,9 @@ fn a_change_of_voters_that_an_earlier_leader_began_is_finished_before_any_other(
 #[test]
 fn a_leaving_leader_hands_over_once_another_manager_votes_in_its_place() {
     let mut fixture = Fixture::new();
-    // The leader has no data directory, or an operator wants it to give up its
-    // data.
+    // In this fixture, `departing` also means that the leader will not come back with the
+    // same id. A real leader does this if it has no data directory, or if an operator has
+    // reset it.
     fixture.departing = true;
     fixture.observed.members.push(member(2, MemberState::Alive));
     fixture.settle(0);
@@ -263,7 +264,8 @@ fn holder(voters: [NodeId; 2]) -> Fixture {
 
 #[test]
 fn a_leader_with_the_proof_decides_that_the_cluster_is_created() {
-    // The manager with the lowest id accepts last.
+    // Ann has the lowest id, so Ann is the proposer and accepts last. Ann holds the
+    // proposal, which proves that all managers have accepted.
     let mut fixture = holder([ANN, BO]);
     let (decision, base) = (Decision::Created, 0);
     let created = LeaderAction::Write(Round::Claim, Command::Decide { decision, base });
@@ -459,12 +461,13 @@ fn a_leader_claims_leadership_anew_above_news_that_it_did_not_send() {
         fixture.disputed = Some(disputed);
         fixture.settle(2);
         assert!(token(&fixture) > disputed.max(first), "{disputed}");
-        // Now the other nodes have this leader's news.
+        // The other nodes now have this leader's news, so the leader makes no further
+        // claim.
         fixture.disputed = None;
         assert!(!fixture.at(3).iter().any(is_claim));
     }
-    // The leader never uses a revision that other nodes could not decode. It also
-    // ignores older news.
+    // The leader makes no new claim if the new revision would be too high for other nodes
+    // to decode. It also makes no claim if the disputed revision is older than its own.
     for disputed in [LEADER_NUMBER_MAX, u64::MAX, first] {
         fixture.disputed = Some(disputed);
         assert!(!fixture.at(4).iter().any(is_claim), "{disputed}");

@@ -30,8 +30,9 @@ impl Manager {
                 let status = self
                     .join
                     .status(&self.bootstrap, group, observed, departing);
-                // This manager cannot take part in an unusable group any more, so
-                // it does not report the cluster of such a group.
+                // If this manager has lost the in-memory log of a group, it can never take
+                // part in this group again. So it does not report itself as a member of
+                // that cluster.
                 let unusable = &self.group.unusable;
                 let member = status.member.filter(|cluster| !unusable.contains(cluster));
                 Response::Status(crate::rpc::ManagerStatus { member, ..status })

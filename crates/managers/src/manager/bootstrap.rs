@@ -21,7 +21,8 @@ impl Manager {
         let record = self.bootstrap.record();
         if let Some(cluster) = record.member {
             self.push(Output::ShowMembership(true));
-            // If the last start has failed, keep reporting its error until the next attempt.
+            // If the last start of the group has failed, do not replace its error message
+            // before the next attempt.
             if self.group.waits(self.now.mono).is_none() {
                 self.explain("the managers of its cluster are electing a leader");
             }
@@ -34,7 +35,8 @@ impl Manager {
         }
     }
 
-    /// Handles the status of a manager. `None`: the manager did not answer.
+    /// Handles the status that the manager `id` has sent. `status` is `None` if the manager
+    /// did not answer.
     pub(super) fn handle_status(&mut self, id: NodeId, status: Option<ManagerStatus>) {
         self.asked.statuses.remove(&id);
         self.asked
@@ -103,8 +105,9 @@ impl Manager {
         }
     }
 
-    /// Handles the result of taking the kernel lock. `first` says whether this manager got the lock
-    /// and may bootstrap a cluster. This concerns managers on loopback without `--expect`.
+    /// Handles the result of the attempt to take the kernel lock. `first` says whether this
+    /// manager got the lock, and so may bootstrap a cluster. Only managers on loopback
+    /// without `--expect` use this lock.
     pub(super) fn handle_bootstrap_lock(&mut self, first: Result<bool, String>) {
         match first {
             Ok(true) => self.propose(BTreeSet::from([self.setup.me])),
@@ -198,8 +201,8 @@ impl Manager {
                         self.group.written = None;
                         self.write();
                     }
-                    // Even if the files cannot be removed, they are never used
-                    // again.
+                    // A failure to remove the files of the group does no harm, because
+                    // these files are never used again.
                     self.push(Output::Remove(proposal.id()));
                     self.wake_in(BOOTSTRAP_TICK);
                 }

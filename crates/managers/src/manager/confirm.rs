@@ -68,8 +68,8 @@ impl Manager {
         }
     }
 
-    /// Uses the newest news of this manager's own cluster, if a manager has
-    /// confirmed it.
+    /// Passes the newest confirmed leader news to `Join`. Then updates whether this manager
+    /// may campaign.
     pub(super) fn note_news(&mut self) {
         let confirmed = self.facts.observed.confirmed();
         self.join.note(&self.bootstrap, confirmed);
@@ -78,7 +78,8 @@ impl Manager {
 
     // --- helpers ---
 
-    /// What this manager's log says about a cluster.
+    /// Returns the leader news according to this manager's own log. Returns `None` if the
+    /// log belongs to another cluster, or contains no election.
     fn own_log(&self, cluster: ClusterId) -> Option<LeaderNews> {
         let group = self.facts.group.as_ref()?;
         group.news.clone().filter(|_| group.cluster == cluster)
@@ -87,7 +88,8 @@ impl Manager {
     fn handle_answer(&mut self, claim: LeaderNews, confirmed: Option<LeaderNews>) {
         match confirmed {
             Some(news) => self.push(Output::ConfirmLeader(news)),
-            // The cluster of the claim may be dead, but its revision still counts.
+            // No manager confirms the claim. The claim may be about a dead cluster, so its
+            // revision can still raise the fencing tokens of a new cluster.
             None => {
                 self.confirming.report(self.now.mono, &claim);
                 self.push(Output::DenyLeader(claim));

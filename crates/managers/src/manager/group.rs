@@ -49,7 +49,8 @@ impl Manager {
         });
     }
 
-    /// Handles the result of a start: `started` has the error if it failed.
+    /// Handles the result of an attempt to start the group. If the start failed, `started`
+    /// contains the error message.
     pub(super) fn handle_started(&mut self, cluster: ClusterId, started: Result<(), String>) {
         let known = self.group.written == Some(cluster);
         if let Err(why) = started {
@@ -65,8 +66,8 @@ impl Manager {
             return self.wake_in(RETRY);
         }
         if !known {
-            // If the record lists a group, the next start expects a log for this group. So
-            // add the group to the record only now, after its log was created.
+            // If `written` contains a group, the next start of this node requires the log
+            // of this group. So set `written` only now, after the log was created.
             self.group.written = Some(cluster);
             self.write();
         }
@@ -99,8 +100,8 @@ impl Manager {
         (group.lost, group.campaigns, group.doubts) = (None, None, false);
     }
 
-    /// Called when the group has stopped by itself. The group is started again
-    /// after the delay `again`.
+    /// Drops a group that can no longer run. Schedules a new start of the group after the
+    /// delay `again`.
     fn give_up_group(&mut self, again: Duration) {
         if self.setup.ephemeral {
             self.group.mark_unusable();
@@ -110,8 +111,8 @@ impl Manager {
         self.wake_in(again);
     }
 
-    /// Called when a file of the group is missing. The group's data must be written
-    /// again before this process exits.
+    /// Reports that a file of the group is missing, and stops the group. The group restarts
+    /// soon, because it must rewrite its files from memory before this process exits.
     pub(super) fn handle_missing(&mut self, why: &str, remedy: &str) {
         if self.group.runs.is_some() {
             self.group.trouble.report_missing(why, remedy);
@@ -119,9 +120,9 @@ impl Manager {
         }
     }
 
-    /// Logs that the group works again after a failure, if `store` shows that. Also logs
-    /// whether snapshots can be saved. The caller has checked that the files of the
-    /// group exist.
+    /// Logs that the group works again, if `store` shows that an earlier failure is over.
+    /// Also logs when snapshots start or stop failing. The caller must have checked that
+    /// the files of the group exist.
     pub fn handle_disk(&mut self, now: Duration, store: &StoreMetrics) {
         self.group.trouble.report_snapshot(store);
         if let Some(cluster_id) = self.group.runs
@@ -139,8 +140,8 @@ impl Manager {
         !raft.is_like(&self.group.last_status)
     }
 
-    /// Called when the leader, the term, the voters or the learners of the group
-    /// have changed, or when the group has stopped.
+    /// Updates this manager after a change of the Raft status. Called when the leader, the
+    /// term, the voters or the learners have changed, or when the group has stopped.
     pub(super) fn follow_group(&mut self) {
         let Some(group) = &self.facts.group else {
             return;
@@ -171,14 +172,15 @@ impl Manager {
             }
         } else if term != Some(raft.term) {
             self.leadership = Some(Leadership::begin(raft.term, self.now.mono));
-            // A new leader has no answers from other managers yet, so it asks them
-            // often.
+            // A new leader does not know the status of the other managers yet. So it polls
+            // them at the fastest rate.
             self.asked.polling.note_change(self.now.mono);
         }
     }
 
-    /// Handles a change of the members. The next view has to include this change.
-    /// If there is no leader, enough voters may now be alive to elect one.
+    /// Schedules a check after a change of the member list. A leader has to put the change
+    /// into the next view. If there is no leader, enough voters may now be alive to elect
+    /// one.
     pub(super) fn note_change(&mut self) {
         if let Some(leadership) = &mut self.leadership {
             let wait = leadership.note_change(self.now.mono);
@@ -224,10 +226,9 @@ impl Manager {
         }
     }
 
-    /// Restarts the group if its elections need a different timeout. Returns
-    /// whether it did. The timeout must be longer if a majority of the voters is
-    /// alive, but no election succeeds. It can be shorter when the disk is fast
-    /// again.
+    /// Restarts the group if it needs a different election timeout. Returns `true` if the
+    /// group is restarted. The timeout must be longer if a majority of the voters is alive,
+    /// but no election succeeds. The timeout can be shorter when the disk is fast again.
     pub(super) fn restart_if_timeout_changed(&mut self) -> bool {
         let Some(group) = &self.facts.group else {
             return false;

@@ -113,12 +113,14 @@ pub enum Input {
     Status(NodeId, Option<ManagerStatus>),
     /// The answer to [`Output::AskViews`].
     Views(ClusterId, Option<Views>),
-    /// The answer to [`Output::AskWitnesses`]: the claim, and the news of the
-    /// manager that confirms it. `None`: no manager confirms the claim.
+    /// The answer to [`Output::AskWitnesses`]. It contains the claim, and the news from the
+    /// manager that confirmed the claim. This news is `None` if no manager confirmed the
+    /// claim.
     Claim(LeaderNews, Option<LeaderNews>),
     /// The answer to [`Output::AskOrigins`].
     Origins(ClusterId, Option<Vec<ClusterId>>),
-    /// A round has ended. In a round, the group agrees on something.
+    /// A round has finished. A round is an action of the leader on which the Raft group has
+    /// to agree.
     Round {
         /// The kind of the round.
         round: Round,
@@ -187,7 +189,8 @@ pub enum Output {
     SetCampaigning(bool),
     /// Campaign at once, because the given leader is dead.
     Campaign(NodeId),
-    /// Write a record in this round and this term.
+    /// Write this command to the Raft log. The caller reports the result with the given
+    /// round and term.
     Record(Round, u64, Command),
     /// Change the voters or learners in this term.
     Step(u64, Step),
@@ -195,10 +198,10 @@ pub enum Output {
     HandOver(NodeId),
     /// Carry out an operator's request in the group, and then answer it.
     Operate(Operation, Ticket),
-    /// Answer with [`Reply::Backup`]. A majority must first confirm that the state is
-    /// up to date.
+    /// Answer with [`Reply::Backup`]. A majority must first confirm that this manager's
+    /// state is up to date.
     BackUp(ClusterId, Ticket),
-    /// Hand over leadership. With `for_good`, also give up the vote.
+    /// Hand over leadership. If `for_good` is set, also give up this manager's vote.
     Depart {
         /// Whether this manager will get a new id at its next start.
         for_good: bool,
@@ -211,8 +214,8 @@ pub enum Output {
     /// as a voter.
     Prepared,
 
-    /// Send a message about a proposal. It need not be repeated if it is lost: the
-    /// manager sends a new one.
+    /// Send a message about a proposal. The caller does not retry if the message is lost,
+    /// because the manager sends a new message later.
     Send(NodeId, Request),
     /// Ask a manager for its status.
     AskStatus(NodeId),
@@ -225,8 +228,8 @@ pub enum Output {
     AskOrigins(ClusterId, Vec<NodeId>),
     /// Ask these leaders whether they can reach a majority.
     AskLeaders(Vec<NodeId>),
-    /// Keep asking the group to make this manager the leader, until the group has
-    /// decided on its proposal.
+    /// Repeatedly ask the group to make this manager the leader. Stop when the group has
+    /// decided on the proposal that this manager holds.
     AskForLead,
 
     /// Publish to all nodes what the managers have agreed on.
@@ -235,7 +238,7 @@ pub enum Output {
     ConfirmLeader(LeaderNews),
     /// Tell the core that no manager confirms this news.
     DenyLeader(LeaderNews),
-    /// Publish these views as the next ones.
+    /// Publish these views, which follow the views that this node already has.
     Views(ClusterId, Views),
 
     /// Take a lock. The kernel gives each lock to only one process.
@@ -274,8 +277,8 @@ pub enum Order {
         /// Whether to do this even if a majority is alive.
         force: bool,
     },
-    /// Ask whether this manager can create a new cluster from a backup. It cannot if it
-    /// belongs to a cluster.
+    /// Ask whether this manager can create a new cluster from a backup. A manager that
+    /// belongs to a cluster cannot restore a backup.
     MayRestore,
     /// Create a new cluster from a backup.
     Restore(Box<Backup>),
@@ -301,8 +304,8 @@ pub enum Reply {
     MayRestore(Result<(), NotDone>),
     /// The answer to [`Order::Reset`].
     Reset(Result<(), NotDone>),
-    /// The answer to [`Order::Abandon`]: the cluster that the proposal would have
-    /// created.
+    /// The answer to [`Order::Abandon`]. It contains the id of the cluster that the
+    /// proposal would have created.
     Abandons(Result<Option<ClusterId>, NotDone>),
     /// The answer to [`Order::IsUndecided`].
     Undecided(bool, Option<ClusterId>),

@@ -57,7 +57,8 @@ impl Manager {
         }
     }
 
-    /// Handles the end of a round. `worked`: whether the round succeeded.
+    /// Handles the end of a round that began in `term`. `worked` says whether the round
+    /// succeeded.
     pub(super) fn handle_round(&mut self, round: Round, term: u64, worked: bool) {
         // Ignore rounds of an earlier term.
         let leadership = self.leadership.as_mut();
@@ -103,9 +104,9 @@ impl Manager {
         self.push(Output::PublishLeader(news));
     }
 
-    /// Returns the revision of news about this cluster that is newer than the last
-    /// news that this leader has published. Such news comes from another node, and
-    /// other nodes may believe it.
+    /// Looks for news about this cluster that is newer than the last news that this leader
+    /// has published. Returns the highest revision of such news. Such news comes from
+    /// another node, and other nodes may believe it.
     fn disputed(&self) -> Option<u64> {
         let reported = self.reported.news.as_ref()?;
         if !self.is_of(ClusterId(reported.cluster_id)) {

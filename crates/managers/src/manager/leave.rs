@@ -12,8 +12,8 @@ impl Manager {
         if self.facts.group.is_none() {
             return self.handle_departed(ticket);
         }
-        // The process may still run for a while. It must not become leader again in
-        // that time.
+        // The process may still run for a while. Turn off campaigning, so that this manager
+        // does not become the leader again.
         self.set_campaigning();
         let me = self.setup.me;
         let others = self.facts.observed.managers().filter(|id| *id != me);
@@ -27,8 +27,9 @@ impl Manager {
         self.lead();
     }
 
-    /// Called when this manager has handed over its duties. After a reset, the
-    /// manager also stops its group.
+    /// Finishes the departure, after this manager has handed over its duties. Answers the
+    /// request with this `ticket`. After a reset, there is no ticket, and the manager stops
+    /// its group instead.
     pub(super) fn handle_departed(&mut self, ticket: Option<Ticket>) {
         match ticket {
             Some(ticket) => self.push(Output::Reply(ticket, Reply::Departed)),

@@ -53,7 +53,7 @@ pub struct Setup {
     pub loopback: bool,
     /// Whether the node has no data directory. Its id is then new at each start.
     pub ephemeral: bool,
-    /// The rules for all clusters.
+    /// The limits that decide how many managers vote, and when a voter is replaced.
     pub rules: Rules,
     /// Random bytes for the ids of the clusters that this node proposes.
     pub seed: [u8; 32],
@@ -181,9 +181,9 @@ impl Manager {
         self.group.campaigns == Some(true)
     }
 
-    /// The managers for which the caller must look up
-    /// [`Observed::forgotten`](join::Observed::forgotten). The caller must also
-    /// look up the managers in the news, which this list does not include.
+    /// Returns the managers that the caller must look up to fill
+    /// [`Observed::forgotten`](join::Observed::forgotten). The caller must also look up the
+    /// managers in the current leader news, because this list does not include them.
     pub fn concerned(&self) -> Vec<NodeId> {
         let news = self.join.own_news().into_iter();
         let named = news.flat_map(|news| &news.voters);
@@ -231,13 +231,14 @@ impl Manager {
             Input::Departed(ticket) => self.handle_departed(ticket),
             Input::Done(done) => self.handle_done(done),
         }
-        // The facts may take much memory, and are not needed until the next input.
+        // Drop the facts, because they may take much memory. The next input brings new
+        // facts.
         self.facts = Facts::default();
     }
 
-    /// Whether [`Manager::handle_event`] does anything with this event. `manager`:
-    /// whether this node is a manager. A worker looks for no managers and proposes
-    /// no views, so it ignores new members.
+    /// Whether [`Manager::handle_event`] does anything with this event. `manager` says
+    /// whether this node is a manager. A worker ignores new members, because it neither
+    /// looks for managers nor proposes views.
     pub fn handles(event: &Event, manager: bool) -> bool {
         match event {
             Event::MemberLeft(_) | Event::MemberFailed(_) | Event::MemberForgotten { .. } => true,
@@ -246,8 +247,8 @@ impl Manager {
         }
     }
 
-    /// Handles an event about a member. Thousands of events may arrive at once, so
-    /// the caller need not collect [`Facts`] for each of them.
+    /// Handles an event about a member. Unlike `handle`, this method needs no [`Facts`],
+    /// because thousands of events may arrive at once.
     pub fn handle_event(&mut self, now: Now, event: &Event) {
         if !Self::handles(event, self.setup.manager) {
             return;
@@ -294,8 +295,9 @@ impl Manager {
             return;
         }
         let undecided = self.bootstrap.record().member.is_none();
-        // On loopback, this leader may be the last voter that is alive. So check
-        // this as well.
+        // The leader of a formed cluster usually does not need the checks of `Join`. On
+        // loopback, the leader runs them too, because it may be the last voter that is
+        // alive.
         let watches = undecided || self.leadership.is_none() || self.has_locks();
         if watches && !self.leaving.departing {
             let group = self.facts.own_group(self.group.written);
@@ -337,7 +339,7 @@ impl Manager {
         self.wake_at = Some(self.wake_at.map_or(at, |set| set.min(at)));
     }
 
-    /// Called when a member is gone. If the member was the leader, and it has
+    /// Handles a member that has failed or left. If this member was the leader, and it has
     /// crashed or left, the voters campaign without a pre-vote.
     ///
     /// A leader that is only silent may still lead the other voters, because this node

@@ -19,7 +19,8 @@ use crate::state::{State, View};
 const VIEWS_AGAIN: Duration = Duration::from_secs(1);
 
 impl Manager {
-    /// Called when the group has agreed on something.
+    /// Handles a change of the agreed state: applies the bootstrap decision, and publishes
+    /// new views and news.
     pub(super) fn follow_agreed(&mut self) {
         let Some(group) = &self.facts.group else {
             return;
@@ -85,8 +86,8 @@ impl Manager {
             return;
         }
         let after = self.seen_until(cluster);
-        // A voter finds the views in its own log. A manager that no longer votes
-        // may have an old log.
+        // A voter does not have to ask, because it finds the views in its own log. A former
+        // voter has to ask, because its log may be stale.
         let votes = self.is_of(cluster) && news.voters.contains(&me);
         if self.asked.views || after >= news.view || votes {
             return;
@@ -99,13 +100,13 @@ impl Manager {
         }
     }
 
-    /// Handles the views that a voter has sent. `None`: no voter has answered.
+    /// Handles the views that a voter has sent. `views` is `None` if no voter has answered.
     pub(super) fn handle_views(&mut self, cluster: ClusterId, views: Option<Views>) {
         self.asked.views = false;
         match views {
             Some(views) => {
                 self.take_views(cluster, views);
-                // Other managers may have more views in a moment.
+                // Check again soon, because the voters may have more views by then.
                 self.wake_in(BOOTSTRAP_TICK);
             }
             None => self.wake_in(VIEWS_AGAIN),

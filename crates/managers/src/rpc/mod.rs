@@ -29,9 +29,9 @@ pub const VOTERS_MAX: usize = 16;
 /// A manager's request to another manager.
 #[derive(Debug)]
 pub enum Request {
-    /// A message about a proposal to bootstrap a cluster, with the kind of the
-    /// sender. `None`: the sender has an older version, which does not send its
-    /// kind.
+    /// A message about a proposal to bootstrap a cluster. The last field is the kind of the
+    /// sender. This field is `None` if the sender runs an older version, which does not
+    /// send its kind.
     Proposal(Proposal, Message, Option<ManagerKind>),
     /// Asks for the manager's [`ManagerStatus`].
     Status,
@@ -111,8 +111,8 @@ pub enum Response {
     Backup(Vec<u8>),
     /// The answer to [`Request::Origins`]. The oldest cluster comes first.
     Origins(Vec<ClusterId>),
-    /// The answer to [`Request::News`]. `None`: the manager has no confirmed news
-    /// of this cluster.
+    /// The answer to [`Request::News`]. It contains `None` if the manager has no confirmed
+    /// news of this cluster.
     News(Option<LeaderNews>),
     /// The request was not carried out.
     Refused {

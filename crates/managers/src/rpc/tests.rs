@@ -99,7 +99,8 @@ fn a_news_request_and_its_response_are_decoded_and_an_older_manager_refuses_the_
     assert!(
         matches!(Request::decode(&request.encode()), Ok(Request::News(id)) if id == ClusterId(9))
     );
-    // A manager of an older version does not know the field, and skips it.
+    // A manager of an older version skips the unknown field `news`. It then sees this
+    // request without any content, and refuses the request.
     let known = wire::Request {
         cluster: clusters_out(&[ClusterId(9)]),
         ..wire::Request::default()
@@ -134,7 +135,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Clusters that mix two versions of dui rely on these bytes.
+/// The encoding must not change, because a cluster can mix two versions of dui.
 #[test]
 fn the_bytes_on_the_wire_stay_the_same() {
     let requests = requests().into_iter().map(|request| request.encode());

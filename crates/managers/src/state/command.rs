@@ -17,7 +17,7 @@ pub enum Command {
     Decide {
         /// The proposed decision.
         decision: Decision,
-        /// The revisions of the cluster are higher than this.
+        /// All revisions of the new cluster must be higher than this number.
         base: u64,
     },
     /// Records that a manager leads in this term. The revision of this record is

@@ -217,7 +217,7 @@ impl Command {
         out.encode_to_vec()
     }
 
-    /// Decodes the command in a record of the log. `None` if the record has no
+    /// Decodes the command in a record of the log. Returns `None` if the record has no
     /// command.
     ///
     /// # Errors

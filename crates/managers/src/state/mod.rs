@@ -24,9 +24,9 @@ pub const VIEWS_MAX: usize = 1_024;
 /// How much the revision increases when an operator creates a new cluster from a
 /// copy. The copy may be old, and fencing tokens must never decrease.
 pub const RAISE: u64 = 1 << 40;
-/// How many revisions the last copy of an in-memory cluster may lack. This is also
-/// the smallest increase of the revision in a recovery. Revisions have an upper
-/// limit. Near this limit, the increase is half of the remaining range.
+/// The smallest increase of the revision in a recovery. The last copy of an in-memory
+/// cluster is assumed to be at most this many revisions behind. Near the upper limit of
+/// revisions, the increase is half of the remaining range, but never less than this value.
 const RAISE_MIN: u64 = 1 << 20;
 
 /// When the revision is derived from the clock, it increases by 2^10 each millisecond.
@@ -122,23 +122,25 @@ impl State {
         &self.kv
     }
 
-    /// The first revision of a new cluster that an operator creates from this
-    /// state, at `wall_ms`. It is higher than all revisions of this cluster, and
-    /// higher than `above`. `None` if the limit leaves no room for such a revision.
+    /// Returns the first revision of a new cluster that an operator creates from this state
+    /// at the time `wall_ms`. The result is higher than all revisions of this cluster, and
+    /// higher than `above`. Returns `None` if such a revision would be too close to the
+    /// upper limit.
     ///
-    /// An operator may restore the same backup twice, because the first new cluster
-    /// was lost as well. Perhaps no node knows the last revision of that first
-    /// cluster. The second cluster must still begin with a higher revision. So the
-    /// increase depends on the clock: the result is at least `wall_ms << 10`. If
-    /// the copy has a higher revision than that, the result is higher than all
-    /// revisions that the first new cluster can have reached before its loss.
+    /// An operator may restore the same backup twice, because the first new cluster was
+    /// lost as well. Perhaps no node knows the last revision of that first cluster. The
+    /// second cluster must still begin with a higher revision. So the result grows with the
+    /// clock, and is at least `wall_ms << 10`. If this state already has a higher revision
+    /// than that, the increase itself grows with the clock. So the result is still higher
+    /// than all revisions that the first new cluster can have reached.
     pub fn raised(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let clock = |ms: u64| ms.saturating_mul(1 << PER_MS_BITS);
         let known = self.revision.max(above);
         let left = LEADER_NUMBER_MAX.checked_sub(known)?;
         let later = RAISE.saturating_add(clock(wall_ms.saturating_sub(EPOCH_MS)));
         let raise = later.min(left / 2);
-        // If the clock is wrong and far ahead, enough revisions must remain.
+        // Limit the value from the clock, so that enough revisions remain even if the clock
+        // is far ahead.
         let by_clock = clock(wall_ms).min(LEADER_NUMBER_MAX / 2);
         (raise >= RAISE_MIN).then_some((known + raise).max(by_clock))
     }
@@ -147,14 +149,14 @@ impl State {
     /// continues without an operator.
     ///
     /// This manager's copy may lack the newest records. The first revision of an in-memory
-    /// cluster is the current time in ms, and its revisions increase much more slowly than
-    /// the clock. So all of them are lower than `wall_ms`, and the new cluster begins at
-    /// `wall_ms`. A higher value would be wrong: clusters that are created later also begin
-    /// at the current time, and would have lower revisions.
+    /// cluster is its creation time in ms, and its revisions increase much more slowly than
+    /// the clock. So all revisions of the old cluster are lower than `wall_ms`, and the new
+    /// cluster begins at `wall_ms`. The new cluster must not begin higher. Otherwise, a
+    /// later cluster, which also begins at its creation time, would have lower revisions.
     ///
-    /// An operator may already have raised the revision above the clock. Then the
-    /// revision increases by a million plus the time since `EPOCH_MS`. This
-    /// increase is more than the copy can lack. The result is also higher than any
+    /// An operator may already have raised the revision above the clock. Then the revision
+    /// increases by a million plus the ms since `EPOCH_MS`. This increase is larger than
+    /// the number of revisions that the copy can lack. The result is also higher than any
     /// revision that another cluster from the same copy can have reached.
     pub fn raised_by_itself(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let known = self.revision.max(above);
@@ -163,7 +165,8 @@ impl State {
         match known < by_clock {
             true => Some(by_clock),
             false => {
-                // A later cluster from the same copy gets a higher revision.
+                // The increase grows with the clock. So if a later cluster starts from the
+                // same copy, that cluster gets a higher revision.
                 let later = RAISE_MIN.saturating_add(wall_ms.saturating_sub(EPOCH_MS));
                 let raise = later.min(left / 2);
                 (raise >= RAISE_MIN).then_some(known + raise)
@@ -284,8 +287,8 @@ impl State {
         views.push_back(Arc::new(view));
     }
 
-    /// Handles a change of the voters. The change increases the revision, so that
-    /// all nodes learn of it.
+    /// Increases the revision after a change of the voters, so that all nodes learn of this
+    /// change.
     pub fn note_voters(&mut self) {
         if self.is_created() {
             self.advance();

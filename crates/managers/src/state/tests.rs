@@ -89,7 +89,8 @@ fn every_election_has_a_token_above_all_before() {
         );
         last = token;
     }
-    // A restarted process that leads in its old term claims leadership again.
+    // A restarted process that leads in its old term claims leadership again, and gets a
+    // higher token.
     let again = Command::Elected {
         leader: ANN,
         term: 6,
@@ -140,8 +141,8 @@ fn a_cluster_that_continues_another_has_its_whole_state_and_higher_tokens() {
 #[test]
 fn one_copy_that_is_used_twice_issues_no_token_again() {
     let backup = created();
-    // If the cluster was restored recently, the revisions of the copy may be ahead
-    // of the clock.
+    // Also test copies of clusters that were restored recently. The revision of such a copy
+    // may be ahead of the clock.
     let again = |state: &State, wall_ms| continued(state.clone(), ANN, ClusterId(7), 0, wall_ms);
     let restored = again(&backup, NOW_MS - 60_000);
     let restored_twice = again(&restored, NOW_MS - 30_000);
@@ -154,7 +155,8 @@ fn one_copy_that_is_used_twice_issues_no_token_again() {
                 "{revision} after {before} + {later_ms} ms"
             );
             assert!(revision >= NOW_MS << 10);
-            // The first cluster may have used these revisions in the meantime.
+            // Assume that this cluster uses 1,000 revisions before the same copy is
+            // restored again.
             before = revision + 1_000;
         }
     }
@@ -170,8 +172,8 @@ fn a_cluster_that_continues_another_begins_at_a_revision_that_every_node_can_dec
     for (own, known, begins) in [
         (9, 0, 9 + RAISE),
         (9, 1 << 61, (1 << 61) + RAISE),
-        // The increase is half of the remaining range each time. The revision never
-        // decreases.
+        // Near the upper limit, the increase is half of the remaining range. So the
+        // revision never decreases.
         (MAX - RAISE, 0, MAX - RAISE / 2),
         (MAX - RAISE / 2, 9, MAX - RAISE / 4),
         (9, MAX - RAISE, MAX - RAISE / 2),
@@ -191,8 +193,8 @@ fn a_cluster_that_continues_another_begins_at_a_revision_that_every_node_can_dec
     }
 }
 
-/// A cluster that is created later takes its first revision from the clock. So its
-/// revisions are higher.
+/// The new cluster must not begin above the clock. A cluster that is created later takes
+/// its first revision from the clock, and must have higher revisions.
 #[test]
 fn a_cluster_in_memory_that_continues_by_itself_stays_at_the_clock() {
     let at = |revision| State {
@@ -202,8 +204,8 @@ fn a_cluster_in_memory_that_continues_by_itself_stays_at_the_clock() {
     let begins = |own: u64, known| at(own).raised_by_itself(known, NOW_MS);
     assert_eq!(begins(9, 99), Some(NOW_MS));
     assert_eq!(begins(NOW_MS - 1, 0), Some(NOW_MS));
-    // An operator has raised the revision above the clock. So it increases by more
-    // than the copy can lack.
+    // If an operator has raised the revision above the clock, the revision increases by
+    // `room`. This is more than the number of revisions that the copy can lack.
     let room = RAISE_MIN + NOW_MS - EPOCH_MS;
     assert_eq!(begins(NOW_MS + RAISE, 9), Some(NOW_MS + RAISE + room));
     assert_eq!(begins(9, NOW_MS), Some(NOW_MS + room));
@@ -289,7 +291,8 @@ fn a_large_state_is_encoded_and_read_in_pieces() {
         }))));
     }
     assert!(state.pieces().count() > 3);
-    // A version that reads the whole state at once can also read this.
+    // The pieces together form one valid Protobuf message. So a version of dui that decodes
+    // the whole state at once can also read them.
     let whole = state.encode();
     let message = format::proto::State::decode(&whole[..]).unwrap();
     assert!(message.encode_to_vec() == whole, "other bytes");
@@ -306,7 +309,8 @@ fn a_large_state_is_encoded_and_read_in_pieces() {
 #[test]
 fn a_field_without_an_end_takes_limited_memory() {
     let mut loading = Loading::default();
-    // The key of the entries' field, and a length of a tebibyte.
+    // These bytes are the Protobuf key of the field for consistent entries, and a field
+    // length of 1 TiB.
     loading.read(b"\xaa\x01\x80\x80\x80\x80\x80\x20").unwrap();
     let piece = vec![0; 1 << 20];
     assert!((0..100).any(|_| loading.read(&piece).is_err()));

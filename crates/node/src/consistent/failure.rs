@@ -21,7 +21,8 @@ pub enum Failure {
     /// The request is refused. Nothing has changed.
     #[error(transparent)]
     Refused(#[from] dui_kv::Error),
-    /// Another node leads now. Nothing has changed. Ask for the leader again.
+    /// This node is not the leader. Nothing has changed. The caller should look up the leader
+    /// again.
     #[error("this node does not lead")]
     NotLeader,
     /// No leader can handle the request. The string is the reason. Nothing has changed.

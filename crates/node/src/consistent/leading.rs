@@ -1,9 +1,9 @@
 //! Leading: the background task that the leader runs for the consistent entries.
 //!
-//! First the leader determines the agreed time, which is the clock for leases. For that, it
-//! waits until a majority confirms its leadership and all earlier commands are applied.
-//! Then it follows the [policy](super::policy): it expires leases, and compacts old
-//! history. When there is nothing to do, it waits.
+//! First the leader determines the agreed time, which is the clock for leases. To do so, the leader
+//! waits until a majority confirms its leadership and all earlier commands are applied. Then the
+//! leader follows the [policy](super::policy): it expires leases, and compacts old history. When
+//! there is nothing to do, it waits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,18 +20,18 @@ use crate::clock;
 
 /// The shortest time between two checks while the entries change often.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// If no majority has answered for this long, leases must not expire. The leader contacts
-/// the other managers more often than that.
+/// If no majority has answered for this long, leases must not expire. The leader contacts the other
+/// managers at shorter intervals than this.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// Updates the replica with what this manager knows. If this manager has begun to
-/// lead, starts the task of a leader.
+/// Passes the manager's knowledge in `seen` to the replica. If this manager has just become the
+/// leader, also starts the leader's background task.
 pub(crate) fn see(replica: &Arc<Replica>, seen: Seen, group: Option<Group>) {
     replica.see(seen, |term| {
         let group = Arc::new(group?);
         let (replica, led) = (replica.clone(), group.clone());
         let task = tokio::spawn(async move {
-            // This future is large. In a box, it needs no stack space in the caller.
+            // This future is large. Box it, so that it needs no stack space in the caller.
             if let Err(reason) = Box::pin(lead(replica, led, term)).await {
                 tracing::debug!(target: "dui", event = "entries_not_led", term, %reason);
             }
@@ -52,8 +52,8 @@ async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(),
         let checked = Instant::now();
         changes.mark_unchanged();
         let now_ms = replica.now_ms();
-        // Drop this copy of the entries at once. As long as it exists, each write
-        // has to copy more data.
+        // Do not keep this copy of the entries in a variable. As long as the copy exists, each
+        // write has to copy more data.
         let next = replica.next(&entries_of(&group), now_ms);
         let next_ms = match next {
             Next::Propose(change) => {
@@ -66,7 +66,7 @@ async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(),
         let next = clock::instant_of(next_ms.map(wait));
         tokio::select! {
             () = sleep_until(next) => {}
-            // This cannot fail, because the replica has the sender.
+            // The channel cannot be closed here, because the replica owns its sender.
             _ = changes.changed() => sleep_until(next.min(checked + CHECK_EVERY)).await,
         }
     }
@@ -81,14 +81,16 @@ pub(super) async fn carry_out(
 ) -> Result<(), GroupError> {
     match replica.propose(group, change).await {
         Ok(_) | Err(Failure::Refused(_)) => Ok(()),
-        // The Raft library also refuses changes if this manager leads, but no majority has
-        // answered for an election timeout.
+        // The error does not prove that this manager has lost its leadership. The Raft library also
+        // refuses changes if no majority has answered the leader for an election timeout. So wait
+        // for a majority.
         Err(_) => await_majority(replica, group, Duration::ZERO).await,
     }
 }
 
-/// If no majority has answered for `silence_max`, waits until a majority answers. No lease
-/// expires during this wait, because clients cannot renew their leases.
+/// Waits until a majority of the voters answers, but only if the last answer of a majority is at
+/// least `silence_max` old. No lease expires during this wait, because clients cannot renew their
+/// leases.
 async fn await_majority(
     replica: &Replica,
     group: &Group,
@@ -109,7 +111,8 @@ async fn await_majority(
 async fn confirm(group: &Group) -> Result<(), GroupError> {
     loop {
         match group.confirm().await {
-            // `confirm` has already waited for a while.
+            // Try again at once. No sleep is needed, because `confirm` has already waited for a
+            // while.
             Err(GroupError::NoMajority) => {}
             confirmed => return confirmed,
         }

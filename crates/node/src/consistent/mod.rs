@@ -1,7 +1,7 @@
 //! Consistent: how programs on any node use the consistent entries.
 //!
-//! Only the leader writes the entries, and only the leader answers reads that must be up to
-//! date. Every voter has a copy. A copy is enough to watch for changes.
+//! Only the leader writes the entries, and only the leader answers reads that must be up to date.
+//! Every voter has a copy of the entries, so a program can watch for changes on any voter.
 //! [`Consistent::connect`] opens a stream to another node that can carry out a request.
 
 mod failure;
@@ -51,7 +51,7 @@ impl Handle {
 impl Consistent {
     // --- on every node ---
 
-    /// Finds the leader. If there is none, waits for one, at most `limit`.
+    /// Finds the leader. If there is no leader, waits for one for at most `limit`.
     ///
     /// # Errors
     /// [`Failure::NoLeader`].
@@ -88,8 +88,7 @@ impl Consistent {
         self.replica().leaderless().await;
     }
 
-    /// The header for responses, with revision 0. `None` if there is no cluster
-    /// yet.
+    /// The header for responses, with revision 0. Returns `None` if there is no cluster yet.
     pub async fn header(&self) -> Option<Header> {
         self.replica().header()
     }
@@ -103,8 +102,8 @@ impl Consistent {
         rpc.tunnel(to).await.map_err(|unreached| unreached.0)
     }
 
-    /// The next stream that another node has opened; `None` if this node has
-    /// stopped. Streams are refused until the first call.
+    /// Waits for the next stream that another node opens to this node. Returns `None` if this node
+    /// has stopped. Before the first call of this method, the node refuses such streams.
     pub async fn accept(&self) -> Option<Tunnel> {
         tokio::select! {
             tunnel = self.0.tunnels.next() => Some(tunnel),
@@ -119,23 +118,23 @@ impl Consistent {
         self.replica().has_copy() && self.0.managers.group().is_some()
     }
 
-    /// This manager's own copy of the entries, which may be stale. The copy is an immutable
-    /// snapshot, and is very cheap to make. `None` if this node has no copy that is kept up
+    /// Returns this manager's own copy of the entries, which may be stale. The copy is an immutable
+    /// snapshot, and is very cheap to make. Returns `None` if this node has no copy that is kept up
     /// to date.
     pub fn copy(&self) -> Option<Store> {
         self.copy_with_cluster().map(|(_, copy)| copy)
     }
 
-    /// The copy of [`Self::copy`], and the cluster that it belongs to.
+    /// Returns the same copy as [`Self::copy`], together with the id of its cluster.
     pub fn copy_with_cluster(&self) -> Option<(ClusterId, Store)> {
         let group = self.0.managers.group();
         let group = group.filter(|_| self.replica().has_copy())?;
         Some((group.cluster(), replica::entries_of(&group)))
     }
 
-    /// Notifies when the result of [`Self::copy`] has changed. Many records may cause only
-    /// one notification. It also notifies when this node loses its copy, or gets one again.
-    /// `None` if this node has no copy.
+    /// Returns a receiver that is notified when the result of [`Self::copy`] changes. Many log
+    /// records may cause only one notification. The receiver is also notified when this node loses
+    /// its copy, or gets a copy again. Returns `None` if this node has no copy now.
     pub fn changes(&self) -> Option<watch::Receiver<()>> {
         let replica = self.replica();
         replica.has_copy().then(|| replica.changes())
@@ -170,7 +169,7 @@ impl Consistent {
         self.replica().read().await
     }
 
-    /// The agreed time. It decides when leases expire.
+    /// Returns the agreed time in ms. The managers use this time to decide when leases expire.
     pub fn now_ms(&self) -> u64 {
         self.replica().now_ms()
     }

@@ -1,8 +1,8 @@
 //! News: keeps track of the leader while a manager loads its state, so that its clients
 //! still find the leader.
 //!
-//! With a large state, the manager handles no input for seconds after its start. The leader
-//! can change in this time, as in a rolling restart. So the manager follows the leader news
+//! If the state is large, the manager handles no input for several seconds after its start. The
+//! leader can change in this time, as in a rolling restart. So the manager follows the leader news
 //! (the gossip about the leader), as a worker does.
 
 use std::convert::Infallible;

@@ -1,11 +1,12 @@
-//! Policy: which changes of the consistent entries a leader makes by itself.
+//! Policy: decides which changes of the consistent entries the leader makes without a client
+//! request.
 
 use dui_kv::{Change, Keep, LeaseIds, Settings, Store};
 
 use super::renewals::Renewals;
 
-/// While there are leases, the leader writes the time to the log at least this
-/// often. After a restart, a manager knows only the time of the last command.
+/// While there are leases, the leader writes the time to the log at least this often. This is
+/// needed because a restarted manager knows only the time in the last command.
 pub(super) const TIME_EVERY_MS: u64 = 5_000;
 /// While there are leases, the leader checks this often whether a majority answers. Without
 /// a majority, leases must not expire.
@@ -18,8 +19,7 @@ const RENEWAL_MS: u64 = 20;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Policy {
     settings: Settings,
-    /// How much history to keep. `None`: keep all history until a client compacts
-    /// it.
+    /// How much history to keep. If this is `None`, all history is kept until a client compacts it.
     keep: Option<Keep>,
 }
 
@@ -39,7 +39,8 @@ impl Policy {
     /// - `is_alarm_manual`: the alarm for a full quota stays until a client clears it.
     /// - `compacts`: the leader removes old history.
     pub(crate) fn new(quota_bytes: u64, is_alarm_manual: bool, compacts: bool) -> Self {
-        // The store's default quota needs no log record.
+        // In the store's settings, 0 means the default quota. So with the default quota, the leader
+        // does not have to write a log record for it.
         let is_default = quota_bytes == Store::default().quota_bytes();
         let settings = Settings {
             quota_bytes: if is_default { 0 } else { quota_bytes },
@@ -56,8 +57,8 @@ impl Policy {
         }
         match store.due(now_ms, keep) {
             Some(Change::Expire(LeaseIds { ids })) => {
-                // Skip the leases that clients have renewed in time. With slow disks, these
-                // renewals might not be written yet.
+                // Do not expire leases for which a renewal has arrived in time. With slow disks,
+                // such a renewal might not be in the log yet.
                 let ids = renewals.without_renewed(ids);
                 return match ids.is_empty() {
                     true => Next::Wait(Some(now_ms + RENEWAL_MS)),
@@ -139,7 +140,8 @@ mod tests {
         let next = policy.next(&store, 30_000, &renewals);
         assert_eq!(next, Next::Propose(expire.clone()));
 
-        // The managers are still writing the command that renews the lease.
+        // Take the renewal out of the queue, as if the managers were writing it now. Lease 7 must
+        // still not expire.
         let _batch = renewals.next();
         let change = Some(expire);
         store

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::OnceCell;
 
-/// The reads that wait. `T` is the result of a round.
+/// The reads that wait for a round of confirmation. `T` is the result of a round.
 #[derive(Debug)]
 pub(super) struct Reads<T> {
     /// The round that has not begun yet.
@@ -33,7 +33,8 @@ impl<T: Clone> Reads<T> {
     pub(super) async fn join<F: Future<Output = T>>(&self, read: impl FnOnce() -> F) -> T {
         let round = self.next().clone();
         let run = || async {
-            // Other requests have arrived at the same time. Let them join.
+            // Other read requests may have arrived at the same time. Yield, so that they can join
+            // this round.
             tokio::task::yield_now().await;
             let _turn = self.turn.lock().await;
             self.close(&round);
@@ -52,7 +53,7 @@ impl<T: Clone> Reads<T> {
     }
 
     fn next(&self) -> MutexGuard<'_, Arc<OnceCell<T>>> {
-        // Every change is complete before any code that could panic.
+        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
         self.next.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -104,7 +105,7 @@ mod tests {
         let [a, b] = ['a', 'b'].map(|name| rounds.read(name));
         assert_eq!(rounds.begun.recv().await, Some('a'));
         let [c, d] = ['c', 'd'].map(|name| rounds.read(name));
-        // They arrive while the first round runs.
+        // The reads `c` and `d` arrive while the first round runs, so they share the second round.
         tokio::task::yield_now().await;
         rounds.ends.add_permits(4);
         for (read, round) in [(a, 'a'), (b, 'a'), (c, 'c'), (d, 'c')] {

@@ -1,7 +1,7 @@
 //! Renewals: combines calls that renew leases into one command.
 //!
-//! A thousand clients may renew their leases within a second. Without this, each
-//! manager's disk would need a thousand syncs.
+//! A thousand clients may renew their leases within a second. With one command for each renewal,
+//! each manager's disk would need a thousand syncs in this second.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -21,7 +21,7 @@ pub(super) struct Renewals(Mutex<Queue>);
 #[derive(Debug, Default)]
 struct Queue {
     waiting: Batch,
-    /// The leases in the last command. The managers may still be writing it.
+    /// The leases that the last command renews. The managers may still be writing this command.
     written: Vec<i64>,
     /// Whether a task is writing the renewals.
     is_served: bool,
@@ -42,7 +42,8 @@ impl Renewals {
         (renewed, is_first)
     }
 
-    /// All renewals that wait now. `None` if there are none, so the task can end.
+    /// Takes all waiting renewals. Returns `None` if no renewal waits. Then the task that writes
+    /// the renewals can end.
     pub(super) fn next(&self) -> Option<Batch> {
         let mut queue = self.lock();
         queue.written = queue.waiting.leases();
@@ -60,7 +61,7 @@ impl Renewals {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        // Every change is complete before any code that could panic.
+        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -78,7 +79,7 @@ impl Batch {
                 Ok(all) => Ok(all.get(place).copied().unwrap_or(LeaseTtl { id, ttl: 0 })),
                 Err(failure) => Err(failure.clone()),
             };
-            // The caller may have stopped waiting.
+            // Ignore a send error. It only means that the caller has stopped waiting.
             let _ = reply.send(renewed);
         }
     }

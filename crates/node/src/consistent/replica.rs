@@ -1,4 +1,4 @@
-//! Replica: this node's part in the consistent entries.
+//! Replica: the state that this node keeps for the consistent entries.
 //!
 //! Every node has a replica, which knows the leader. On a voter, the Raft group has a copy
 //! of the entries, and the replica measures the agreed time. On the leader, the replica
@@ -30,13 +30,13 @@ const ROOM_KIB: usize = 16 << 10;
 /// How long a renewal of a lease waits for other renewals.
 const GATHER: Duration = Duration::from_millis(20);
 
-/// This node's part in the consistent entries.
+/// The state that this node keeps for the consistent entries.
 #[derive(Debug)]
 pub(crate) struct Replica {
     me: NodeId,
     policy: Policy,
-    /// The runtime of the node. Callers may have other runtimes, which may shut down
-    /// earlier.
+    /// The runtime of the node. Background tasks are spawned here, because the runtime of a caller
+    /// may shut down before the node stops.
     runtime: Handle,
     known: watch::Sender<Known>,
     changes: watch::Sender<()>,
@@ -61,7 +61,8 @@ pub(super) struct Lead {
     group: Arc<Group>,
     /// The task that does the leader's own work.
     task: AbortHandle,
-    /// Whether this manager knows the agreed time. It must not write before that.
+    /// Whether this manager knows the agreed time. The manager must not write before it knows this
+    /// time.
     is_ready: bool,
 }
 
@@ -133,7 +134,7 @@ impl Replica {
         self.time().now_ms(clock::mono())
     }
 
-    /// The leader, if it can act.
+    /// Returns where the leader is, or `None` if no leader can handle requests now.
     pub(super) fn place(&self) -> Option<Place> {
         self.known.borrow().place(self.me)
     }
@@ -150,7 +151,7 @@ impl Replica {
             if let Some(place) = place {
                 return place;
             }
-            // This cannot fail, because the replica has the sender.
+            // The channel cannot be closed here, because the replica owns its sender.
             let _ = updates.changed().await;
         }
     }
@@ -159,7 +160,7 @@ impl Replica {
     pub(super) async fn other_leader(&self, last: Option<Place>) {
         let mut updates = self.known.subscribe();
         let is_other = |known: &Known| known.place(self.me).is_some_and(|it| Some(it) != last);
-        // This cannot fail, because the replica has the sender.
+        // The channel cannot be closed here, because the replica owns its sender.
         let _ = updates.wait_for(is_other).await;
     }
 
@@ -167,19 +168,19 @@ impl Replica {
     pub(super) async fn leaderless(&self) {
         let mut updates = self.known.subscribe();
         let is_leaderless = |known: &Known| known.place(self.me).is_none();
-        // This cannot fail, because the replica has the sender.
+        // The channel cannot be closed here, because the replica owns its sender.
         let _ = updates.wait_for(is_leaderless).await;
     }
 
-    /// What this manager has to do next for the entries if it leads.
+    /// Returns the next action that this manager must take for the entries as the leader.
     pub(super) fn next(&self, entries: &Store, now_ms: u64) -> Next {
         self.policy.next(entries, now_ms, &self.renewals)
     }
 
     // --- events ---
 
-    /// Handles new facts from the managers' task. If this manager has begun to
-    /// lead, `lead` starts its term.
+    /// Stores new facts from the managers' task. If this manager has just become the leader, calls
+    /// `lead` with the term.
     pub(super) fn see(&self, seen: Seen, lead: impl FnOnce(u64) -> Option<Lead>) {
         let mut copy_changed = false;
         self.known.send_if_modified(|known| {
@@ -199,8 +200,8 @@ impl Replica {
         }
     }
 
-    /// The header for responses. Its term must never decrease: clients avoid a node
-    /// whose term is older than one that they have seen.
+    /// Builds the header for responses. The term in the header must never decrease, because clients
+    /// avoid a node that reports a lower term than they have already seen.
     fn header_of(&self, seen: &Seen, last: Option<Header>) -> Option<Header> {
         let cluster_id = short_id(seen.cluster?.0);
         let last = last.filter(|last| last.cluster_id == cluster_id);
@@ -212,7 +213,8 @@ impl Replica {
         })
     }
 
-    /// Called when a member has come back, or has failed or left.
+    /// Records whether the member `id` is alive, if this member is the leader. Called when a member
+    /// has come back, has failed or has left.
     pub(crate) fn see_member(&self, id: NodeId, is_here: bool) {
         self.known.send_if_modified(|known| {
             let is_new = known.seen.leader == Some(id) && known.seen.is_here != is_here;
@@ -223,13 +225,13 @@ impl Replica {
         });
     }
 
-    /// Called when this manager has received a message from a leader.
+    /// Records the time at which this manager has received a message from a leader.
     pub(crate) fn note_leader(&self) {
         self.time().note_leader(clock::mono());
     }
 
-    /// Allows this manager to write in this term, because all earlier commands are
-    /// applied here. Returns `false` if the manager no longer leads.
+    /// Allows this manager to write in this term. Call this after this manager has applied all
+    /// earlier commands. Returns `false` if the manager no longer leads.
     pub(super) fn begin(&self, term: u64) -> bool {
         self.known.send_if_modified(|known| match &mut known.lead {
             Some(lead) if lead.term == term => {
@@ -241,14 +243,15 @@ impl Replica {
         })
     }
 
-    /// Called when a majority answers again after `silence`. This manager has remained the
-    /// leader throughout.
+    /// Corrects the agreed time, so that the period `silence` without a majority does not count.
+    /// Called when a majority answers again. This manager has remained the leader during that
+    /// period.
     pub(super) fn resume_after(&self, silence: Duration) {
         let now = clock::mono();
         self.time().resume(now.saturating_sub(silence), now);
     }
 
-    /// Called when this manager no longer has a group.
+    /// Records that this manager neither leads nor votes. Called when its Raft group has stopped.
     pub(crate) fn lose_group(&self) {
         let seen = self.known.borrow().seen;
         let alone = Seen {
@@ -259,7 +262,7 @@ impl Replica {
         self.see(alone, |_| None);
     }
 
-    /// Called when the node has stopped.
+    /// Forgets the leader, and notifies all watchers. Called when the node has stopped.
     pub(crate) fn stop(&self) {
         self.known.send_replace(Known::default());
         self.changes.send_replace(());
@@ -276,8 +279,9 @@ impl Replica {
         let is_alone = self.room.available_permits() == ROOM_KIB;
         let _room = self.room.acquire_many(kib.min(ROOM_KIB) as u32).await;
         if !is_alone {
-            // First let this thread read the other requests that have arrived. Then the
-            // changes go to the log together, and share a sync and a request to each follower.
+            // Other changes are in progress. Yield, so that this thread first reads the other
+            // requests that have arrived. Then their changes go to the log together, and share one
+            // sync and one request to each follower.
             tokio::task::yield_now().await;
         }
         self.propose(&group, change).await
@@ -300,7 +304,8 @@ impl Replica {
     /// Reads the entries. They contain all changes that were complete before this
     /// call.
     pub(super) async fn read(&self) -> Result<Store, Failure> {
-        // If this manager no longer leads, the last round may take long. Do not wait for it.
+        // Fail early if this manager no longer leads. Otherwise, the read would wait for the
+        // running round of confirmation, which may then take a long time.
         self.led_group()?;
         let read = || async {
             let group = self.led_group()?;
@@ -317,11 +322,11 @@ impl Replica {
         if is_first {
             self.runtime.spawn(self.clone().renew());
         }
-        // The task sends an answer, unless the node stops.
+        // The task `renew` always sends a result. So the channel closes only if the node stops.
         renewed.await.unwrap_or(Err(Failure::NotLeader))
     }
 
-    /// Writes renewals until no call waits.
+    /// Writes batches of renewals to the log, until no more renewals wait.
     async fn renew(self: Arc<Self>) {
         loop {
             tokio::time::sleep(GATHER).await;
@@ -351,13 +356,14 @@ impl Replica {
         let lead = lead.ok_or(Failure::NotLeader)?;
         match known.seen.is_doubted {
             false => Ok(lead.group.clone()),
-            // Without a majority, the log would grow without a limit.
+            // Refuse the request. If a leader without a majority accepted changes, its log would
+            // grow without a limit.
             true => Err(GroupError::NoMajority.into()),
         }
     }
 
     fn time(&self) -> MutexGuard<'_, AgreedTime> {
-        // Every change is complete before any code that could panic.
+        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
         self.time.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -376,7 +382,7 @@ pub(super) fn entries_of(group: &Group) -> Store {
     group.agreed().borrow().state.kv().clone()
 }
 
-/// The id of a node for clients of etcd, whose ids have only 64 bits.
+/// Converts a node id to the id that etcd clients see. Ids in etcd have only 64 bits.
 pub fn member_id(node: NodeId) -> u64 {
     short_id(node.0)
 }

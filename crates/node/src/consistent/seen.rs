@@ -27,7 +27,7 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// Selects what is needed from the facts of a manager.
+    /// Extracts the cluster and its leader from the facts of a manager.
     pub(crate) fn of(facts: &Facts) -> Self {
         // Ignore the group until its cluster is created. The managers may still decide
         // against creating it.
@@ -37,8 +37,8 @@ impl Seen {
         Self::in_group(group, &facts.observed)
     }
 
-    /// The same as [`Self::of`]. `group` is the group of this manager, if its cluster has
-    /// been created.
+    /// The same as [`Self::of`], with separate arguments. `group` is the Raft group of this
+    /// manager. It must be `None` until the group has created its cluster.
     pub(super) fn in_group(group: Option<(ClusterId, &RaftStatus)>, observed: &Observed) -> Self {
         let seen = Self::newest(group, observed.news.as_ref());
         Self {
@@ -47,7 +47,8 @@ impl Seen {
         }
     }
 
-    /// Adds what the manager has decided after it received the facts.
+    /// Returns a copy in which `is_doubted` and `votes` come from `manager`. Call this after the
+    /// manager has handled the facts.
     pub(crate) fn with(self, manager: &Manager) -> Self {
         Self {
             is_doubted: manager.doubts(),
@@ -56,9 +57,10 @@ impl Seen {
         }
     }
 
-    /// Selects the newest information. A manager trusts its own log more than the leader
-    /// news, unless the news has a later term. A former voter gets no records any more, so
-    /// it does not learn of later terms.
+    /// Takes the leader either from the manager's own Raft status or from the leader news. A
+    /// manager trusts its own log more than the news, unless the news has a later term. The
+    /// exception is needed for a former voter: it gets no more records, so its log does not show
+    /// later terms.
     fn newest(group: Option<(ClusterId, &RaftStatus)>, news: Option<&LeaderNews>) -> Self {
         let is_old = |cluster: ClusterId, raft: &RaftStatus| {
             news.is_some_and(|news| news.cluster_id == cluster.0 && news.term > raft.term)

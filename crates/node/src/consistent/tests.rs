@@ -221,7 +221,8 @@ async fn a_leader_goes_on_after_a_moment_without_a_majority() {
     };
     timeout(PATIENCE, silence).await.unwrap();
     let replica = replica();
-    // At first, the Raft library refuses the change.
+    // The leader has no majority, so the Raft library refuses this change. `carry_out` must wait
+    // until the network is healed, and must not return an error.
     let writing = leading::carry_out(&replica, leader, put("a", 0));
     let healing = async { pair.heal() };
     let (written, ()) = tokio::join!(writing, healing);
@@ -283,7 +284,8 @@ async fn a_node_follows_the_leader_and_reports_no_earlier_term() {
     };
     assert_eq!(replica.header(), Some(header));
 
-    // A node that is gone gets no requests.
+    // When the leader has failed or left, the replica reports that there is no leader. So no
+    // requests are sent to that node.
     assert!(!is_ready(replica.leaderless()));
     replica.see_member(BO, false);
     assert!(is_ready(replica.leaderless()));

@@ -1,8 +1,8 @@
 //! Time: how a manager knows the agreed time, which decides when leases expire.
 //!
-//! The leader's clock decides. Each command of the leader contains the time. The
-//! other managers measure how much time has passed since the last command. So the
-//! next leader can continue with this time.
+//! The agreed time comes from the leader's clock. Each command of the leader contains the current
+//! agreed time. The other managers measure how much time has passed since the last command. So the
+//! next leader knows the agreed time as well, and can continue from there.
 
 use std::time::Duration;
 
@@ -31,44 +31,46 @@ impl AgreedTime {
         self.clock.now_ms(now)
     }
 
-    /// Called when a command was applied. `agreed_ms` is the time in the command.
+    /// Records the time `agreed_ms` from a command that this manager has just applied.
     pub(super) fn applied(&mut self, agreed_ms: u64, now: Duration) {
         self.agreed = now;
         self.heard.applied(agreed_ms, now);
-        // A leader applies its own commands with a delay. So their timestamps are too old
-        // to set its clock.
+        // Only a follower sets its clock from the command. A leader applies its own commands with a
+        // delay, so their timestamps are already too old for the leader's clock.
         if !self.leads {
             self.clock = self.heard;
         }
     }
 
-    /// Handles a message from a leader.
+    /// Records the time at which a message from a leader has arrived.
     pub(super) fn note_leader(&mut self, now: Duration) {
         self.led = now;
     }
 
-    /// Called when this manager has begun to lead.
+    /// Starts the leader's clock. Called when this manager has become the leader.
     pub(super) fn lead(&mut self, now: Duration) {
         self.follow(now);
         self.leads = true;
-        // The last leader may have lost its majority. Then its messages still
-        // arrived, but the managers agreed on nothing.
+        // The previous leader may have lost its majority. Then its messages still arrived, but no
+        // command was committed, so clients could not renew their leases. So count at most
+        // `TIME_EVERY_MS` after the last applied command.
         let agreed = self.agreed + Duration::from_millis(TIME_EVERY_MS);
         self.clock.lead(self.led.min(agreed), now);
     }
 
-    /// Called when a majority answers again. The majority was lost at the time `lost`, but
-    /// this manager has remained the leader throughout.
+    /// Continues the clock from its value at the time `lost`, when the leader lost its majority.
+    /// Called when a majority answers again. This manager has remained the leader in between.
     pub(super) fn resume(&mut self, lost: Duration, now: Duration) {
         self.clock.lead(lost, now);
     }
 
-    /// Called when this manager no longer leads.
+    /// Switches from the leader's clock to that of a follower. Called when this manager no longer
+    /// leads.
     pub(super) fn follow(&mut self, now: Duration) {
         if std::mem::take(&mut self.leads) {
             self.led = now;
-            // Another manager may have led in the meantime, and its clock may be
-            // behind this clock.
+            // Another manager may have led in the meantime, and the time in its commands may be
+            // behind our clock. In that case, use the time from the commands.
             if self.heard.now_ms(now) < self.clock.now_ms(now) {
                 self.clock = self.heard;
             }
@@ -88,8 +90,8 @@ mod tests {
         time.note_leader(second(9));
         time.lead(second(12));
         assert_eq!(time.now_ms(second(12)), 52_000);
-        // The disk needs some time for each command. The clock must not wait for
-        // the disk.
+        // The command with the time 52,000 is applied one second late, as with a slow disk. This
+        // delay must not set the leader's clock back.
         time.applied(52_000, second(13));
         assert_eq!(time.now_ms(second(13)), 53_000);
         time.resume(second(14), second(20));

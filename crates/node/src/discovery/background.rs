@@ -52,8 +52,8 @@ impl Background {
 }
 
 impl Findings {
-    /// Reports all current addresses if they have changed. Returns `false` if the
-    /// node no longer reads them.
+    /// Reports all current addresses if they have changed. Returns `false` if the node no longer
+    /// reads the reports.
     pub(super) async fn tell(&mut self, mut addresses: Vec<SocketAddr>) -> bool {
         addresses.sort_unstable();
         addresses.dedup();
@@ -78,7 +78,8 @@ impl Provider for Background {
     fn poll_find(&mut self, context: &mut Context<'_>, _buffer: &mut [u8]) -> Poll<Find> {
         match self.finds.poll_recv(context) {
             Poll::Ready(Some(find)) => Poll::Ready(find),
-            // The task has ended, so it reports nothing any more.
+            // `Ready(None)` means that the task has ended. Treat this as `Pending`, because there
+            // will be no more reports.
             Poll::Ready(None) | Poll::Pending => Poll::Pending,
         }
     }

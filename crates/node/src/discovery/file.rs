@@ -46,7 +46,8 @@ async fn follow(
     let mut seen: Option<Look> = None;
     loop {
         let (from, last) = (path.clone(), seen);
-        // The file system might not answer. The node must not wait for it.
+        // Read the file on another thread, because the file system can hang, and must not block the
+        // node.
         let read = spawn_blocking(move || read_if_changed(&from, last)).await;
         match read {
             Ok(Ok(Some((look, text)))) => {
@@ -79,8 +80,8 @@ async fn follow(
         }
         tokio::select! {
             () = sleep(LOOK_INTERVAL) => {}
-            // With its new address, the node may reach other peers. So read the
-            // file again.
+            // The node's `Situation` has changed. If the node has a new address, it may reach other
+            // peers now. So read the file again.
             changed = node.changed() => match changed {
                 Ok(()) => seen = None,
                 Err(_) => return,

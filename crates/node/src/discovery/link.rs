@@ -1,11 +1,11 @@
 //! Link: sends one packet to every node on the network, by multicast or broadcast.
 //!
-//! There are two sockets. One socket receives. It is bound to the address of the multicast
-//! group, or to the broadcast address. All nodes of a host share this address, and the
-//! kernel gives each of them a copy of every packet. The other socket sends. It is bound to
-//! the address of the interface, so that receivers see the real sender. A socket that is
-//! bound to the group has no such address. Both sockets select their interface explicitly,
-//! so no route is needed.
+//! There are two sockets. One socket receives. It is bound to the address of the multicast group,
+//! or to the broadcast address. All nodes of a host share this address, and the kernel gives each
+//! of them a copy of every packet. The other socket sends. It is bound to the address of the
+//! interface, so that receivers see the real sender. The receiving socket cannot be used for this,
+//! because it is bound to the group's address. Both sockets select their interface explicitly, so
+//! no route is needed.
 //!
 //! Switches can forget which hosts belong to a multicast group, if the hosts' membership
 //! reports were lost. An interface that was switched off belongs to no group. So both
@@ -28,11 +28,11 @@ use super::state::Line;
 use crate::host_ip::{HostIp, without_zone};
 use crate::interfaces::Interface;
 
-/// A group with administrative scope: routers do not forward its packets out of the
-/// site.
+/// The IPv4 multicast group for beacons. It has administrative scope: routers do not forward its
+/// packets out of the site.
 pub(super) const GROUP_V4: Ipv4Addr = Ipv4Addr::new(239, 255, 77, 91);
 
-/// A temporary group with link-local scope.
+/// The IPv6 multicast group for beacons. It is a temporary group with link-local scope.
 pub(super) const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0, 0, 0, 0x7791);
 
 const REOPEN_INTERVAL: Duration = Duration::from_secs(60);
@@ -105,8 +105,8 @@ impl Link {
     }
 
     fn reopen(&mut self) {
-        // Close the old sockets first: an interface counts group memberships for
-        // each socket.
+        // Close the old sockets before opening new ones, because an interface counts the group
+        // membership of each socket.
         self.sockets = None;
         match Sockets::open(self.kind, self.here, self.port) {
             Ok(sockets) => {

@@ -1,11 +1,11 @@
 //! Lookup: finds peers by fixed addresses and by DNS names. It resolves the names
 //! periodically.
 //!
-//! In an orchestrator, the name of a service resolves to the addresses of all its tasks.
-//! Examples are `tasks.web` in Swarm and headless services in Kubernetes. Such an answer
-//! has a time to live, but this time does not show when the answer will change. So the node
-//! uses its own intervals: one second while it knows no other node, and ten seconds after
-//! that. If a later query gets no answer, the node keeps the addresses that it has found.
+//! In an orchestrator, the name of a service resolves to the addresses of all its tasks. Examples
+//! are `tasks.web` in Swarm and headless services in Kubernetes. Such an answer has a time to live,
+//! but this time does not show when the answer will change. So the node uses its own intervals: one
+//! second while it knows no other node, and ten seconds otherwise. If a later query gets no answer,
+//! the node keeps the addresses that it has found.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -23,8 +23,8 @@ use crate::resolve::look_up;
 pub(super) const DNS: &str = "dns";
 pub(super) const STATIC: &str = "static";
 
-/// The interval between lookups while the node knows no other node. `INTERVAL` applies
-/// after that.
+/// The interval between lookups while the node knows no other node. When the node knows other
+/// nodes, it uses `INTERVAL`.
 const ALONE_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(10);
 
@@ -98,7 +98,8 @@ async fn follow(
         let wait = wait(node.borrow_and_update().alone, failures);
         tokio::select! {
             () = sleep(wait), if names => {}
-            // If the node has just lost all other nodes, look the names up at once.
+            // Wake up when the node's situation changes. For example, if the node has just lost all
+            // other nodes, it looks the names up at once.
             changed = node.changed() => if changed.is_err() {
                 return;
             }

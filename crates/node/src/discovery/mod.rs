@@ -43,8 +43,9 @@ impl Discovery {
         let (node, situation) = watch::channel(Situation { alone: true, here });
         let board = Board::default();
         let mut providers: Vec<Box<dyn Provider>> = Vec::new();
-        // Collect all fixed addresses in one list, and all DNS names in another. Otherwise,
-        // the list of one option would replace that of another option.
+        // Collect all fixed addresses in one list, and all DNS names in another. Each list that a
+        // provider reports replaces the previous list with the same provider name. So with one list
+        // for each option, the options would overwrite each other.
         let (mut fixed, mut names): (Vec<PeerPlace>, Vec<PeerPlace>) = Default::default();
         for choice in choices {
             let kind = match choice {
@@ -64,9 +65,8 @@ impl Discovery {
                     continue;
                 }
             };
-            // Beacons on loopback always use multicast, which reaches all nodes
-            // there. IPv6 has no broadcast, so its beacons also use multicast. So
-            // if both kinds were chosen, which is the default, leave out broadcast.
+            // Skip broadcast in two cases. On loopback, multicast already reaches all nodes. IPv6
+            // has no broadcast, so skip it if multicast was chosen as well, which is the default.
             let multicast = choices.contains(&options::Provider::Multicast);
             if kind == Kind::Broadcast
                 && (here.ip().is_loopback() || here.ip().is_ipv6() && multicast)
@@ -105,14 +105,14 @@ impl Discovery {
             .send_if_modified(|node| std::mem::replace(&mut node.alone, alone) != alone);
     }
 
-    /// Called when interfaces or addresses of this machine have changed.
+    /// Tells all providers that interfaces or addresses of this machine have changed.
     pub(crate) fn network_changed(&mut self) {
         for provider in &mut self.providers {
             provider.network_changed();
         }
     }
 
-    /// Called when the node now uses the interface with this address.
+    /// Tells all providers that the node now uses the interface with the address `here`.
     pub(crate) fn moved(&mut self, here: HostIp) {
         for provider in &mut self.providers {
             provider.moved(here);
@@ -133,7 +133,8 @@ impl Discovery {
         std::future::poll_fn(|context| self.poll(context, buffer)).await
     }
 
-    /// What a provider has already found; `None` if there is nothing.
+    /// Returns the next beacon or address list that a provider has already found, without waiting.
+    /// Returns `None` if there is nothing.
     pub(crate) fn try_next(&mut self, buffer: &mut [u8]) -> Option<Find> {
         // This call needs no waker, because it does not wait. The next call of
         // `next` registers its own waker.
@@ -144,8 +145,8 @@ impl Discovery {
     }
 
     fn poll(&mut self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<Find> {
-        // Ask the providers in turn. Otherwise, many beacons could prevent the node
-        // from reading names and files.
+        // Poll the providers in rotation. Otherwise, a flood of beacons could starve the providers
+        // for DNS names and files.
         for _ in 0..self.providers.len() {
             self.providers.rotate_left(1);
             if let Some(provider) = self.providers.last_mut()
@@ -306,8 +307,8 @@ mod tests {
         timeout(Duration::from_secs(5), told).await.unwrap();
         assert!(broken().unwrap().contains("peers"));
         for content in ["127.0.0.1:1", "127.0.0.1:1\njunk\n127.0.0.1:20"] {
-            // Write the file as other programs should do it: completely, or not at
-            // all.
+            // Write the file atomically, as other programs should: write a temporary file, and
+            // rename it.
             let draft = directory.path().join("draft");
             std::fs::write(&draft, content).unwrap();
             std::fs::rename(&draft, &path).unwrap();

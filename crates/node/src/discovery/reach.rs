@@ -16,8 +16,8 @@ use crate::options::{Host, PeerPlace};
 /// The address of a node. It decides which peers the node can reach.
 pub(crate) struct Reach {
     here: HostIp,
-    /// The other addresses that a node on loopback can reach. Empty for other
-    /// nodes.
+    /// If the node is on loopback, these are the other addresses of its host, which the node can
+    /// reach as well. For all other nodes, the set is empty.
     own: BTreeSet<IpAddr>,
 }
 

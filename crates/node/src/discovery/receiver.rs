@@ -29,8 +29,8 @@ const WAKES_SPAN: Duration = Duration::from_secs(1);
 /// further wait is longer by this time, up to [`LOOK_INTERVAL_MAX`].
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const LOOK_INTERVAL_MAX: Duration = Duration::from_millis(300);
-/// The socket is read earlier if more packets than this are expected during the wait. With
-/// the usual settings of the system, a socket has room for about 300 packets.
+/// The wait is shortened if more packets than this are expected during it. With the usual settings
+/// of the system, a socket has room for about 300 packets, so it does not overflow.
 const LOOK_PACKETS: u32 = 64;
 
 /// The receiving socket of a link.
@@ -38,7 +38,7 @@ const LOOK_PACKETS: u32 = 64;
 pub(super) struct Receiver {
     socket: Arc<UdpSocket>,
     wakes: Wakes,
-    /// Packets since `since`.
+    /// The number of packets that were received after the time `since`.
     received: u32,
     since: Instant,
 }
@@ -85,8 +85,9 @@ impl Receiver {
                 }
                 Wakes::Time(at, waited) => match self.socket.recv_from(buffer) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        // If the node is awake for another reason, the timer starts again.
-                        // So the timer causes no extra wake-ups on a busy node.
+                        // The socket is empty. If the node is awake for another reason, and the
+                        // wait has already lasted for `LOOK_INTERVAL`, start the timer again. So
+                        // the timer causes no extra wake-ups on a busy node.
                         let is_early = self.since.elapsed() < LOOK_INTERVAL;
                         if is_early && at.as_mut().poll(context).is_pending() {
                             return Poll::Pending;
@@ -120,7 +121,9 @@ impl Receiver {
         }
     }
 
-    /// Called when the socket was empty when the node read it.
+    /// Decides when to read the socket next, after a read has found it empty. If no packet has
+    /// arrived during the last wait, each packet wakes the node again. Otherwise, sets the timer to
+    /// at most `wait_max`.
     fn look_again(&mut self, wait_max: Duration) {
         let received = std::mem::take(&mut self.received);
         let took = std::mem::replace(&mut self.since, Instant::now()).elapsed();
@@ -150,7 +153,7 @@ mod tests {
         packet.await.0
     }
 
-    /// A receiver that got this many packets just now, and a socket that sends to it.
+    /// Returns a receiver that has just received this many packets, and a socket that sends to it.
     async fn after(packets: u32) -> (Receiver, Arc<UdpSocket>) {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_nonblocking(true).unwrap();
@@ -164,7 +167,8 @@ mod tests {
         (receiver, sender.into())
     }
 
-    /// Sends a packet after this time, and returns when it is received.
+    /// Sends a packet after `wait`. Returns the time from this call until `receiver` has received
+    /// the packet.
     async fn late(wait: Duration, receiver: &mut Receiver, sender: &Arc<UdpSocket>) -> Duration {
         let (start, sender) = (Instant::now(), sender.clone());
         tokio::spawn(async move {

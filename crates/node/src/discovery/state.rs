@@ -1,4 +1,5 @@
-//! State: the state of each provider. It may explain why a node finds no others.
+//! State: stores whether each provider works. These states can explain why a node finds no other
+//! nodes.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,8 +12,8 @@ pub struct ProviderState {
     pub detail: String,
     /// Why the provider does not work, and what to do; `None` if it works.
     pub error: Option<String>,
-    /// Whether the provider has tried at least once. Before that, `error` is always
-    /// empty.
+    /// Whether the provider has made at least one attempt. Before the first attempt, `error` is
+    /// always `None`.
     pub tried: bool,
 }
 

@@ -21,7 +21,8 @@ pub(crate) fn keep(record: &mut Vec<u8>, entry: &Entry) {
     push(record, KEPT, entry);
 }
 
-/// Adds the removal of this write to a record. Other writes of the same key stay.
+/// Adds to a record that this version of the entry is removed. Other versions of the same key are
+/// not removed.
 pub(crate) fn remove(record: &mut Vec<u8>, entry: &Entry) {
     let name = Entry::tombstone(entry.key(), entry.version());
     push(record, REMOVED, &name);
@@ -37,11 +38,11 @@ fn push(record: &mut Vec<u8>, change: u8, entry: &Entry) {
 /// Computes the entries that result from all records.
 #[derive(Debug, Default)]
 pub(crate) struct Loader {
-    /// All writes in their order, including older writes of the same key. The core
-    /// selects the newest ones, which is faster than a map here.
+    /// All writes in their order, including older writes of the same key. The core later selects
+    /// the newest write of each key. That is faster than using a map here.
     entries: Vec<Entry>,
-    /// For each removed write, the number of entries before the removal. Removals
-    /// are rare.
+    /// For each removed write, the length that `entries` had at the time of the removal. The
+    /// removal applies only to entries before this position. Removals are rare.
     removed: HashMap<[u8; 24], usize>,
 }
 
@@ -49,7 +50,7 @@ impl Loader {
     /// Applies a record.
     ///
     /// # Errors
-    /// What is wrong with the record.
+    /// Returns a description of the defect if the record is invalid.
     pub(crate) fn take(&mut self, record: &[u8]) -> Result<(), &'static str> {
         let mut rest = record;
         while let Some((change, after)) = rest.split_first() {
@@ -113,7 +114,8 @@ mod tests {
         remove(&mut record, &entry("b", 2));
         let mut loader = Loader::default();
         loader.take(&record).unwrap();
-        // After a partition, another node still had the entry and sent it back.
+        // Store the removed entry again. This happens if another node still had the entry after a
+        // partition, and sent it back.
         let mut later = Vec::new();
         keep(&mut later, &entry("a", 1));
         loader.take(&later).unwrap();

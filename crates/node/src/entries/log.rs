@@ -7,23 +7,23 @@
 //!   log-9          later changes; only its last record may be torn
 //! ```
 //!
-//! Each record is synced before the next one is written. So a crash leaves at most one
-//! incomplete record, at the end of the last log. No client was told that this record was
-//! stored. Any other error in a file is damage. Then the log is not used, and the error
-//! contains the file name. After a failed write, the contents of the file are unknown, so
-//! the log continues in a new file. The new file says where the valid part of the old one
-//! ends. But if the write failed only because the disk was full, the log continues in the
-//! same file. Otherwise, each refused record would need space for another file.
+//! Each record is synced before the next one is written. So a crash leaves at most one incomplete
+//! record, at the end of the last log. No client was told that this record was stored. Any other
+//! error in a file is damage. Then the log is not used, and the error contains the file name. After
+//! a failed write, the contents of the file are unknown, so the log continues in a new file. The
+//! new file says where the valid part of the old one ends. But if the write failed only because the
+//! disk was full, the log continues in the same file. With a new file after each such failure, each
+//! refused record would take more disk space.
 //!
 //! When the logs have become larger than the checkpoint, a new checkpoint is made
 //! from the core's entries. Meanwhile, writes go to the next log. The checkpoint
 //! may contain some of these writes as well. This does no harm, because an entry can
 //! be applied twice.
 //!
-//! If another process removes a file while the node runs, the node can still write to it,
-//! but the data can never be read again. So a record counts as durable only if it is synced
-//! and all files of the log still exist. Otherwise the log is *lost*: it accepts no records
-//! until a new checkpoint of all entries is written.
+//! If another process removes a file while the node runs, the node can still write to the open
+//! file, but the data can never be read again. So a record counts as durable only if it is synced
+//! and all files of the log still exist. Otherwise the log is *lost*: it accepts no records until a
+//! new checkpoint of all entries is written.
 
 use std::io;
 
@@ -38,12 +38,12 @@ use crate::clock;
 /// If the logs are smaller than this, no checkpoint is made.
 const LOG_BYTES_MIN: u64 = 64 << 20;
 
-/// How much of a checkpoint is written between two syncs. A sync delays all writes,
-/// so several short syncs are better than a long one.
+/// How many bytes of a checkpoint are written between two syncs. A sync delays all writes of
+/// entries, so several short syncs are better than one long sync.
 const SYNC_BYTES: u64 = 4 << 20;
 
-/// The highest number of logs after a checkpoint. A disk that fails again and again causes
-/// many logs, and each write has to check that all of them exist.
+/// When there are more logs than this after a checkpoint, a new checkpoint is made. A disk that
+/// fails again and again causes many logs, and each write has to check that all of them exist.
 const LOGS_MAX: u64 = 16;
 
 /// The last record of a checkpoint. It shows that the checkpoint is complete.
@@ -58,7 +58,7 @@ pub(crate) enum LogError {
     Wrong { file: String, wrong: Wrong },
 }
 
-/// The result of opening a log, for the operator.
+/// The findings of `Log::open` that must be reported to the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Opened {
     /// The file that ends with an incomplete record, and how many bytes of this record are
@@ -70,10 +70,10 @@ pub(crate) struct Opened {
 #[derive(Debug)]
 pub(crate) struct Log {
     disk: Box<dyn Disk>,
-    /// The file to which records are appended. `None` before the first write, and
+    /// The file to which records are appended. The value is `None` before the first write, and
     /// after a failed one.
     current: Option<Appender>,
-    /// The number of the last log; 0 before the first.
+    /// The sequence number of the newest log file. It is 0 if there is no log file yet.
     number: u64,
     /// The offset at which the last log ends.
     end: u64,
@@ -81,18 +81,17 @@ pub(crate) struct Log {
     bytes: u64,
     /// A checkpoint is due when the logs are larger than this.
     bytes_max: u64,
-    /// A checkpoint is due when the logs reach this number.
+    /// A checkpoint is due when `number` is higher than this.
     number_max: u64,
-    /// The new checkpoint while it is being made: the last log that it replaces,
-    /// and the file.
+    /// The checkpoint that is being written: the sequence number of the last log that it replaces,
+    /// and its file.
     making: Option<(u64, Appender)>,
     /// Whether another process has removed files. If so, the log accepts no records
     /// until all entries are written again.
     lost: bool,
     /// How many bytes are allocated in advance for records.
     room_bytes: usize,
-    /// Whether the disk had enough space for these bytes when the last record was
-    /// written.
+    /// Whether the disk had enough space to allocate `room_bytes` when the last record was written.
     roomy: bool,
 }
 
@@ -132,8 +131,8 @@ impl Log {
             if !found.logs.contains(&number) {
                 return Err(wrong(&name, damaged(0, "the file is missing")));
             }
-            // The next log says where this one ends. There is no next log after the
-            // last one.
+            // The header of the next log says where this log ends. For the last log, the end is
+            // unknown.
             let end = match last {
                 Some(last) if number < last => {
                     let next = name_of(Kind::Log, number + 1);
@@ -184,7 +183,7 @@ impl Log {
         self.making.is_some()
     }
 
-    /// From now on, allocates at least this many bytes in advance.
+    /// From now on, the log allocates at least this many bytes of disk space in advance.
     pub(crate) fn want_room(&mut self, bytes: usize) {
         self.room_bytes = bytes.max(AHEAD_BYTES);
     }
@@ -206,7 +205,8 @@ impl Log {
         if self.current.is_none()
             && let Err(error) = self.begin_log()
         {
-            // If the directory is missing, no new file can be created either.
+            // `NotFound` means that the directory is missing. Then the earlier files are gone as
+            // well, so the log is lost.
             self.note_loss(error.kind() == io::ErrorKind::NotFound || is_loss(&error));
             return Err(error);
         }
@@ -228,7 +228,8 @@ impl Log {
             }
             Err(error) => {
                 let lacked_space = is_full(&error) && current.unsynced() == 0;
-                // After any other error, the contents of the file are unknown.
+                // Continue in the same file only if the disk was full and the failed record could
+                // be cut off. After any other error, the contents of the file are unknown.
                 if !current.cut() || !lacked_space {
                     self.current = None;
                 }
@@ -238,15 +239,16 @@ impl Log {
         }
     }
 
-    /// Allocates space for further records, if little is left. This takes much longer than
-    /// writing a record. So call it after the last record was acknowledged.
+    /// Allocates disk space for further records, if little allocated space is left. Allocating
+    /// takes much longer than writing a record. So call this after the last record was
+    /// acknowledged.
     pub(crate) fn make_room(&mut self) {
         let Some(current) = self.current.as_mut().filter(|_| self.roomy) else {
             return;
         };
         let before = current.room();
-        // This keeps twice the space that a record needs. So the next record does not have to
-        // allocate any, unless it is large.
+        // Allocate twice as much as `append` asks for. Then the next call of `append` does not have
+        // to allocate space, unless its record is large.
         let made = current.make_room(2 * self.room_bytes).and_then(|_| {
             if current.room() > before {
                 current.sync()?;
@@ -255,8 +257,8 @@ impl Log {
             Ok(())
         });
         if made.is_err() {
-            // The next record begins a new file. If the disk still fails, that record reports
-            // the error.
+            // Ignore the error, and close the file. The next call of `append` begins a new file,
+            // and reports an error if the disk still fails.
             self.close_log();
         }
     }
@@ -321,7 +323,8 @@ impl Log {
             if file.unsynced() >= SYNC_BYTES {
                 file.sync()?;
                 file.uncache();
-                // A lost log accepts no records, so it needs no space yet.
+                // Make sure that the checkpoint leaves free space for the log. A lost log accepts
+                // no records, so it needs no such space yet.
                 if !self.lost {
                     leave_space(&*self.disk)?;
                 }
@@ -386,13 +389,13 @@ impl Log {
         }
     }
 
-    /// Gives up the checkpoint. The next one begins only after the logs have grown.
-    /// Otherwise, each write on a full disk would wait for another attempt.
+    /// Aborts the checkpoint. The next checkpoint begins only after the logs have grown further.
+    /// Otherwise, each write on a full disk would wait for another attempt to make a checkpoint.
     fn give_up_checkpoint(&mut self, replaced: u64) {
         self.making = None;
         self.bytes_max = self.bytes + LOG_BYTES_MIN / 4;
         self.number_max = self.number + LOGS_MAX;
-        // If this fails, the next start removes the file.
+        // Remove the temporary file. If this fails, the next start of the node removes the file.
         let name = name_of(Kind::Checkpoint, replaced);
         let _ = self.disk.remove(&unfinished(&name));
     }
@@ -416,8 +419,8 @@ impl Log {
             let _ = self.disk.remove(&temporary);
             return Err(error);
         }
-        // From here on the file may exist after a crash, even if the rename is not
-        // durable yet. So its number must not be used again.
+        // After the rename, the file may exist after a crash, even if `sync_names` below fails. So
+        // update `number` first: it must not be used for another file.
         self.number = number;
         self.end = log.end();
         self.bytes += self.end;
@@ -426,7 +429,7 @@ impl Log {
         Ok(())
     }
 
-    /// Creates a file with its header. The file has no final name yet.
+    /// Creates a file under a temporary name, and writes its header.
     fn begin_segment(&self, kind: Kind, number: u64, end_before: u64) -> io::Result<Appender> {
         let header = Header {
             kind: kind as u32,
@@ -489,9 +492,9 @@ impl Log {
 /// The files in the directory of the log.
 #[derive(Debug, Default)]
 struct Found {
-    /// The number of the latest checkpoint.
+    /// The sequence number of the latest checkpoint.
     checkpoint: Option<u64>,
-    /// The numbers of the logs after the checkpoint, ascending.
+    /// The sequence numbers of the logs after the checkpoint, in ascending order.
     logs: Vec<u64>,
     /// The names of temporary files, and of files that the checkpoint replaces.
     useless: Vec<String>,

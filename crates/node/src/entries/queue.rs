@@ -1,8 +1,7 @@
 //! Queue: the jobs that wait for the thread that writes entries.
 //!
-//! Waking a thread takes a system call and often a thread switch. So the thread registers
-//! how many client requests it waits for. The job with the last of these requests wakes the
-//! thread, and the jobs before it do not.
+//! Waking a thread takes a system call and often a thread switch. So the thread registers how many
+//! client requests it waits for. A new job wakes the thread only when this number is reached.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -49,8 +48,8 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// Adds a job for which this many client requests wait. If `requests` is `None`, the
-    /// job is urgent.
+    /// Adds a job. `requests` is the number of client requests that wait for this job. If
+    /// `requests` is `None`, the job is urgent.
     pub(super) fn push(&self, job: T, requests: Option<usize>) {
         let mut state = self.state();
         state.jobs.push(job);
@@ -111,7 +110,7 @@ impl<T> Queue<T> {
     }
 
     fn state(&self) -> MutexGuard<'_, State<T>> {
-        // No code panics while it has the lock.
+        // Ignore poisoning, because no code can panic while it holds this lock.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

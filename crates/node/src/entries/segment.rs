@@ -1,10 +1,11 @@
 //! Segments: the files of the entry log. Each record is a frame with checksums.
 //!
-//! A crash leaves at most one incomplete record, at the end of the file. Only zeros or
-//! parts of this record follow the valid records. If the end of a log is known, an invalid
-//! record before it means damage. No client was told that data after the end was stored. If
-//! the end is not known, an invalid record may be the incomplete one. But if a valid record
-//! follows, the file is damaged: each record is synced before the next one is written.
+//! A crash leaves at most one incomplete record, at the end of the file. Only zeros or parts of
+//! this record follow the valid records. If the end of a log is known, an invalid record before
+//! this end means damage. Data after the end is ignored, because no client was told that this data
+//! was stored. If the end is not known, an invalid record may be the incomplete last record. But if
+//! a valid record follows an invalid one, the file is damaged: each record is synced before the
+//! next one is written.
 
 use dui_disk::{FRAME_BYTES_MAX, Format, Frames, ReadError};
 
@@ -17,8 +18,8 @@ pub(crate) const FORMAT: Format = Format {
 /// How many bytes are allocated in advance for records.
 pub(crate) const AHEAD_BYTES: usize = 512 << 10;
 
-/// The kinds of segments. The mark in a segment's header is the offset at which the
-/// records of the previous log end.
+/// The kinds of segments. The field `mark` in a segment's header is the offset at which the records
+/// of the previous log end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Changes in their order.

@@ -176,8 +176,8 @@ fn a_full_disk_loses_only_what_it_refused_and_goes_on_when_there_is_room() {
     assert_eq!(open(&disk).unwrap().2, kept);
 }
 
-/// Each new log file would take a disk block, and each write would have to check that all
-/// these files exist.
+/// New log files must be avoided here. Each file would take a disk block, and each write would have
+/// to check that all these files exist.
 #[test]
 fn a_disk_that_stays_full_does_not_get_a_new_log_for_each_refused_record() {
     let disk = Memory::default();
@@ -270,16 +270,15 @@ fn a_newer_format_is_told_apart_from_damage() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
-    /// After any bit is changed, the damage is reported. A change in the last
-    /// record can look like the result of a crash. Then the record is reported as
-    /// torn, and left out.
+    /// Tests that any flipped bit is reported as damage. A flipped bit in the last record can look
+    /// like the result of a crash. Then this record is reported as torn, and is left out.
     #[test]
     fn a_flipped_bit_is_named_and_never_served(at in any::<prop::sample::Index>(), bit in 0..8_u8, which in any::<prop::sample::Index>()) {
         let disk = Memory::default();
         let (kept, _) = live(&disk);
         let mut without_last = kept.clone();
-        // The last step was number 39, which wrote this key. Without that write, the key
-        // has the value from step 32.
+        // Compute the entries without the last record. The last step of `live` was step 39. Without
+        // its write, its key has the value from step 32.
         without_last.insert(39 % 7, vec![32; 32 * 97 % 3_000 + 1]);
         let names = disk.names();
         let name = &names[which.index(names.len())];
@@ -307,7 +306,8 @@ fn a_log_whose_files_are_taken_away_keeps_nothing_before_all_of_it_is_written_an
     log.append(&record(1, b"one")).unwrap();
     log.append(&record(2, b"two")).unwrap();
     disk.take_away();
-    // The record is written and synced, but no later process would find it.
+    // The write and the sync of this record succeed. But `append` must fail, because the file was
+    // removed, and no later process would find the record.
     log.append(&record(3, b"three")).unwrap_err();
     assert!(log.is_lost());
     log.append(&record(3, b"three")).unwrap_err();
@@ -316,7 +316,7 @@ fn a_log_whose_files_are_taken_away_keeps_nothing_before_all_of_it_is_written_an
     log.begin_anew().unwrap();
     log.add_to_checkpoint(&record(1, b"one")).unwrap();
     log.append(&record(3, b"three")).unwrap_err();
-    // An incomplete checkpoint does not count.
+    // If the node crashed now, the incomplete checkpoint would be ignored.
     let (_, _, half) = open(&disk.after_crash(|_| 0)).unwrap();
     assert!(half.is_empty());
     log.add_to_checkpoint(&record(2, b"two")).unwrap();
@@ -332,7 +332,8 @@ fn a_log_whose_files_are_taken_away_keeps_nothing_before_all_of_it_is_written_an
     assert_eq!(found, Model::from(all));
 }
 
-/// The directory is there again, with files that an operator has copied to it.
+/// The directory was removed and created again, and an operator has copied old files into it. The
+/// new checkpoint must replace these files.
 #[test]
 fn a_log_is_written_anew_behind_whatever_lies_there() {
     let disk = Memory::default();

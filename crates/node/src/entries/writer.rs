@@ -1,12 +1,12 @@
 //! Writer: a thread that makes all waiting entries durable with one sync.
 //!
-//! Entries that arrive during a sync form the next group. So a slower disk has
-//! larger groups, and no write waits much longer than two syncs. After a client
-//! gets its answer, it often writes again at once. So a group waits for a moment, if
-//! there are several clients. Otherwise, the same writes would need more syncs.
+//! Entries that arrive during a sync form the next group. So a slower disk has larger groups, and
+//! no write waits much longer than two syncs. After a client gets its answer, it often writes again
+//! at once. So if there are several clients, the thread waits for a moment to collect their next
+//! writes in one group. Without this wait, the same writes would need more syncs.
 //!
-//! If another process has removed files, the thread writes all entries again, as soon as
-//! the directory exists. No write is answered before that. A sync blocks its thread. So the
+//! If another process has removed files, the thread writes all entries again, as soon as the
+//! directory exists. Until then, no write is reported as stored. A sync blocks its thread. So the
 //! writer has its own thread, and the node can answer probes during a sync.
 
 use std::io;
@@ -24,8 +24,8 @@ use super::{Kept, format};
 use crate::storage::{GONE_REMEDY, Store};
 use crate::timings::Timings;
 
-/// A group is written when it has this size. One more entry always fits into the
-/// largest record.
+/// A group is written when it has reached this size. The size limit of a record is high enough for
+/// this many bytes plus one more entry.
 const GROUP_BYTES: usize = 4 << 20;
 /// Time between two attempts to write a lost log again.
 const ANEW_INTERVAL: Duration = Duration::from_millis(500);
@@ -39,16 +39,17 @@ enum Job {
         removed: Vec<Entry>,
         requests: usize,
     },
-    /// Write a part of the checkpoint. `last`: this is the last part.
+    /// Write a part of the checkpoint. `last` is `true` for the last part.
     Copy { entries: Vec<Entry>, last: bool },
 }
 
 /// The results that the thread reports, in their order.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// Each batch up to this one is durable, unless it was already reported as failed.
+    /// All batches up to and including `batch` are durable, except those that were already reported
+    /// as failed.
     Stored { batch: u64 },
-    /// The batches since the last report, up to this one, have failed. They are not
+    /// All batches since the last report, up to and including `batch`, have failed. They are not
     /// durable.
     Failed {
         batch: u64,
@@ -116,8 +117,8 @@ impl Writer {
         self.syncs.clone()
     }
 
-    /// Stores some entries and removes others. An [`Outcome`] follows. `requests`
-    /// is the number of client requests that wait for this.
+    /// Stores some entries and removes others. An [`Outcome`] follows. `requests` is the number of
+    /// client requests that wait for this batch.
     pub(crate) fn store(
         &self,
         batch: u64,
@@ -153,7 +154,7 @@ impl Writer {
     pub(crate) async fn finish(mut self) {
         self.jobs.close();
         if let Some(thread) = self.thread.take() {
-            // If the thread has panicked, that was already reported.
+            // Ignore the result. If the thread has panicked, the panic was already reported.
             let _ = tokio::task::spawn_blocking(|| thread.join()).await;
         }
     }
@@ -170,15 +171,15 @@ struct Desk {
     log: Log,
     path: String,
     outcomes: mpsc::UnboundedSender<Outcome>,
-    /// The size of the largest record that has failed. `None` after a record of
-    /// this size has succeeded.
+    /// The size of the largest record that could not be written. It becomes `None` again when the
+    /// disk can store a record of this size.
     failing: Option<usize>,
     /// Whether the core is sending entries for a checkpoint. The checkpoint may
     /// already have failed.
     copying: bool,
     /// Whether the last checkpoint has failed.
     copies_fail: bool,
-    /// If the log is lost: when to try again to write it.
+    /// The time of the next attempt to write all entries again, if the log is lost.
     anew_at: Instant,
     pace: Pace,
     syncs: Timings,
@@ -187,16 +188,17 @@ struct Desk {
 /// Decides how long a group waits for further writes.
 #[derive(Debug, Default)]
 struct Pace {
-    /// A group waits until it has this many requests. It is the number of requests in the
-    /// last group, plus the requests that arrived while that group was written.
+    /// A group waits until it has this many requests. The value is the number of requests in the
+    /// last group, plus the number of requests that arrived while that group was written.
     expected: usize,
     /// How long it took to write the last group.
     sync: Duration,
 }
 
 impl Pace {
-    /// How long a group waits at most: a quarter of a sync. With a fast disk it does not
-    /// wait, because the CPU is then the bottleneck.
+    /// Returns the longest time that a group waits for further writes: a quarter of the duration of
+    /// the last sync. With a fast disk, a group does not wait, because the CPU is then the
+    /// bottleneck.
     fn wait(&self) -> Duration {
         const SYNC_MIN: Duration = Duration::from_millis(1);
         const WAIT_MAX: Duration = Duration::from_millis(5);
@@ -246,7 +248,7 @@ impl Desk {
         self.log.close();
     }
 
-    /// The jobs of the next group; `None` if the thread must end.
+    /// Waits for the jobs of the next group. Returns `None` if the thread must exit.
     fn next(&mut self, queue: &Queue<Job>) -> Option<Vec<Job>> {
         while self.log.is_lost() && !self.copying {
             if Instant::now() < self.anew_at && queue.wait(0, Some(self.anew_at)) {
@@ -264,7 +266,8 @@ impl Desk {
         self.anew_at = Instant::now() + ANEW_INTERVAL;
         match self.log.begin_anew() {
             Ok(()) => self.ask_for_copy(),
-            // The reason was already reported when the log was lost.
+            // Log this only at debug level, because the reason was already reported when the log
+            // was lost.
             Err(error) => tracing::debug!(
                 target: "dui", event = "entries_not_begun_anew", dir = self.path, %error,
             ),
@@ -276,8 +279,8 @@ impl Desk {
         self.tell(Outcome::Checkpoint);
     }
 
-    /// Splits a batch that does not fit into one record. The batch is durable after
-    /// its last record.
+    /// Writes the record of the group early if it is full. So a batch that does not fit into one
+    /// record is split into several records. The batch is durable after its last record is written.
     fn make_way(&mut self, group: &mut Group) {
         if group.batch.is_none() && group.record.len() >= GROUP_BYTES {
             self.append(group);
@@ -311,8 +314,8 @@ impl Desk {
         let Some(batch) = group.batch.take() else {
             return;
         };
-        // The batch contains nothing to write. The core only asks whether earlier
-        // entries are durable.
+        // With an empty batch, the core only asks whether earlier entries are durable. So check
+        // that the files of the log still exist.
         if empty
             && group.failed.is_none()
             && let Err(error) = self.log.check()
@@ -367,7 +370,8 @@ impl Desk {
         self.tell(Outcome::Copied);
     }
 
-    /// Stores whether a checkpoint has succeeded. A change is logged.
+    /// Stores whether the last checkpoint has succeeded. Logs the first failure, and the first
+    /// success after a failure.
     fn note_copy(&mut self, copied: io::Result<()>) {
         match &copied {
             Err(error) if !self.copies_fail => tracing::warn!(
@@ -382,9 +386,9 @@ impl Desk {
         self.copies_fail = copied.is_err();
     }
 
-    /// Called after a record was written. A full disk may still accept small records. So
-    /// the disk counts as working again only if the largest record that failed would fit,
-    /// too.
+    /// Decides after a successful write whether the disk works again. A full disk may still accept
+    /// small records. So the disk counts as working again only if the largest record that has
+    /// failed would fit, too.
     fn note_success(&mut self, bytes: usize) {
         let Some(largest) = self.failing else {
             return;
@@ -517,7 +521,8 @@ mod tests {
         desk.write(&mut group, &Queue::default());
     }
 
-    /// Each change of the disk's state is logged once.
+    /// Tests that a full disk keeps the state `failing`, even if small writes succeed. So the error
+    /// is logged only once.
     #[test]
     fn a_disk_that_stays_full_is_told_once_whatever_little_it_takes() {
         let disk = Memory::default();
@@ -528,8 +533,8 @@ mod tests {
         for _ in 0..5 {
             write(&mut desk, 1 << 20);
             assert_eq!(desk.failing, Some(1 << 20));
-            // Small records fit. An empty batch needs no space. It only checks that earlier
-            // entries are durable.
+            // A small record still fits, and an empty batch needs no space. Neither of them must
+            // count as a recovery of the disk.
             for bytes in [10, 0] {
                 write(&mut desk, bytes);
                 assert_eq!(desk.failing, Some(1 << 20));
@@ -554,7 +559,8 @@ mod tests {
         ));
         std::fs::remove_dir_all(&dir).unwrap();
         for batch in 2..4 {
-            // The second batch only asks whether an earlier entry is durable.
+            // Batch 3 is empty. It only asks whether the earlier entries are durable, and must fail
+            // as well.
             let entries = (batch == 2).then(|| entry("b", b"1"));
             writer.store(batch, entries.into_iter().collect(), vec![], 1);
             let outcome = writer.outcome().await;

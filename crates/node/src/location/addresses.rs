@@ -58,7 +58,7 @@ impl Location {
         }
     }
 
-    /// Whether both have the same addresses. The rules may differ.
+    /// Whether `self` and `other` have the same addresses. Their rules may differ.
     pub(crate) fn is(&self, other: &Self) -> bool {
         (self.bind, self.advertise) == (other.bind, other.advertise)
     }

@@ -24,7 +24,7 @@ use crate::interfaces::Watch;
 /// this long.
 const GATHER: Duration = Duration::from_millis(20);
 
-/// How often everything is checked if there is no notification.
+/// How often the task checks the node's address if the kernel sends no notification.
 const INTERVAL: Duration = Duration::from_secs(30);
 
 /// How many reports can wait for the driver.
@@ -33,7 +33,7 @@ const NEWS_MAX: usize = 8;
 /// Reports that the network has changed, or may have changed.
 #[derive(Debug)]
 pub(crate) struct News {
-    /// The address that the node must use from now on. `None` if the node keeps its
+    /// The address that the node must use from now on. The value is `None` if the node keeps its
     /// address, or if there is no usable one.
     pub(crate) location: Option<Location>,
     /// Whether the kernel has reported a change.
@@ -75,8 +75,8 @@ impl Follower {
     pub(crate) async fn next(&mut self) -> News {
         match self.news.recv().await {
             Some(news) => news,
-            // The task has panicked, which was already reported. The node keeps its
-            // address.
+            // The channel closes only if the task has panicked, and the panic was already reported.
+            // Wait for ever, so that the node keeps its address.
             None => pending().await,
         }
     }
@@ -119,7 +119,8 @@ impl Follow {
             let kernel = matches!(wake, Wake::Kernel);
             if let Wake::Answers(answers) = wake {
                 asking = None;
-                // If no server has answered for a name, the last answer stays.
+                // Add the new answers to the old ones. If no server has answered for a name, the
+                // previous answer for this name is kept.
                 self.answers.extend(answers);
             } else {
                 look_at = Instant::now() + INTERVAL;
@@ -157,8 +158,8 @@ impl Follow {
         }
     }
 
-    /// The new address of the node; `None` if it keeps the old one. If there is no
-    /// usable address, that is logged.
+    /// Applies the rules again. Returns the new address of the node, or `None` if the node keeps
+    /// its address. Logs a warning if there is no usable address.
     fn look(&mut self) -> Option<Location> {
         // If the addresses cannot be listed now, the next check tries again.
         let here = candidates().ok()?;
@@ -212,7 +213,7 @@ async fn changed(watch: &Option<Watch>) {
 /// Waits for the results of the DNS lookups. If no lookup is running, this waits for ever.
 async fn answered(asking: &mut Option<JoinHandle<Answers>>) -> Answers {
     match asking {
-        // The lookup was interrupted, so it has found nothing.
+        // If the lookup task was cancelled or has panicked, treat this as a lookup without answers.
         Some(task) => task.await.unwrap_or_default(),
         None => pending().await,
     }

@@ -45,9 +45,9 @@ impl Candidate {
         HostIp::new(self.address, self.link.index)
     }
 
-    /// Whether `address` is a broadcast address of this candidate's network. The broadcast
-    /// address is the last address of the network. Some hosts also use the first address
-    /// for broadcasts, as old standards allowed.
+    /// Whether `address` is a broadcast address of this candidate's network. The broadcast address
+    /// is the last address of the network. Some hosts also use the first address for broadcasts, as
+    /// old standards allowed. So both addresses count.
     pub(super) fn is_for_all(&self, address: IpAddr) -> bool {
         let (IpAddr::V4(own), IpAddr::V4(it)) = (self.address, address) else {
             return false;
@@ -66,9 +66,9 @@ impl Candidate {
         (self.inside, made_up, self.address.is_ipv6(), self.rank)
     }
 
-    /// Whether a rule may select this address. Every interface gets a link-local
-    /// IPv6 address at once. If a node chose it, the node would keep it when a
-    /// better address arrives.
+    /// Whether a rule may select this address. Link-local IPv6 addresses are excluded, because
+    /// every interface gets such an address at once. A node that had chosen it would keep it even
+    /// after a better address was assigned.
     pub(super) fn usable(&self) -> bool {
         !matches!(self.address, IpAddr::V6(v6) if v6.is_unicast_link_local())
     }
@@ -82,7 +82,8 @@ impl Candidate {
 pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
     // Without `/proc`, all addresses count as stable. That is correct for most addresses.
     let flags = ipv6_flags(&std::fs::read_to_string("/proc/net/if_inet6").unwrap_or_default());
-    // On an error, each interface has only one name, and no bridge counts as empty.
+    // If the interfaces cannot be listed, continue without the list. Then no alternative interface
+    // names are known, and no bridge counts as empty.
     let links = links().unwrap_or_default();
     let empty = empty_bridges(&links);
     let ways_out = [ANYWHERE_V4, ANYWHERE_V6].map(source_toward);
@@ -97,7 +98,8 @@ pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
             IpAddr::V4(_) => Rank::Stable,
             IpAddr::V6(v6) => rank(flags.get(&v6).copied().unwrap_or(0))?,
         };
-        // An IPv4 address may have a label, such as `eth0:1`.
+        // The name may be the label of an IPv4 address, such as `eth0:1`. The part before the colon
+        // is the name of the interface.
         let device = entry.interface_name.split(':').next().unwrap_or_default();
         let link = links.iter().find(|link| link.name == device);
         let link = link.cloned().unwrap_or_else(|| Link {
@@ -118,8 +120,8 @@ pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
     Ok(candidates.collect())
 }
 
-/// Addresses for documentation (RFC 5737, RFC 3849). The kernel has only the
-/// default route for them.
+/// These addresses are reserved for documentation (RFC 5737, RFC 3849). Only the default route
+/// leads to them, so they show which source address the default route uses.
 const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 const ANYWHERE_V6: SocketAddr = SocketAddr::new(
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
@@ -153,8 +155,8 @@ fn is_for_guests(name: &str) -> bool {
         || name.strip_prefix("br-").is_some_and(of_docker)
 }
 
-/// The rank of an IPv6 address, from its flags in `linux/if_addr.h`. `None` if no
-/// socket can be bound to it yet.
+/// Returns the rank of an IPv6 address with these flags (see `linux/if_addr.h`). Returns `None` if
+/// no socket can be bound to the address yet.
 fn rank(flags: u8) -> Option<Rank> {
     const TEMPORARY: u8 = 0x01;
     const OPTIMISTIC: u8 = 0x04;

@@ -41,7 +41,7 @@ use view::{View, list, show};
 /// How long the start of a node waits for DNS lookups.
 const START_PATIENCE: Duration = Duration::from_secs(2);
 
-/// The highest number of peers that rule 4 uses.
+/// The highest number of peers that are tried in rule 4 (the source address toward a known peer).
 const PEERS_MAX: usize = 16;
 
 impl Options {
@@ -121,7 +121,8 @@ impl Rules {
                     if let Host::Name(name) = &place.host {
                         own_names.push(name.clone());
                     }
-                    // The other addresses of this name belong to peers.
+                    // This name also resolves to the addresses of other nodes. So use it as a peer
+                    // for rule 4 as well.
                     peers.push((place.host.clone(), place.port));
                 }
                 Provider::Static(places) => {
@@ -150,7 +151,8 @@ impl Rules {
         !fixed(&self.bind) || self.advertise.as_ref().is_some_and(|place| !fixed(place))
     }
 
-    /// Whether the rules 2 to 5 have to select an address.
+    /// Whether the operator has left the choice of an address to rules 2 to 5 of the module
+    /// documentation.
     fn open(&self) -> bool {
         let left_open = match &self.bind {
             Place::Address(ip) => ip.is_unspecified(),
@@ -170,7 +172,7 @@ impl Rules {
         }
         let family = view.family(&self.bind);
         let settled = self.pod_ip.is_some_and(|ip| view.has(ip));
-        // If there is only one address, no lookup is needed.
+        // A lookup is needed only if the machine has several addresses to choose from.
         let choice = view.plausible(family).first().is_some_and(|best| {
             let possible = view.possible(Some(best.address.is_ipv4()));
             possible.iter().filter(|it| it.usable()).count() > 1
@@ -185,8 +187,8 @@ impl Rules {
         names
     }
 
-    /// Whether the node is bound to 127.0.0.1 or ::1, and advertises no other
-    /// address. Then it does not need the other addresses of the machine.
+    /// Whether the node is bound to 127.0.0.1 or ::1, and advertises no other address. In that
+    /// case, there is no need to list the other addresses of the machine.
     fn stay_at_home(&self) -> bool {
         let home = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         let at_home = home.map(Place::Address).contains(&self.bind);
@@ -358,7 +360,7 @@ impl Rules {
         answers.iter().copied().find(IpAddr::is_loopback)
     }
 
-    /// Selects an address by the rules 2 to 5.
+    /// Selects an address with rules 2 to 5 of the module documentation.
     fn settle(
         &self,
         view: &View<'_>,
@@ -439,8 +441,9 @@ impl Rules {
         peers
     }
 
-    /// Checks a location that may have been selected with different options. It is already
-    /// known that the address identifies a single host.
+    /// Checks a location that may have been selected with other options than ours. The check for
+    /// broadcast addresses of local networks is skipped, because the location has already passed
+    /// it.
     pub(crate) fn allow(&self, at: &Location) -> Result<(), StartError> {
         self.check(at, &[])
     }

@@ -61,7 +61,7 @@ impl Scene {
         netmask: Option<&str>,
         rank: Rank,
     ) -> Self {
-        // The last digit of the interface's name is used as its index.
+        // The index of the interface is the number at the end of its name, plus 1.
         let digits = interface.trim_start_matches(|c: char| !c.is_ascii_digit());
         let link = Link {
             index: 1 + digits.parse().unwrap_or(0),
@@ -199,8 +199,8 @@ fn a_discovery_name_that_leads_to_foreign_addresses_or_to_several_of_ours_settle
             .resolves("tasks.web", to)
     };
     named(&["10.9.9.9"]).settles("10.0.0.7", "10.0.0.7", "toward 10.1.1.1:7781");
-    // The name resolves to another machine, which is a peer. The route to this peer
-    // decides.
+    // The name resolves only to another machine, which counts as a peer. So the node selects the
+    // source address of the route to this peer.
     let peer = named(&["10.9.9.9"]).routes("10.9.9.9:7781", "192.168.1.2");
     peer.settles("192.168.1.2", "192.168.1.2", "toward 10.9.9.9:7781");
     let at = named(&["10.0.0.7", "192.168.1.2"]).settles("10.0.0.7", "10.0.0.7", "toward");
@@ -386,7 +386,8 @@ fn a_bridge_for_containers_is_no_choice_where_there_is_another() {
         let at = Scene::bind(bind).has(&one).at().unwrap();
         assert_eq!(at.advertise, ip("10.0.0.7"), "{bind}");
     }
-    // The same is true for IPv6. By default, Docker assigns no IPv6 addresses.
+    // The node also prefers an IPv6 address of a real interface to the IPv4 address of the bridge.
+    // By default, Docker assigns no IPv6 addresses.
     let six = Scene::bind("auto").has(&[("eth0", "fd00::7"), DOCKER]);
     six.settles("fd00::7", "fd00::7", "only plausible");
     let two = Scene::bind("auto").has(&TWO).has(&[DOCKER]);

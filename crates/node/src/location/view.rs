@@ -23,9 +23,9 @@ pub(super) struct View<'a> {
 }
 
 impl View<'_> {
-    /// Whether the node must use IPv4. `None` if both IP versions are possible. A running
-    /// node keeps its IP version, because some of its peers might not support the other
-    /// one.
+    /// Returns `Some(true)` if the node must use IPv4, `Some(false)` if it must use IPv6, and
+    /// `None` if both are possible. A running node keeps its IP version, because some of its peers
+    /// might not support the other version.
     pub(super) fn family(&self, bind: &Place) -> Option<bool> {
         match (self.current, bind) {
             (Some(current), _) => Some(current.bind().ip().is_ipv4()),
@@ -107,7 +107,7 @@ impl View<'_> {
         lasting.copied().collect()
     }
 
-    /// The best of the possible addresses, judged without a lookup.
+    /// Returns the best of the addresses from `possible`. The comparison uses no DNS answers.
     pub(super) fn plausible(&self, family: Option<bool>) -> Vec<&Candidate> {
         let mut plausible = self.possible(family);
         plausible.retain(|candidate| candidate.usable());
@@ -135,8 +135,8 @@ impl View<'_> {
 /// Lists the addresses from which an operator can choose.
 pub(super) fn list(here: &[Candidate]) -> String {
     let beyond = |it: &&Candidate| it.usable() && !it.address.is_loopback();
-    // Every interface has a link-local address. So show these only if there are no
-    // others.
+    // Every interface has a link-local IPv6 address. So show link-local addresses only if the
+    // machine has no other non-loopback address.
     let all = !here.iter().any(|candidate| beyond(&candidate));
     let shown = here.iter().filter(|candidate| all || candidate.usable());
     let list: Vec<String> = shown.map(show).collect();

@@ -1,9 +1,9 @@
 //! Lead: runs the Raft operations that a leader requests, each in its own task.
 //!
-//! Such an operation is called a round: the group commits a record or a change of its
-//! members. Only one round of each kind runs at a time. Its task reports when the round
-//! ends. If a round fails, it is not repeated here: the manager decides again at its next
-//! check.
+//! Such an operation is called a round: the group commits a record or a change of its members. Only
+//! one round of each kind runs at a time. When a round ends, its task reports the result to the
+//! manager. This module does not repeat a failed round. The manager decides at its next check
+//! whether to try again.
 
 use std::time::Duration;
 
@@ -24,24 +24,25 @@ use super::state::Message;
 use crate::clock;
 use crate::rpc::RpcClient;
 
-/// The timeout for a request whose result other work waits for.
+/// The timeout for a request to another manager. It is short, because other work waits for the
+/// result.
 pub(crate) const ASK_MAX: Duration = Duration::from_secs(1);
 /// How much time a leaving manager has to hand over leadership and to give up its vote.
 const DEPART_MAX: Duration = Duration::from_secs(2);
 /// How long a leaving leader waits until another manager votes in its place.
 const PREPARE_MAX: Duration = Duration::from_millis(750);
-/// The timeout for a request that checks whether a manager has loaded its state. If it has,
-/// it answers much sooner.
+/// The timeout for a request that checks whether a manager has loaded its state. A manager that has
+/// loaded its state answers much sooner than this.
 const READY_MAX: Duration = Duration::from_millis(100);
 /// After a leader has handed over leadership, it waits this long for the first records of
 /// its successor.
 const CLAIM_MAX: Duration = Duration::from_millis(100);
 
-/// How long a round may take. With a majority, all rounds are faster.
+/// The time limit for a round. If a majority answers, every round takes less time than this.
 const ROUND_MAX: Duration = Duration::from_secs(10);
-/// How long to wait until a majority confirms a backup.
+/// How long the leader waits for a majority to confirm its leadership before it makes a backup.
 const CONFIRM_MAX: Duration = Duration::from_secs(2);
-/// How long an operator waits until a proposal is abandoned.
+/// How long an operator's command waits for the managers to abandon a bootstrap proposal.
 const ABANDON_MAX: Duration = Duration::from_secs(10);
 
 /// Writes a record, and reports the result.
@@ -122,13 +123,13 @@ pub(crate) fn operate(group: Group, operation: Operation, reply: oneshot::Sender
                 format!("no majority of the managers answered within {ROUND_MAX:?}"),
             ),
         };
-        // The caller may have stopped waiting.
+        // Ignore a send error. It only means that the caller has stopped waiting.
         let _ = reply.send(Reply::Response(answer));
     });
 }
 
-/// Waits until a manager is neither a voter nor a learner any more. The leader
-/// removes it in its next steps.
+/// Waits until the manager `id` is neither a voter nor a learner. This function does not remove the
+/// manager: the leader does that in its next steps.
 async fn has_no_part(group: &Group, id: NodeId) -> Result<(), GroupError> {
     let mut watch = group.watch_status();
     loop {
@@ -156,8 +157,8 @@ fn refused(error: &GroupError) -> Response {
     Response::refused(code, error.to_string())
 }
 
-/// Answers with a copy of the agreed state, which is very cheap to make. A majority must
-/// first confirm that the state is up to date.
+/// Answers a backup request with a copy of the agreed state. Such a copy is very cheap to make. A
+/// majority must first confirm that the state is up to date.
 pub(crate) fn back_up(
     group: Group,
     name: ClusterName,
@@ -178,7 +179,7 @@ pub(crate) fn back_up(
             Ok(Err(error)) => Err(Response::refused("not_done", error.to_string())),
             Err(_) => Err(refused(&GroupError::NoMajority)),
         };
-        // The caller may have stopped waiting.
+        // Ignore a send error. It only means that the caller has stopped waiting.
         let _ = reply.send(match answer {
             Ok(backup) => Reply::Backup(Box::new(backup)),
             Err(refused) => Reply::Response(refused),
@@ -186,8 +187,9 @@ pub(crate) fn back_up(
     });
 }
 
-/// Repeatedly asks the group's leader to hand over leadership to this manager, until the
-/// group has decided on its proposal. If the group creates the cluster, the leader stays.
+/// Repeatedly asks the group's leader to hand over leadership to this manager. Stops when the group
+/// has decided on the bootstrap proposal. So if the group has created the cluster, the leader is
+/// not asked again.
 pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClient) {
     let (mut watch, mut agreed) = (group.watch_status(), group.agreed());
     let asking = async {
@@ -195,8 +197,7 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
             match watch.status().leader {
                 Some(leader) if leader != me => {
                     let call = Request::Operate(group.cluster(), Operation::Move(me)).encode();
-                    // If this fails, the next attempt asks again. There may be
-                    // another leader then.
+                    // Ignore errors. The next iteration asks again, perhaps a different leader.
                     let _ = calls.call(leader, Lane::Log, call, ASK_MAX).await;
                     tokio::time::sleep(ASK_MAX / 4).await;
                 }
@@ -216,13 +217,14 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
     let _ = timeout(ABANDON_MAX, asking).await;
 }
 
-/// Waits until this manager has applied the `Elected` record of a leader whose term is
-/// above `term`. Then all writes of this manager's clients have their results. If the
+/// Waits until this manager has applied the `Elected` record of a leader whose term is above
+/// `term`. After that record, this manager knows the result of every write of its clients. If the
 /// process exited earlier, these clients would not know whether their writes were done.
 async fn await_successor(group: &Group, term: u64) {
     let mut agreed = group.agreed();
     let is_claimed = |agreed: &Agreed| agreed.state.election().is_some_and(|it| it.term > term);
-    // The successor may be leaving, too.
+    // Wait only for a short time. The successor may be leaving as well, and then its record might
+    // never arrive.
     let _ = timeout(CLAIM_MAX, agreed.wait_for(is_claimed)).await;
 }
 
@@ -231,7 +233,7 @@ pub(crate) struct Departure {
     pub(crate) group: Group,
     pub(crate) calls: RpcClient,
     pub(crate) me: NodeId,
-    /// Whether the manager never returns with the same id. Then the others must not
+    /// Whether the manager will never return with the same id. If so, the other managers must not
     /// wait for it.
     pub(crate) ephemeral: bool,
     /// The other managers that are alive.
@@ -242,8 +244,9 @@ pub(crate) struct Departure {
 }
 
 impl Departure {
-    /// Hands over leadership. If the manager never returns, it also gives up its vote. It
-    /// stops trying after a timeout, because the other managers can work without it.
+    /// Hands over leadership. If this manager will never return, it also gives up its vote. The
+    /// function stops trying after a timeout, because the other managers can continue without this
+    /// manager.
     pub(crate) async fn go(mut self, ticket: Option<Ticket>, sender: mpsc::Sender<Message>) {
         let by = Instant::now() + DEPART_MAX;
         let going = async {
@@ -270,11 +273,11 @@ impl Departure {
                 tracing::debug!(target: "dui", event = "hand_over_timeout");
             }
         }
-        // This fails only if the runner has ended. Then nobody waits for it.
+        // Sending fails only if the runner has ended. Then nobody waits for this report.
         let _ = sender.send(Message::Input(Input::Departed(ticket))).await;
     }
 
-    /// Hands leadership over to the voter with the longest log, and waits until it leads.
+    /// Hands leadership over to the voter with the longest log, and waits until that voter leads.
     /// Voters that are still loading their state after a start are tried last.
     async fn hand_over(&self, by: Instant) -> Result<(), GroupError> {
         let mut watch = self.group.watch_status();

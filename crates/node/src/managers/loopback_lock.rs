@@ -1,10 +1,10 @@
 //! Loopback lock: lets the kernel decide which manager creates the cluster on
 //! loopback.
 //!
-//! This concerns managers without `--expect`. An abstract socket has a name that
-//! only one process can bind. Each network namespace has its own names, and its own
-//! loopback. The kernel frees a name when its process ends. So there is no race,
-//! and no decision has to be corrected later. There are three kinds of names:
+//! Only managers without `--expect` use this lock. An abstract Unix socket has a name that only one
+//! process can bind. Each network namespace has its own names, and its own loopback. The kernel
+//! frees a name when its process ends. So there is no race, and no decision has to be corrected
+//! later. There are three kinds of names:
 //!
 //! - The manager that binds `\0dui/CLUSTER/founder` creates the cluster alone. The
 //!   others cannot bind the name, so they join.
@@ -67,7 +67,8 @@ impl LoopbackLock {
             return Ok(false);
         }
         for number in 0..MEMBER_NAMES {
-            // This only tests the name, and frees it again at once.
+            // This `bind` only tests whether the name is free. The socket is dropped at once, which
+            // frees the name again.
             if self.bind(&format!("seat/{number}"))?.is_none() {
                 return Ok(false);
             }
@@ -75,8 +76,9 @@ impl LoopbackLock {
         Ok(true)
     }
 
-    /// Shows other managers that this manager belongs to a formed cluster. There are
-    /// only sixteen names for this, but one is enough to prevent a second cluster.
+    /// Binds a name `seat/N`, to show other managers that this manager belongs to a formed cluster.
+    /// If all sixteen names are taken, this manager binds none. That does no harm, because one
+    /// bound name is enough to prevent a second cluster.
     ///
     /// # Errors
     /// The same as for [`Self::may_bootstrap`].
@@ -90,12 +92,13 @@ impl LoopbackLock {
         Ok(())
     }
 
-    /// Lets another manager continue the cluster in place of this manager.
+    /// Frees the name `heir/ID`, so that another manager can continue the cluster in place of this
+    /// manager.
     pub(crate) fn release(&mut self) {
         self.successor = None;
     }
 
-    /// Shows other managers that this manager no longer belongs to a cluster.
+    /// Frees the name `seat/N`, because this manager no longer belongs to a cluster.
     pub(crate) fn hide_membership(&mut self) {
         self.member = None;
     }

@@ -54,19 +54,21 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
             let request = ManagerRequest::Rpc(from, request);
             match managers.request(request).await? {
                 Reply::Response(response) => response,
-                // The backup itself may be too large for one message. The caller only wants
-                // to know whether this leader still has a majority.
+                // Do not send the backup, because it may be too large for one message. A remote
+                // caller only wants to know whether this leader still has a majority.
                 Reply::Backup(_) => Response::Done,
                 _ => return None,
             }
         }
-        // The request may be from a newer version of dui.
+        // The request cannot be decoded. It may come from a newer version of dui, so refuse it with
+        // an error code.
         Err(bad) => Response::refused("bad_call", bad.to_string()),
     };
     Some(response.encode())
 }
 
-/// The group of this cluster. Starts the group if it does not run yet.
+/// Returns the Raft group of this cluster. If the group does not run yet, asks the runner to start
+/// it.
 async fn group_of(managers: &ManagersState, cluster: ClusterId) -> Option<Group> {
     if let Some(group) = managers.group()
         && group.cluster() == cluster

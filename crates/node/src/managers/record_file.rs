@@ -1,10 +1,10 @@
 //! Record file: stores what a manager has promised in the bootstrap.
 //!
-//! It is one small file next to the node's state. Each change replaces the whole file. The
-//! file contains the id of the node that wrote it. The id may belong to another node, or
-//! the file may be missing although the state says that it exists. In both cases, the files
-//! in the directory do not belong together, so the promises of this node are unknown. Then
-//! the node must get a new id, and start without promises.
+//! The record is one small file next to the node's state file. Each change replaces the whole file.
+//! The file contains the id of the node that wrote it. At the start, the node may find the id of
+//! another node in the file. Or the file may be missing, although the state says that it must
+//! exist. In both cases, the files in the directory do not belong together, so the promises of this
+//! node are unknown. Then the node must get a new id, and start without promises.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -175,8 +175,8 @@ pub(crate) fn put_group_aside(dir: &Path, cluster: ClusterId, stamp_ms: u64) -> 
     }
 }
 
-/// Marks the directory, so that the node gets a new id at its next start. On return the
-/// mark is durable.
+/// Creates the reset mark in the directory, so that the node gets a new id at its next start. The
+/// mark is durable when this function returns.
 ///
 /// # Errors
 /// An error of the file system.
@@ -193,7 +193,7 @@ pub(crate) fn is_given_up(dir: &Path) -> io::Result<bool> {
     is_there(&dir.join(GIVEN_UP))
 }
 
-/// Removes the mark. The caller has already stored the node's new id.
+/// Removes the reset mark. The caller must already have stored the node's new id.
 ///
 /// # Errors
 /// An error of the file system. Then the node gets yet another id at its next start.
@@ -300,7 +300,7 @@ mod tests {
         assert!(dir.path().join("founding.lost-9").exists());
     }
 
-    /// Earlier, each of these errors was treated as a missing file.
+    /// A regression test: an earlier version treated each of these errors as a missing file.
     #[test]
     fn a_disk_error_does_not_count_as_a_missing_file() {
         use std::os::unix::fs::symlink;
@@ -311,8 +311,8 @@ mod tests {
         write(&store, ANN, &written()).unwrap();
         let aside = dir.path().join("aside");
         for name in [group, dir.path().join(RAFT), dir.path().join(FILE)] {
-            // A symlink that points to itself causes an error. So it is unknown whether the
-            // file exists.
+            // Replace the path with a symlink to itself, so that every access fails. `read` must
+            // return this error, because it cannot know whether the file exists.
             std::fs::rename(&name, &aside).unwrap();
             symlink(&name, &name).unwrap();
             read(&store, ANN).unwrap_err();

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::state::{LeaderState, ManagerRequest};
 use crate::handle::Handle;
 
-/// How long an operator waits while the managers may be electing a leader.
+/// How long `recover_quorum` retries while the managers may still be electing a leader.
 const ELECTION_MAX: Duration = Duration::from_secs(4);
 /// How long an operator waits for a command that has begun.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -40,8 +40,8 @@ pub struct Recovered {
 }
 
 impl Handle {
-    /// Creates a new cluster from this manager's data, after most voters of the old one
-    /// were lost permanently. This manager does that alone. Returns an error if a majority
+    /// Creates a new cluster from this manager's data, after most voters of the old cluster were
+    /// lost permanently. No other manager takes part. Returns an error if a majority of the voters
     /// is alive, unless `force` is set.
     ///
     /// # Errors
@@ -59,9 +59,9 @@ impl Handle {
         }
     }
 
-    /// Checks that this manager belongs to no cluster. Otherwise [`Self::restore`] fails.
-    /// Call this before you decode a backup: a manager of a cluster might not have enough
-    /// memory for a second state.
+    /// Checks that this manager belongs to no cluster, which [`Self::restore`] requires. Call this
+    /// before you decode a backup. A manager that already has the state of a cluster might not have
+    /// enough memory for the state in the backup.
     ///
     /// # Errors
     /// [`NotDone`].
@@ -73,8 +73,8 @@ impl Handle {
         self.order(Order::MayRestore, may).await?
     }
 
-    /// Creates a new cluster from a backup. This manager does that alone, and must
-    /// not belong to a cluster.
+    /// Creates a new cluster from a backup. No other manager takes part. This manager must not
+    /// belong to a cluster.
     ///
     /// # Errors
     /// The same as for [`Self::recover_quorum`], and `bad_backup` if the cluster name in
@@ -85,8 +85,8 @@ impl Handle {
         self.leads(new_cluster).await
     }
 
-    /// Resets this node: at its next start, it gets a new id and has no promises. Before
-    /// that, the manager hands over leadership and gives up its vote.
+    /// Resets this node. At its next start, the node gets a new id and forgets its promises from
+    /// the bootstrap. Before the reset, the manager hands over leadership and gives up its vote.
     ///
     /// # Errors
     /// [`NotDone`]. Nothing was changed.
@@ -98,7 +98,7 @@ impl Handle {
         self.order(Order::Reset, done).await?
     }
 
-    /// Abandons the proposal that this manager holds, unless the managers have
+    /// Abandons the bootstrap proposal that this manager has accepted, unless the managers have
     /// already decided on it.
     ///
     /// # Errors

@@ -26,8 +26,8 @@ pub(crate) enum Message {
     Input(Input),
     /// A request, and the sender for its answer.
     Request(ManagerRequest, oneshot::Sender<Reply>),
-    /// Another manager considers this manager a member of that cluster's group. The
-    /// answer is the group, if it runs.
+    /// Another manager has sent a Raft request for this cluster, so it expects this manager to be
+    /// in the cluster's group. The runner answers with the group, if the group runs.
     Group(ClusterId, oneshot::Sender<Option<Group>>),
 }
 
@@ -108,9 +108,10 @@ pub(crate) struct ManagersState {
     pub(super) why: Mutex<String>,
     /// Whether this manager doubts the news that there is a leader.
     pub(super) doubt: AtomicBool,
-    /// This node's part in the consistent entries.
+    /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
-    /// What this node waits for before it is ready. `None` without `--expect`.
+    /// The conditions that this node waits for before it is ready. The value is `None`
+    /// without `--expect`.
     waits: Option<Waits>,
 }
 
@@ -123,9 +124,9 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
-    /// Whether the manager is ready. There must be a leader. A manager without a data
-    /// directory must also vote, unless there are enough other voters. So in a rolling
-    /// restart, the next manager is stopped only after this manager votes.
+    /// Whether the manager is ready. There must be a leader. A manager without a data directory
+    /// must also be a voter, unless there are enough other voters. A rolling restart waits for
+    /// readiness, so it stops the next manager only after this manager votes.
     pub(crate) fn is_over(self, leader: &LeaderStatus) -> bool {
         let voters = leader.news.iter().flat_map(|news| &news.voters);
         let full = voters.clone().count() >= self.expect as usize;
@@ -156,7 +157,8 @@ impl ManagersState {
         lock(&self.group).clone()
     }
 
-    /// Called when the group has stopped, or will stop now.
+    /// Removes the group from the shared state, and tells the replica. Called when the group has
+    /// stopped, or is about to stop.
     pub(super) fn drop_group(&self) {
         *lock(&self.group) = None;
         self.replica.lose_group();
@@ -166,7 +168,8 @@ impl ManagersState {
         self.waits
     }
 
-    /// Sends a request to the manager. `None` if the node has stopped.
+    /// Sends a request to the manager, and returns its reply. Returns `None` if the node has
+    /// stopped.
     pub(super) async fn request(&self, request: ManagerRequest) -> Option<Reply> {
         let (reply, answer) = oneshot::channel();
         let message = Message::Request(request, reply);
@@ -204,7 +207,7 @@ impl ManagersState {
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every change is complete before any code that could panic.
+    // A poisoned lock is safe to use: no code can panic while the data is partly updated.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

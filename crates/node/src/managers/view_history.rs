@@ -42,7 +42,7 @@ impl ViewHistory {
         self.views.iter()
     }
 
-    /// Adds the next views, and returns those that are new.
+    /// Adds the views that follow the newest stored view. Returns the views that were added.
     pub(crate) fn take(&mut self, cluster: ClusterId, views: Views) -> Vec<View> {
         if self.cluster != Some(cluster) {
             *self = Self {

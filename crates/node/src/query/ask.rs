@@ -130,7 +130,7 @@ impl Handle {
         }
         let mut answers = Vec::new();
         while let Some(answer) = asking.join_next().await {
-            // A task fails only if the runtime stops.
+            // Ignore a failed task. A task fails only if the runtime shuts down.
             answers.extend(answer.ok());
         }
         Ok(answers)

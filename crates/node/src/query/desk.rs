@@ -46,7 +46,7 @@ pub(crate) struct Desk(Mutex<Vec<Program>>);
 
 #[derive(Debug)]
 struct Program {
-    /// The program answers only queries of this name. `None`: it answers all
+    /// The program answers only queries of this name. If this is `None`, the program answers all
     /// queries for which there is no other program.
     name: Option<String>,
     queries: mpsc::Sender<Query>,
@@ -115,7 +115,7 @@ impl Desk {
     }
 
     fn programs(&self) -> MutexGuard<'_, Vec<Program>> {
-        // Every change is complete before any code that could panic.
+        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

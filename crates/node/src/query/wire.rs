@@ -1,7 +1,7 @@
 //! Wire: encodes queries and answers as requests between nodes.
 //!
-//! A query uses a field that no other request has. A node of an older version
-//! ignores this field, and refuses the request.
+//! A query uses a protobuf field that no other request has. A node of an older version ignores this
+//! field, and refuses the request.
 
 use std::time::Duration;
 
@@ -34,8 +34,8 @@ struct Response {
 
 #[derive(Clone, PartialEq, Message)]
 struct Answered {
-    /// 1: `payload` is the answer. 2: no program answers such queries. 3: the
-    /// program has not answered in time.
+    /// The kind of the reply. 1 means that `payload` is the answer. 2 means that no program answers
+    /// such queries. 3 means that the program has not answered in time.
     #[prost(uint32, tag = "1")]
     how: u32,
     #[prost(bytes = "vec", tag = "2")]
@@ -62,8 +62,8 @@ impl Question {
         Request { query: Some(query) }.encode_to_vec()
     }
 
-    /// Reads a query from a request. `None` if this is another kind of request, or
-    /// if it is too large.
+    /// Reads a query from a request. Returns `None` if this is another kind of request, or if it is
+    /// too large.
     pub(super) fn decode(from: NodeId, request: &[u8]) -> Option<Self> {
         let Asked {
             name,
@@ -101,7 +101,7 @@ impl Reply {
         Response { answer }.encode_to_vec()
     }
 
-    /// Reads the reply from a response. `None` if the other node does not support queries.
+    /// Reads the reply from a response. Returns `None` if the other node does not support queries.
     pub(super) fn decode(response: &[u8]) -> Option<Self> {
         let Answered { how, payload } = Response::decode(response).ok()?.answer?;
         match how {

@@ -1,8 +1,8 @@
 //! Hosts: finds the addresses of a name in `/etc/hosts`.
 //!
-//! For each query, the file is searched for one name. The resolver library would build a
-//! table of the whole file each time. It would also log a warning for each line that it
-//! does not understand.
+//! For each query, this module searches the file for one name. The resolver library is not used for
+//! this, because it would build a table of the whole file each time. The library would also log a
+//! warning for each line that it does not understand.
 
 use std::net::IpAddr;
 

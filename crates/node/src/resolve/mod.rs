@@ -58,7 +58,8 @@ pub(crate) async fn look_up(name: &str, ipv4: bool) -> Result<Vec<IpAddr>, Strin
     if !is_host_name(name) {
         return Err(unanswered::no_name(name));
     }
-    // The file system might not answer. The node must not wait for it.
+    // Read the files on another thread, because the file system can hang, and must not block the
+    // node.
     let files = spawn_blocking(|| (read(HOSTS), read(RESOLV_CONF))).await;
     let (hosts, servers) = files.map_err(|error| format!("'{name}': {error}"))?;
     let found = hosts::addresses(&hosts.unwrap_or_default(), name, ipv4);
@@ -77,7 +78,8 @@ async fn ask(name: &str, ipv4: bool, servers: &Servers) -> Result<Vec<IpAddr>, N
         let found = match resolver.lookup_ip(full_name).await {
             Ok(found) => found,
             Err(error) => match unanswered::code(&error) {
-                // No server has answered. Other names would have the same result.
+                // No server has answered. Do not try the other search domains, because the result
+                // would be the same.
                 None => return Err(error),
                 Some(ResponseCode::NXDomain) => continue,
                 Some(_) => {

@@ -46,7 +46,8 @@ impl Servers {
         self.config.nameservers.iter().map(IpAddr::from).collect()
     }
 
-    /// How to reach each server. Long answers need TCP, and all others use UDP.
+    /// Returns the connection settings for each server. UDP is used first, and TCP is needed for
+    /// long answers.
     pub(super) fn connections(&self) -> Vec<NameServerConfig> {
         let server = |server: &ScopedIp| {
             let mut config = NameServerConfig::udp_and_tcp(server.into());
@@ -64,15 +65,14 @@ impl Servers {
     pub(super) fn options(&self) -> ResolverOpts {
         let mut options = ResolverOpts::default();
         options.edns0 = self.config.edns0;
-        // Let the kernel choose random ports. The library could also do this, but
-        // then it would lose the interface of a link-local address.
+        // Let the kernel choose the random source ports. The resolver library could also choose
+        // them, but then it would drop the interface of a link-local address.
         options.os_port_selection = true;
         options
     }
 
-    /// The full names to look up, in their order: the name with each search domain,
-    /// and the name as it was given. If the given name has enough dots, it comes
-    /// first.
+    /// Returns the fully qualified names to look up, in order: `name` with each search domain, and
+    /// then `name` alone. If `name` has at least `ndots` dots, it is tried first.
     pub(super) fn full_names(&self, name: &str) -> Vec<Name> {
         let full = |name: &str| {
             let mut name = Name::from_ascii(name).ok()?;

@@ -68,7 +68,7 @@ fn family(ipv4: bool) -> &'static str {
     if ipv4 { "IPv4" } else { "IPv6" }
 }
 
-/// The error code that a name server has sent. `None` if no server has answered.
+/// The error code that a name server has sent. Returns `None` if no server has answered.
 pub(super) fn code(error: &NetError) -> Option<ResponseCode> {
     match error {
         NetError::Dns(DnsError::NoRecordsFound(none)) => Some(none.response_code),

@@ -1,8 +1,8 @@
 //! Assembly: reassembles messages from the frames of a connection.
 //!
-//! A message takes bytes from the node's [budget](Budget) when its first frame arrives. If
-//! there are no free bytes, the connection stops reading until there are some. If the rest
-//! of a message does not arrive, its connection is closed, and the bytes are free again.
+//! A message takes bytes from the node's [budget](Budget) when its first frame arrives. If the
+//! budget is used up, the connection stops reading until bytes are free again. If the rest of a
+//! message does not arrive, its connection is closed, and the bytes are free again.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use crate::budget::{Account, Budget};
 use crate::buffer::Buffer;
 use crate::pace::Pace;
 
-/// Each MiB of a message must arrive within this time. The same limit applies to a shorter
-/// last part.
+/// Each MiB of a message must arrive within this time. The same limit applies to the last part of
+/// the message, which can be shorter than 1 MiB.
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The incomplete messages of one connection.
@@ -94,7 +94,7 @@ impl Assembly {
         self.forget(number);
     }
 
-    /// The deadline after which the connection counts as too slow. `None` if no message is
+    /// The deadline after which the connection counts as too slow. Returns `None` if no message is
     /// incomplete.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.open.values().map(|part| part.pace.deadline()).min()
@@ -199,7 +199,8 @@ mod tests {
         }
         assert!(began.elapsed() >= PART_TIMEOUT, "some waited in vain");
         assert!(all[0].deadline().unwrap() <= Instant::now());
-        // A heartbeat still arrives.
+        // The budget is used up. But a heartbeat is still accepted, because small messages do not
+        // count towards the budget.
         let mut other = Assembly::new(budget.clone());
         let heartbeat = parts(1, &[7; 300]).next().unwrap();
         assert!(other.take(&heartbeat).await.unwrap().is_some());

@@ -38,8 +38,8 @@ struct Shared {
     made: AtomicU64,
 }
 
-/// The connection to one node, if there is one. The lock is held while a connection
-/// is being opened.
+/// The connection to one node, if there is one. A caller holds the mutex while it opens the
+/// connection.
 type Slot = Arc<tokio::sync::Mutex<Option<Open>>>;
 
 /// An open connection, with the addresses of this node and of the other node.
@@ -76,9 +76,9 @@ impl RpcClient {
         self.0.made.load(Ordering::Relaxed)
     }
 
-    /// Makes sure that no later request uses an old connection. This is needed because the
-    /// key of the old connections will soon be removed. Each old connection is closed after
-    /// its last request.
+    /// Makes all later requests open new connections. This is needed after a change of the keys,
+    /// because the key of the old connections will soon be removed. Each old connection is closed
+    /// after its last request.
     pub(crate) fn reconnect(&self) {
         lock(&self.0.slots).clear();
     }
@@ -105,7 +105,7 @@ impl RpcClient {
             }
         });
         let closed = |error| Unreached(format!("{to} closed the connection: {error}"));
-        // Write the whole message at once, so that it is one frame.
+        // Write the hello message with a single call, so that it is sent as one frame.
         tunnel.write_all(&hello).await.map_err(closed)?;
         tunnel.flush().await.map_err(closed)?;
         Ok(tunnel)
@@ -118,8 +118,9 @@ impl RpcClient {
             let connection = self.connection(&slot, to).await?;
             match connection.ask(&call).await {
                 Ok(answer) => return Ok(answer),
-                // The other node has just closed the connection, because it was
-                // idle. So try once more.
+                // The connection was closed before the whole request was sent. This happens if the
+                // connection has just been closed because it was idle. So try once more, with a new
+                // connection.
                 Err(Ended { sent: false }) if std::mem::take(&mut again) => {}
                 Err(_) => return Err(Unreached(format!("{to} closed the connection"))),
             }
@@ -136,8 +137,9 @@ impl RpcClient {
             }
         }
         let ends = self.0.ends(to).await?;
-        // The last request got no response. A new connection can help only if one
-        // of the two nodes has another address now.
+        // The last request on this connection got no response. A new connection can help only if
+        // one of the two nodes has a new address. If both addresses are unchanged, keep the
+        // connection.
         if let Some(open) = &*slot
             && open.ends == ends
         {

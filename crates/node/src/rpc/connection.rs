@@ -33,8 +33,9 @@ struct Shared {
     /// The callers that wait, by the numbers of their requests.
     waiting: Mutex<HashMap<u32, oneshot::Sender<Vec<u8>>>>,
     silence: Mutex<Silence>,
-    /// Whether a caller gave up after only a part of its request was sent. The
-    /// other node waits for the rest, and will then close the connection.
+    /// Whether a caller gave up after only a part of its request was sent. The connection is then
+    /// unusable: the other node waits in vain for the rest of the request, and closes the
+    /// connection after a timeout.
     broken_off: AtomicBool,
 }
 
@@ -63,7 +64,7 @@ impl Connection {
             silence: Mutex::new(Silence::new(Instant::now())),
             broken_off: AtomicBool::default(),
         });
-        // This is the first frame, so the queue has space for it.
+        // This cannot fail: the queue is still empty, so it has space for the first frame.
         let _ = frames.try_send(hello);
         let asking = shared.clone();
         tokio::spawn(async move {
@@ -75,7 +76,8 @@ impl Connection {
                     let deadline = slow.unwrap_or_else(|| Instant::now() + IDLE_MAX);
                     let frame = match timeout_at(deadline, received.recv()).await {
                         Ok(Some(StreamEvent::Frame(_, frame))) => frame,
-                        // A caller is still waiting for a slow answer.
+                        // Nothing has arrived for `IDLE_MAX`. But a caller still waits for a slow
+                        // response, so keep the connection open.
                         Err(_) if slow.is_none() && !lock(&asking.waiting).is_empty() => continue,
                         _ => break,
                     };
@@ -155,7 +157,8 @@ impl Drop for Asked<'_> {
         if self.is_partial {
             self.shared.broken_off.store(true, Ordering::Relaxed);
         }
-        // If the number is no longer in the table, the response has arrived.
+        // If the request is still in `waiting`, its response has not arrived. Then count the
+        // request as unanswered.
         let unanswered = lock(&self.shared.waiting).remove(&self.number).is_some();
         if unanswered {
             lock(&self.shared.silence).note_unanswered(self.began, Instant::now());
@@ -164,7 +167,7 @@ impl Drop for Asked<'_> {
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every change is complete before any code that could panic.
+    // A poisoned lock is safe to use: no code can panic while the data is partly updated.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -183,8 +186,7 @@ mod tests {
     /// How long a caller in these tests waits for a response.
     const SHORT: Duration = Duration::from_millis(50);
 
-    /// The node at the other end of the connection. It responds only when the test
-    /// wants it.
+    /// The node at the other end of the connection. It responds only when the test calls `respond`.
     struct Other {
         frames: mpsc::Sender<Vec<u8>>,
         events: mpsc::Receiver<StreamEvent>,
@@ -249,7 +251,8 @@ mod tests {
         let (connection, _other) = Other::connected().await;
         for before in [Standing::Works, Standing::Doubtful, Standing::Doubtful] {
             assert_eq!(connection.standing(), before);
-            // Requests that wait at the same time count as one.
+            // These two requests wait at the same time, so they count as only one unanswered
+            // request.
             let asking = async { tokio::join!(connection.ask(b"one"), connection.ask(b"two")) };
             timeout(SHORT, asking).await.unwrap_err();
         }
@@ -259,8 +262,8 @@ mod tests {
     #[tokio::test]
     async fn a_request_that_was_sent_in_part_ends_its_connection() {
         let (connection, _other) = Other::connected().await;
-        // The request is larger than the buffers of the sockets. The other node
-        // does not read.
+        // The request is larger than the buffers of the sockets, and the other node does not read.
+        // So only a part of the request can be sent.
         let large = vec![7_u8; 32 << 20];
         timeout(SHORT, connection.ask(&large)).await.unwrap_err();
         assert_eq!(connection.standing(), Standing::Ended);

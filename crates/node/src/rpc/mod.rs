@@ -1,10 +1,11 @@
 //! Rpc: requests between nodes that do not fit into one packet, and their
 //! responses.
 //!
-//! A connection for requests is a stream between peers, encrypted like all others. Its
-//! first frame begins with a zero byte. No packet begins with this byte. The frame contains
-//! the ids of the caller and of the called node. If the frame reaches a different node,
-//! that node closes the connection. After that, each side sends frames:
+//! A connection for requests is a stream between peers, encrypted like all others. Its first frame
+//! begins with a zero byte. No packet of the peer protocol begins with this byte, so the receiver
+//! recognizes the connection by it. The first frame contains the ids of the caller and of the
+//! called node. If the frame reaches a different node, that node closes the connection. After that,
+//! each side sends frames:
 //!
 //! ```text
 //!   hello     0 · kind 1 · cluster name, caller's id, id of the called node
@@ -38,8 +39,8 @@ const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// How many requests one connection can have at the same time.
 const OPEN_MAX: usize = 64;
-/// How many frames can wait in each direction of a connection. Further data waits
-/// in places where the budget counts it.
+/// How many frames can wait in each direction of a connection. The queue is short because the
+/// budget does not count it. Further data waits in buffers that the budget counts.
 const QUEUE_FRAMES_MAX: usize = 4;
 /// The bytes before the data of a frame: the message number, and whether this is the last
 /// frame.
@@ -84,8 +85,8 @@ fn hello(kind: Kind, cluster: &ClusterName, from: NodeId, to: NodeId) -> Vec<u8>
     frame
 }
 
-/// Reads the kind and the caller from the first frame of a connection. `None` if
-/// the frame is not for `me` in this cluster.
+/// Reads the kind and the caller from the first frame of a connection. Returns `None` if the frame
+/// is not for `me` in this cluster.
 fn caller(frame: &[u8], cluster: &ClusterName, me: NodeId) -> Option<(Kind, NodeId)> {
     let [MARK, kind, body @ ..] = frame else {
         return None;
@@ -138,7 +139,7 @@ mod tests {
             assert_eq!(caller(&frame, &green, ANN), None);
             assert_eq!(caller(&frame, &blue, BO), None);
             assert_eq!(caller(&frame[..9], &green, BO), None);
-            // A later version may have more kinds.
+            // A later version may have more kinds. A frame with an unknown kind must be refused.
             frame[1] = 3;
             assert_eq!(caller(&frame, &green, BO), None);
         }

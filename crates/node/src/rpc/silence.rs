@@ -1,10 +1,9 @@
 //! Silence: decides how long to use a connection on which no responses arrive.
 //!
-//! If the other node is slow, for example because of its disk, a new connection
-//! would not help. But perhaps the other node has moved to another address. Then no
-//! response can ever arrive, and nothing reports that. So the connection is given
-//! up after several requests in a row without a response, if nothing else has
-//! arrived in that time.
+//! If the other node is slow, for example because of its disk, a new connection would not help. But
+//! perhaps the other node has moved to another address. Then no response can ever arrive, and the
+//! connection reports no error. So the connection is given up after several requests in a row
+//! without a response, if nothing else has arrived in that time.
 
 use tokio::time::Instant;
 
@@ -16,8 +15,8 @@ const UNANSWERED_MAX: u32 = 3;
 #[derive(Debug)]
 pub(super) struct Silence {
     unanswered: u32,
-    /// The later of two times: when a caller last gave up such a request, and when data
-    /// last arrived.
+    /// The later of two times: when a caller last gave up an unanswered request, and when data last
+    /// arrived.
     since: Instant,
 }
 
@@ -33,7 +32,8 @@ pub(super) enum Standing {
 }
 
 impl Silence {
-    /// Starts to count again, because something has just arrived.
+    /// Creates a counter that starts at zero. A connection replaces its counter each time that data
+    /// arrives.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             unanswered: 0,
@@ -75,14 +75,16 @@ mod tests {
         silence.note_unanswered(at(3), at(6));
         assert_eq!(silence.standing(), Standing::Doubtful);
 
-        // While the next request waits, the response to an earlier one arrives.
+        // A request begins at time 6. While it waits, the response to an earlier request arrives.
+        // So this request does not count as unanswered.
         silence = Silence::new(at(7));
         silence.note_unanswered(at(6), at(9));
         assert_eq!(silence.standing(), Standing::Works);
 
         silence.note_unanswered(at(9), at(12));
         for _ in 0..9 {
-            // These requests waited at the same time.
+            // These requests began while the previous request was still waiting, so they are not
+            // counted.
             silence.note_unanswered(at(10), at(12));
         }
         silence.note_unanswered(at(12), at(15));

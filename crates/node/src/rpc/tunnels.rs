@@ -15,7 +15,7 @@ const WAITING_MAX: usize = 64;
 /// The tunnels that wait for a program.
 #[derive(Debug, Default)]
 pub(crate) struct Tunnels {
-    /// `None` if no program accepts tunnels.
+    /// The queue of waiting tunnels. It is `None` until a program begins to accept tunnels.
     waiting: Mutex<Option<VecDeque<Tunnel>>>,
     arrived: Notify,
 }

@@ -10,13 +10,13 @@ use std::path::Path;
 
 use nix::unistd::Uid;
 
-/// Returns what other users can do to the directory, and the command that prevents it.
-/// `None` if there is no danger. It is safe if the group can list the directory, because
-/// only the owner can read its files.
+/// Describes what other users can do to the directory, and returns the shell command that prevents
+/// this. Returns `None` if there is no danger. It is no danger if the Unix group can list the
+/// directory, because only the owner can read the files in it.
 pub(super) fn of_others(dir: &Path, found: &Metadata) -> Option<(String, String)> {
     let (us, owner, mode) = (Uid::effective().as_raw(), found.uid(), found.mode() & 0o777);
     let dir = dir.display();
-    // The user root can access everything anyway.
+    // Do not warn if root owns the directory, because root can access everything anyway.
     if owner != us && owner != 0 {
         let reason = format!("it belongs to user {owner}, and this node runs as user {us}");
         return Some((reason, format!("chown -R {us} {dir}")));

@@ -6,10 +6,10 @@
 //! the node runs. So no second node can use the directory. Two nodes with the same
 //! id would accuse each other of being dead.
 //!
-//! Another process may remove, move or replace the directory while the node runs. Then all
-//! syncs still succeed, but nothing is durable. [`Store::heal`] notices that. When the
-//! directory exists again, `heal` writes the small files again. It locks the directory
-//! first, so that no other node can use it.
+//! Another process may remove, move or replace the directory while the node runs. In that case, all
+//! syncs still succeed, but the data would be missing after a restart. [`Store::heal`] notices
+//! that. When the directory exists again, `heal` writes the small files again. Before it writes,
+//! `heal` locks the directory, so that no other node can use the directory.
 
 mod access;
 mod format;
@@ -41,7 +41,7 @@ const STATE_FILE: &str = "node.state";
 pub(crate) const GONE_REMEDY: &str = "put the data directory back or make it again, and it is \
                                       written anew; or start the node again";
 const LOCK_FILE: &str = "lock";
-/// Directories that other modules use.
+/// The subdirectories of the data directory that other modules use.
 const DIRECTORIES: [&str; 2] = ["entries", "raft"];
 
 /// The largest state that is read. A state with 1,024 peers and 10,000 forgotten ids takes
@@ -165,8 +165,8 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Locks the directory, and reads its state. If the directory does not exist,
-    /// it is created. `None` if there is no state yet.
+    /// Locks the directory, and reads its state. If the directory does not exist, it is created.
+    /// The returned state is `None` if the directory has no state yet.
     ///
     /// # Errors
     /// Every [`StorageError`]. [`Self::save`] shows whether the directory can be
@@ -199,7 +199,8 @@ impl Store {
         self.root.path()
     }
 
-    /// The root directory. A check of a subdirectory also checks the files of the root.
+    /// The root directory. When a subdirectory checks that its files still exist, it also checks
+    /// the files of this root.
     pub(crate) fn root(&self) -> &Arc<Directory> {
         &self.root
     }
@@ -227,11 +228,12 @@ impl Store {
     /// An error of the file system. The previous file then stays.
     pub(crate) fn replace(&self, name: &'static str, bytes: Vec<u8>) -> io::Result<()> {
         let mut kept = self.kept();
-        // If our lock file is gone, the directory may belong to another node now.
+        // Do not write if our lock file is gone, because the directory may belong to another node
+        // now.
         self.root.check_file(LOCK_FILE)?;
         put(&*self.root, name, &bytes)?;
         kept.insert(name, bytes);
-        // The lock file may have been removed since the first check.
+        // Check again, because the lock file may have been removed during the write.
         self.root.check_file(LOCK_FILE)
     }
 
@@ -260,8 +262,8 @@ impl Store {
         }
     }
 
-    /// Writes missing small files again, if there is a directory for them. While
-    /// this fails, nothing is durable.
+    /// Writes missing small files again, if the data directory exists. As long as this function
+    /// fails, no data of the node is durable.
     ///
     /// # Errors
     /// An error of the file system. If a missing file cannot be written now, the
@@ -310,11 +312,12 @@ impl Store {
         }
     }
 
-    /// Returns an error if the directory has the state of another node, so that it
-    /// is not overwritten.
+    /// Returns an error if the directory contains the state of another node. That state must not be
+    /// overwritten.
     fn check_owner(&self, kept: &BTreeMap<&'static str, Vec<u8>>) -> io::Result<()> {
         let own = kept.get(STATE_FILE).map(|bytes| format::decode(bytes));
-        // Do not use `root` for this, because `root` would keep the other node's file open.
+        // Use a new `Directory` and not `self.root`, because `self.root` would keep the other
+        // node's file open.
         let there = read_whole(&Directory::new(self.dir()), STATE_FILE, STATE_BYTES_MAX)?;
         let there = there.map(|bytes| format::decode(&bytes));
         match (own, there) {
@@ -326,7 +329,7 @@ impl Store {
     }
 
     fn kept(&self) -> MutexGuard<'_, BTreeMap<&'static str, Vec<u8>>> {
-        // Every change is complete before any code that could panic.
+        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -411,7 +414,7 @@ where
 /// Locks the directory, and writes the name of this process to the lock file.
 fn lock(dir: &Path) -> Result<File, StorageError> {
     let failed = |source| StorageError::of(dir, source);
-    // Only the owner gets access, because the ids and addresses of a cluster are
+    // Only the owner gets access to the file, because the ids and addresses of a cluster are
     // private.
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).mode(0o600);
@@ -559,8 +562,8 @@ mod tests {
         store.heal().unwrap();
         store.root().check().unwrap();
 
-        // The directory is missing, and may be on a disk that is not mounted. So
-        // the node does not create it.
+        // Remove the directory. `heal` must not create it again, because a missing directory may be
+        // on a disk that is not mounted.
         fs::remove_dir_all(&dir).unwrap();
         for _ in 0..2 {
             let error = store.heal().unwrap_err();
@@ -597,7 +600,7 @@ mod tests {
         let error = store.heal().unwrap_err().to_string();
         assert!(error.contains("another node"), "{error}");
         assert_eq!(Store::open(&dir).unwrap().1, Some(foreign));
-        // The node's own directory is there again.
+        // Put the node's own directory back. Now `heal` must succeed.
         fs::remove_dir_all(&dir).unwrap();
         fs::rename(base.path().join("away"), &dir).unwrap();
         store.heal().unwrap();

@@ -33,7 +33,8 @@ pub(super) fn write(lock: &mut File) -> io::Result<()> {
 /// Describes the process that has the lock, such as `process 42`.
 pub(super) fn read(lock: &File) -> String {
     let mut text = String::new();
-    // The other process might not have written its name yet. Then the text is empty.
+    // Ignore errors. The text can also be empty, if the other process has not written its identity
+    // yet. `describe` handles both cases.
     let _ = lock.take(OWNER_BYTES_MAX).read_to_string(&mut text);
     describe(text.trim(), &place())
 }
@@ -46,7 +47,7 @@ fn describe(owner: &str, here: &str) -> String {
     let host = there.split_once(' ').map_or("", |(_, host)| host);
     match there {
         _ if there == here => format!("process {pid}"),
-        // An earlier version of dui has written the file.
+        // The file has only a process id, so an earlier version of dui has written it.
         "" => format!("process {pid} of this host or of a container"),
         _ if host.is_empty() => format!("a node in another container (process {pid} there)"),
         _ => format!(

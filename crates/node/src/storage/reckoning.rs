@@ -1,9 +1,9 @@
 //! Reckoning: estimates the current time without the wall clock. This shows whether the
 //! wall clock has jumped while the node was stopped.
 //!
-//! `CLOCK_BOOTTIME` counts the time since the machine has booted. Nobody can set it. The
-//! node stores the value of this clock together with the Unix time. So if a later process
-//! runs before the next boot, it can calculate the right time.
+//! `CLOCK_BOOTTIME` counts the time since the machine has booted. Nobody can set it. The node
+//! stores the value of this clock together with the Unix time. So if the node starts again and the
+//! machine has not rebooted, the node can calculate the right Unix time.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,8 +23,8 @@ pub(crate) struct Reckoning {
 }
 
 impl Reckoning {
-    /// Creates the value for the current boot. `None` if the kernel returns no id
-    /// for the boot.
+    /// Creates the value for the current boot. Returns `None` if the kernel returns no id for the
+    /// boot.
     pub(crate) fn of((at, ms): (Mono, u64)) -> Option<Self> {
         Some(Self {
             boot: clock::boot()?,
@@ -33,16 +33,15 @@ impl Reckoning {
         })
     }
 
-    /// Calculates the present time. `None` if the machine has restarted in the
-    /// meantime.
+    /// Calculates the present time. Returns `None` if the machine has restarted in the meantime.
     pub(crate) fn now_ms(&self) -> Option<u64> {
         self.at(&clock::boot()?, clock::mono())
     }
 
     fn at(&self, boot: &str, now: Mono) -> Option<u64> {
         let now_ms = now.as_millis() as u64;
-        // This can be negative if the process is in another time namespace, where
-        // the clock has another offset.
+        // The difference can be negative if this process is in another time namespace, where the
+        // clock has another offset. Then the result is `None`.
         let elapsed_ms = now_ms.checked_sub(self.at_ms).filter(|_| self.boot == boot);
         elapsed_ms.map(|elapsed_ms| self.ms.saturating_add(elapsed_ms))
     }

@@ -9,7 +9,7 @@ use super::reckoning::Reckoning;
 pub(crate) struct State {
     /// The id of the node that owns the directory.
     pub(crate) id: NodeId,
-    /// The highest incarnation of this node that another node may know.
+    /// The highest incarnation of this node that any other node can have seen.
     pub(crate) incarnation: Incarnation,
     /// Whether the file with this manager's promises must exist.
     pub(crate) founding: bool,

@@ -23,7 +23,7 @@ const LAZY_INTERVAL: Duration = Duration::from_secs(5);
 /// `stat`.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The latest record and its number. The first number is 1.
+/// The latest record and its sequence number. The sequence numbers begin at 1.
 type Job = Option<(u64, Record)>;
 
 /// Passes records to the task that writes them.
@@ -84,7 +84,7 @@ impl Writer {
     /// Writes the last record, and unlocks the directory.
     pub(crate) async fn finish(self) {
         drop(self.jobs);
-        // If the task has panicked, that was already reported.
+        // Ignore the result. If the task has panicked, the panic was already reported.
         let _ = self.task.await;
     }
 }
@@ -96,7 +96,8 @@ async fn write_jobs(mut disk: Disk, mut jobs: watch::Receiver<Job>, tried: watch
     loop {
         let more = tokio::select! {
             changed = jobs.changed() => {
-                // The channel delivers the last record before it reports that it is closed.
+                // The channel delivers the last record before it reports that it is closed. So no
+                // record is lost when the node stops.
                 if changed.is_ok() {
                     pending = jobs.borrow_and_update().clone();
                 }
@@ -297,7 +298,7 @@ mod tests {
         assert_eq!(on_disk(dir.path()), None);
         store.root().fill(false);
         drop(store);
-        // When it stops, the writer tries once more.
+        // The disk has space again. When the writer stops, it repeats the failed write once more.
         writer.finish().await;
         assert_eq!(on_disk(dir.path()), Some(1));
     }

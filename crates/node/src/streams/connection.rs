@@ -28,8 +28,8 @@ pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(5);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// After this node has closed a stream, it waits for this long until the other side
-/// closes it.
+/// After this node has closed a stream, it waits at most this long for the other side to close the
+/// stream as well.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects from the address `source`.
@@ -136,7 +136,8 @@ pub(crate) async fn carry(
     queue: mpsc::Receiver<Vec<u8>>,
     events: mpsc::Sender<StreamEvent>,
 ) {
-    // Ignore the result. The receiver only needs to know that the channel is closed.
+    // Ignore how the stream has ended. The receiver of `events` only needs to see that the channel
+    // is closed.
     let _ = run(StreamId(0), socket, sealing, queue, &events).await;
 }
 
@@ -245,6 +246,6 @@ async fn linger(mut socket: TcpStream) {
             }
         }
     };
-    // After the timeout, it does not matter what the other side does.
+    // Ignore the result. After an error or the timeout, the socket is closed anyway.
     let _ = timeout(LINGER_TIMEOUT, discarding).await;
 }

@@ -1,19 +1,20 @@
 //! Foreign: recognizes other protocols at the peer port by their first bytes.
 //!
-//! An operator may have configured an orchestrator's health check with the wrong port. Then
-//! the health check connects to the peer port every few seconds. The log shows which
-//! protocol it uses. Otherwise, the operator would search for a node of another version.
+//! An operator may have configured an orchestrator's health check with the wrong port. Then the
+//! health check connects to the peer port every few seconds. The log shows which protocol it uses.
+//! Without this hint, the connection would look like one from a node with another protocol version,
+//! and the operator would search for such a node.
 
-/// The protocol that begins with these bytes. `None` if it is unknown. In that case, the
+/// The protocol that begins with these bytes. Returns `None` if it is unknown. In that case, the
 /// sender may be a node.
 pub(super) fn protocol_of(start: [u8; 4]) -> Option<&'static str> {
     const METHODS: [&[u8; 4]; 10] = [
         b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI", b"PATC", b"CONN", b"TRAC",
-        // HTTP/2 without an upgrade from HTTP/1.1.
+        // The beginning of an HTTP/2 connection that is not upgraded from HTTP/1.1.
         b"PRI ",
     ];
     match start {
-        // The first record of a handshake, in all versions up to 1.3.
+        // The beginning of a TLS handshake record, in all TLS versions up to 1.3.
         [0x16, 0x03, ..] => Some("TLS"),
         start if METHODS.contains(&&start) => Some("HTTP"),
         _ => None,

@@ -43,8 +43,8 @@ pub use tunnel::Tunnel;
 /// closed.
 const QUEUE_FRAMES_MAX: usize = 64;
 
-/// How many accepted streams one address can have. A node needs only a few streams
-/// to its neighbours, and for large transfers.
+/// The limit for accepted streams from one address. A node needs only a few streams: those to its
+/// neighbours, and those for large transfers.
 const PER_ADDRESS_MAX: usize = 64;
 
 /// How many events of all streams can wait for the driver.
@@ -59,8 +59,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Streams {
     open: HashMap<StreamId, Open>,
     events: mpsc::Sender<StreamEvent>,
-    /// Limits the accepted streams. A stream that belongs to a peer is never closed to make
-    /// room for a new stream. The peer would interpret that as a failure of this node.
+    /// Limits the accepted streams. A stream that belongs to a peer is never closed to make room
+    /// for a new stream, because the peer would interpret the closed stream as a failure of this
+    /// node.
     admission: Admission,
     rates: Rates,
     /// The id of the next accepted stream. Accepted streams have odd ids.
@@ -69,7 +70,7 @@ pub(crate) struct Streams {
     /// nodes know.
     source: HostIp,
     security: Arc<Security>,
-    /// Receives the streams for requests.
+    /// Serves the accepted streams that carry RPC requests or tunnels.
     rpc_server: Arc<RpcServer>,
 }
 
@@ -94,7 +95,8 @@ impl Streams {
             // so they may use the whole limit.
             unnamed: total,
             per_address: PER_ADDRESS_MAX.min(total.div_ceil(4)),
-            // All nodes of a host share this address.
+            // All nodes of a host share the loopback address, so this address may use the whole
+            // limit.
             per_loopback_address: total,
         };
         let streams = Self {
@@ -110,7 +112,7 @@ impl Streams {
         (streams, received)
     }
 
-    /// Called when the node has moved. New streams connect from its new address.
+    /// Sets the source address for new streams. Called when the node's address has changed.
     pub(crate) fn moved(&mut self, source: HostIp) {
         self.source = source;
     }
@@ -142,8 +144,8 @@ impl Streams {
         self.open.insert(stream, Open { frames, task });
     }
 
-    /// Adds an accepted connection. `None` if there are too many: then the
-    /// connection is closed.
+    /// Adds an accepted connection, and returns the id of its stream. If there are too many
+    /// connections, closes this connection and returns `None`.
     pub(crate) fn accept(&mut self, socket: TcpStream, from: SocketAddr) -> Option<StreamId> {
         let allowed = self.rates.allow(from.ip());
         let admitted = allowed.then(|| self.admission.admit(from.ip()));
@@ -213,7 +215,8 @@ impl Streams {
         };
         if frame.len() <= FRAME_BYTES_MAX {
             match open.frames.try_send(frame.to_vec()) {
-                // If the task has just ended, it reports that itself.
+                // `Closed` means that the stream's task has just ended. That is no error here,
+                // because the task reports the end of the stream itself.
                 Ok(()) | Err(mpsc::error::TrySendError::Closed(_)) => return Ok(()),
                 Err(mpsc::error::TrySendError::Full(_)) => {}
             }
@@ -225,8 +228,8 @@ impl Streams {
 
     /// Closes a stream after all earlier frames were sent.
     pub(crate) fn close(&mut self, stream: StreamId) {
-        // The task notices that its queue is closed. Then it sends the remaining
-        // frames, and closes the connection.
+        // Removing the entry closes the queue of the stream. The stream's task then sends the
+        // remaining frames, and closes the connection.
         self.open.remove(&stream);
     }
 
@@ -251,7 +254,7 @@ impl Drop for Streams {
     }
 }
 
-/// Why an accepted stream does not belong to a peer.
+/// Why the other side of an accepted stream could not prove that it is a peer.
 enum Unproven {
     Unsecured(Unsecured),
     Ended(EndOfStream),

@@ -10,8 +10,8 @@
 //! The cluster key is mixed in first, and authenticates both sides. So a client without the
 //! key is refused after one failed decryption, before any elliptic-curve multiplication.
 //!
-//! An attacker can replay a recorded message 1. But the attacker cannot use the answer. So
-//! the acceptor trusts only the frames that come later.
+//! An attacker can replay a recorded message 1. But the attacker cannot use the answer. So the
+//! acceptor does not trust message 1 alone. It trusts only the frames after the handshake.
 //!
 //! After the handshake, the frames do not depend on the cluster key. But an
 //! operator may remove a key because an attacker knows it. So a stream is closed
@@ -47,8 +47,8 @@ const ACCEPTED: u8 = 1;
 const REFUSED: u8 = 2;
 const SAME_CLUSTER: u8 = 0;
 const OTHER_CLUSTER: u8 = 1;
-/// The highest number of bytes in a message. Two keys, two tags and the longest
-/// cluster name need less.
+/// The size limit for a handshake message. It is more than enough for two keys, two tags and the
+/// longest cluster name.
 const MESSAGE_BYTES_MAX: usize = 256;
 
 /// The keys for the streams of a node.
@@ -62,8 +62,9 @@ pub(crate) struct Security {
 /// Why a stream could not be encrypted.
 #[derive(Debug)]
 pub(crate) enum Unsecured {
-    /// The other side does not belong to the cluster. It may have sent its card, which has
-    /// its key's fingerprint, its clock and a check of its cluster name.
+    /// The other side does not belong to the cluster. It may have sent its *card*: a short
+    /// description with the fingerprint of its key, its clock, and a check value for its cluster
+    /// name.
     Refused(Refusal, Option<Stranger>),
     /// The other side has closed the stream, was too slow, or has sent invalid
     /// data.
@@ -122,14 +123,14 @@ impl Security {
             return std::future::pending().await;
         };
         let mut keys = self.keys.subscribe();
-        // This cannot fail, because `self` has the sender.
+        // The channel cannot be closed here, because `self` owns its sender.
         let _ = keys.wait_for(|keys| keys.find(key).is_none()).await;
     }
 
     /// Carries out the handshake on the side that has opened the stream.
     ///
     /// # Errors
-    /// [`Unsecured`]. Then only the handshake was sent.
+    /// [`Unsecured`]. In that case, no data other than the handshake was sent.
     pub(crate) async fn open(
         &self,
         socket: &mut TcpStream,
@@ -145,7 +146,7 @@ impl Security {
     /// Carries out the handshake on the side that has accepted the stream.
     ///
     /// # Errors
-    /// [`Unsecured`]. The other side may know the reason.
+    /// [`Unsecured`]. For some errors, the other side has been told the reason.
     pub(super) async fn accept(
         &self,
         socket: &mut TcpStream,
@@ -198,13 +199,14 @@ impl Security {
         let other_key = |theirs| Unsecured::Refused(Refusal::key(theirs, keys, from), None);
         match socket.read_u8().await? {
             VERSION => {}
-            // The other side does not encrypt. Its frame begins with the length,
-            // whose first byte is 0.
+            // A first byte of 0 means that the other side does not encrypt. It has sent a plain
+            // frame, which begins with its length, and the first byte of a length is always 0.
             0 => {
                 return Err(other_key(KeyFingerprint::NONE));
             }
             theirs => {
-                // A node of any version sends at least four bytes at once.
+                // Read three more bytes to recognize the protocol. This does not block for a dui
+                // node, because every version sends at least four bytes at once.
                 let mut start = [theirs, 0, 0, 0];
                 socket.read_exact(&mut start[1..]).await?;
                 let ours = VERSION;
@@ -271,9 +273,8 @@ impl Sealing {
         }
     }
 
-    /// Encrypts a frame of at most
-    /// [`FRAME_BYTES_MAX`](super::frame::FRAME_BYTES_MAX) bytes. `None` if the
-    /// stream has already encrypted 2^64 frames.
+    /// Encrypts a frame of at most [`FRAME_BYTES_MAX`](super::frame::FRAME_BYTES_MAX) bytes.
+    /// Returns `None` if the stream has already encrypted 2^64 frames.
     pub(super) fn seal(&mut self, frame: Vec<u8>) -> Option<Vec<u8>> {
         match self {
             Self::Clear => Some(frame),
@@ -285,8 +286,8 @@ impl Sealing {
         }
     }
 
-    /// Decrypts a frame. `None` if these bytes are not the next frame that the
-    /// other side has encrypted.
+    /// Decrypts a frame. Returns `None` if these bytes are not the next frame that the other side
+    /// has encrypted.
     pub(super) fn open(&mut self, bytes: Vec<u8>) -> Option<Vec<u8>> {
         match self {
             Self::Clear => Some(bytes),

@@ -340,7 +340,8 @@ async fn a_request_for_the_wrong_port_is_called_what_it_is_with_a_key_and_withou
     }
 }
 
-/// An attacker has recorded the bytes of a handshake and of a first frame.
+/// An attacker has recorded the bytes of a handshake and of the first frame, and sends them again.
+/// The node must not accept the frame.
 #[tokio::test]
 async fn a_recorded_stream_sent_again_says_nothing() {
     let (mut ann, mut bo) = (Side::secured("town", &[1]), Side::secured("town", &[1]));
@@ -432,7 +433,7 @@ async fn ten_thousand_strangers_leave_nothing_behind() {
         let (socket, from) = bo.listener.accept().await;
         bo.streams.accept(socket, from);
         let bytes = if n % 2 == 0 { &other_key } else { &stops };
-        // The node may reset the connection of a client that it has refused.
+        // Ignore errors, because the node may reset the connection of a client that it has refused.
         let _ = stranger.write_all(bytes).await;
         drop(stranger);
         while let Ok(event) = bo.events.try_recv() {

@@ -30,7 +30,7 @@ pub struct Tunnel {
     frame: Vec<u8>,
     read: usize,
     outgoing: Option<Outgoing>,
-    /// This sender is closed when the node has to close the tunnel.
+    /// Nothing is sent on this channel. The node closes the tunnel by dropping the receiver.
     open: oneshot::Sender<()>,
 }
 
@@ -42,7 +42,8 @@ impl Tunnel {
         socket: TcpStream,
         sealing: Sealing,
     ) -> (Self, oneshot::Receiver<()>) {
-        // If the socket refuses this option, it will fail soon anyway.
+        // Ignore errors. If the socket refuses this option, the next read or write will fail
+        // anyway.
         let _ = socket.set_nodelay(true);
         let (open, dropped) = oneshot::channel();
         let tunnel = Self {

@@ -338,8 +338,8 @@ async fn two_that_wait_for_a_third_ask_ever_more_seldom_and_found_at_once_when_i
         (ann.handle().calls_made() >= before + 30).then_some(())
     })
     .await;
-    // Each request takes less than a millisecond, so the node must have waited
-    // between them.
+    // Each request takes less than a millisecond. So if 30 requests take 400 ms or more, the node
+    // has waited between them.
     let took = began.elapsed();
     assert!(took >= Duration::from_millis(400), "{took:?}");
     let cy = start("cy").await;
@@ -354,8 +354,8 @@ async fn on_loopback_nobody_founds_beside_a_cluster_however_that_was_founded() {
     let ann = Node::start(durable(&town, "ann", dirs.path(), 1)).await;
     let ann = ann.unwrap();
     leads(&ann.handle(), "ann leads", |_| true).await;
-    // Bo finds no other nodes. So only the kernel can tell Bo that there is a
-    // cluster.
+    // Bo has no discovery providers, so it finds no other nodes. Only the loopback lock can show Bo
+    // that a cluster already exists.
     let deaf = Options {
         discovery: Vec::new(),
         ..town.options("bo")

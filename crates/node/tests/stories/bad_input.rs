@@ -35,13 +35,13 @@ async fn noise_on_every_socket_is_counted_and_changes_nothing() {
             let packet = noise(seed, length);
             stranger.send_to(&packet, ann.peer_address()).unwrap();
         }
-        // Wait for the node between two bursts, so that its receive buffer does not
+        // Wait for an answer of the node between two bursts, so that its receive buffer does not
         // overflow.
         ann.handle().counters().await.unwrap();
     }
     for seed in 0..8 {
         let mut stream = TcpStream::connect(ann.peer_address()).await.unwrap();
-        // The node may close the connection before all bytes are sent.
+        // Ignore errors, because the node may close the connection before all bytes are sent.
         let _ = stream.write_all(&noise(seed, 100_000)).await;
         let mut rest = Vec::new();
         let _ = timeout(PATIENCE, stream.read_to_end(&mut rest))
@@ -70,7 +70,7 @@ impl Flood {
         let floods = std::thread::spawn(move || {
             let stranger = UdpSocket::bind("127.0.0.1:0").unwrap();
             while !ended.load(Ordering::Relaxed) {
-                // If the host cannot accept a packet, it is lost.
+                // Ignore errors. It does not matter if the kernel drops some of these packets.
                 let _ = stranger.send_to(&packet, to);
             }
         });

@@ -128,7 +128,7 @@ async fn has_ended(tunnel: &mut Tunnel) -> bool {
 async fn a_tunnel_carries_bytes_both_ways_and_ends_on_both_sides() {
     let (_nodes, mut sides) = tunnel().await;
     let (mut other, mut one) = (sides.pop().unwrap(), sides.pop().unwrap());
-    // This is more than the buffers of the sockets can hold, and more than a frame.
+    // Send more data than fits into one frame, and more than the buffers of the sockets can hold.
     let sent: Vec<u8> = (0..8_000_000_u32).map(|byte| byte as u8).collect();
     let mut received = vec![0; sent.len()];
     let exchange = async {

@@ -4,7 +4,8 @@ use std::process::Command;
 
 #[test]
 fn two_nodes_find_each_other_and_part_politely() {
-    // Cargo puts the examples next to the directory of this test.
+    // This test binary is in Cargo's directory `deps`. The examples are in the sibling directory
+    // `examples`.
     let exe = std::env::current_exe().unwrap();
     let target = exe.parent().and_then(|deps| deps.parent()).unwrap();
     let output = Command::new(target.join("examples/two_nodes"))

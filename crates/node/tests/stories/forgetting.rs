@@ -47,7 +47,7 @@ async fn what_the_disk_does_not_take_is_refused_and_changes_nothing() {
     );
     sees(&ann.handle(), "bo", MemberState::Alive).await;
 
-    // The refused removal is not written later either.
+    // Put the directory back. The refused removal of Bo must not be written to disk now either.
     fs::rename(&away, &dir).unwrap();
     assert_eq!(ann.handle().forget(NodeId(7), true).await, Ok(None));
     assert!(keeps(&dir, NodeId(7)));

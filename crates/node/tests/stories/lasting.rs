@@ -1,5 +1,5 @@
-//! Lasting: tests that a cluster without disks always gets a new leader, without an
-//! operator. Its voters stop one by one or all at once.
+//! Lasting: tests that a cluster without data directories always gets a new leader, without the
+//! help of an operator. In these tests, the voters stop one by one or all at once.
 
 use crate::agreement::{agree, id};
 use crate::town::{Town, sees};
@@ -40,8 +40,8 @@ async fn the_seat_of_a_voter_that_was_killed_goes_to_a_stand_by_at_once() {
     let killed = take(&mut nodes, votes).await;
     let gone = id(&killed).await;
     kill(killed, &nodes).await;
-    // The stand-by becomes a voter at once, because there is proof that the old voter is
-    // dead. If the old voter were only silent, that would take a minute.
+    // The stand-by becomes a voter at once, because there is proof that the old voter is dead. If
+    // the old voter were only silent, the replacement would take a minute.
     let all: Vec<&Node> = nodes.iter().collect();
     let seated = |news: &LeaderNews| news.voters.len() == 3 && !news.voters.contains(&gone);
     let after = agree(&all, "the stand-by votes", seated).await;
@@ -69,7 +69,8 @@ async fn one_that_was_killed_and_a_leader_that_leaves_leave_a_leader_behind() {
     assert!(again.elected_at >= after.elected_at && after.elected_at > before.elected_at);
 }
 
-/// Two of three managers are killed at the same time. The remaining one continues.
+/// Kills two of three managers at the same time, and checks that the remaining manager continues as
+/// a new cluster.
 async fn the_last_one_goes_on(leader_survives: bool) {
     let town = Town::new();
     let mut nodes: Vec<Node> = town.of(["ann", "bo", "cy"]).await.into();

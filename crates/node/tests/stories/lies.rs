@@ -20,8 +20,8 @@ fn send(socket: &UdpSocket, to: &Member, cluster: &ClusterName, packet: &Packet)
     socket.send_to(&bytes, to.address).unwrap();
 }
 
-/// Gets the cookie that this socket must send back. A node ignores packets without
-/// it.
+/// Asks the node `of` for the cookie that this socket must include in its packets. A node ignores
+/// packets without the cookie.
 async fn cookie(socket: &UdpSocket, of: &Member, cluster: &ClusterName) -> Option<u64> {
     send(socket, of, cluster, &Packet::new(LIAR));
     let socket = tokio::net::UdpSocket::from_std(socket.try_clone().unwrap()).unwrap();
@@ -69,9 +69,9 @@ async fn news_of_a_leader_that_never_was_leave_the_leader_and_recovery_as_they_a
     };
     gossip(&nodes, &far, 1).await;
     gossip(&nodes, &stranger, 2).await;
-    // If the revision in the forged news is only a little higher, all nodes receive the
-    // news, and the leader takes a higher revision. So when that happens, the nodes have
-    // also received the earlier packets.
+    // Now forge news whose revision is only a little higher than the real one. The nodes accept
+    // such news, and the leader reacts by taking a higher revision. This reaction shows the test
+    // that the nodes have also received the two earlier forgeries.
     let mut above = before.revision;
     for counter in 3..6 {
         let near = LeaderNews {

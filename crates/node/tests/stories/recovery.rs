@@ -14,8 +14,7 @@ use dui_node::consensus::state::RAISE;
 use dui_node::core::{Acks, EntryKey, LeaderNews, MemberState};
 use dui_node::{Node, Options, SharedWrite};
 
-/// Managers that are alive have this long to elect a leader. Before that, the
-/// cluster is not recovered.
+/// Before a recovery begins, the living managers get this much time to elect a leader.
 const ELECTION: Duration = Duration::from_secs(3);
 
 /// The names of the groups in a manager's data directory.
@@ -35,7 +34,8 @@ async fn founded(town: &Town, dirs: &Path, names: &[&str]) -> (Vec<Node>, Leader
     let all: Vec<&Node> = nodes.iter().collect();
     let news = agree(&all, "all vote", |news| news.voters.len() == names.len()).await;
     for node in &all {
-        // A manager may get news of the leader before its log contains all records.
+        // A manager can get the leader news before its log contains all records. So also wait until
+        // each manager has applied all records.
         seen(node, names.len()).await;
         until("it has all records", async || {
             let status = node.handle().group()?.status;
@@ -55,7 +55,7 @@ async fn seen(node: &Node, count: usize) {
     .await;
 }
 
-/// A backup of these managers. Only the one that leads can make it.
+/// Returns a backup from the leader among these managers. Only the leader can make a backup.
 async fn backup_of(nodes: &[&Node]) -> Backup {
     until("one of them leads", async || {
         for node in nodes {
@@ -128,8 +128,8 @@ async fn after_a_majority_is_lost_for_good_the_last_one_founds_anew_with_what_it
     let led_by = grown.leader;
     let after = agree(&[&di, &ed], "another leads", |news| news.leader != led_by).await;
     assert_eq!(after.cluster_id, refounded.cluster.0);
-    // Move the old data back, as if Cy had crashed just after it wrote that it
-    // belongs to the new cluster.
+    // Restore the directory of the old group. This simulates a crash of Cy just after Cy saved its
+    // membership in the new cluster.
     let raft = dirs.path().join("cy/raft");
     let kept = groups(&dirs.path().join("cy"));
     let lost = kept.iter().find(|name| name.starts_with(&aside)).unwrap();
@@ -162,7 +162,8 @@ async fn what_was_acknowledged_is_found_anew_though_the_last_one_had_not_heard_o
     let (_, disk, name) = others[1].clone();
     let demote = Operation::Demote(demoted);
     nodes[0].handle().operate(demote).await.unwrap();
-    // Copy the disk of one manager at this moment. All data after that is lost.
+    // Copy the data directory of one manager now. The test then destroys all managers and keeps
+    // only this copy, so all later data is lost.
     let copy = dirs.path().join("copy");
     let copied = std::process::Command::new("cp")
         .arg("-r")
@@ -189,7 +190,8 @@ async fn a_backup_that_is_restored_twice_issues_no_token_again() {
     let (mut nodes, _) = founded(&town, dirs.path(), &["ann"]).await;
     let mut copy = backup_of(&[&nodes[0]]).await;
     destroy(nodes.pop().unwrap(), &dirs.path().join("ann")).await;
-    // Restore a backup of a restored cluster as well.
+    // The first iteration restores the original backup twice. The second iteration does the same
+    // with a backup of a restored cluster.
     for _ in 0..2 {
         let (mut issued, mut later) = (0, copy.clone());
         for _ in 0..2 {
@@ -260,9 +262,9 @@ async fn a_healthy_cluster_is_left_alone_unless_forced() {
     assert_ne!(forced.cluster.0, old.cluster_id);
 }
 
-/// Creates a cluster of three managers, destroys one manager, and restarts a second one
-/// with an unreadable log. So two of three managers are alive, but cannot elect a leader.
-/// `blind_leader`: whether the one with the bad log was the leader.
+/// Creates a cluster of three managers, destroys one manager, and restarts a second one with an
+/// unreadable log. So two of three managers are alive, but cannot elect a leader. If `blind_leader`
+/// is `true`, the manager with the unreadable log is the former leader.
 async fn half_blind(town: &Town, dirs: &Path, blind_leader: bool) -> (Node, Node, LeaderNews) {
     let names = ["ann", "bo", "cy"];
     let (nodes, _) = founded(town, dirs, &names).await;
@@ -283,7 +285,7 @@ async fn half_blind(town: &Town, dirs: &Path, blind_leader: bool) -> (Node, Node
     } else {
         (other, leader)
     };
-    // Stop both at the same time, so that no other leader is elected.
+    // Stop both managers at the same time, so that no new leader can be elected in between.
     let lost_dir = dirs.join(lost_name);
     tokio::join!(destroy(lost, &lost_dir), blind.stop());
     let group = ClusterId(old.cluster_id).to_string();
@@ -328,8 +330,8 @@ async fn where_a_majority_lives_and_elects_nobody_the_operators_word_stands_afte
     assert!(refused.why.contains("cannot be read now"), "{refused}");
 
     let anew = found_anew_after_a_while(&left, &old).await;
-    // The other manager learns of the new cluster. Its own cluster no longer works,
-    // so it resets itself.
+    // The manager with the unreadable log learns of the new cluster. Its old cluster no longer
+    // works, so this manager resets itself.
     let this = blind.handle().this().await.unwrap();
     let name = this.member.name.as_str();
     let mark = dirs.path().join(name).join("reset");

@@ -113,7 +113,8 @@ async fn what_is_written_over_and_over_does_not_fill_the_disk() {
     let dir = tempfile::tempdir().unwrap();
     let node = self::node(dir.path()).await;
     let ann = node.handle();
-    // These are 80 MiB of writes, but the entries that remain have only 5 MiB.
+    // Write 80 MiB in total. The writes overwrite five keys, so the remaining entries have only 5
+    // MiB.
     for round in 0..16_u8 {
         for name in ["a", "b", "c", "d", "e"] {
             write(&ann, put(name, &vec![round; 1 << 20])).await.unwrap();
@@ -164,7 +165,8 @@ async fn damage_is_named_and_nothing_is_served() {
     assert!(named, "{error}");
     assert!(error.to_string().contains("at byte"), "{error}");
 
-    // Follow the remedy in the error message.
+    // Follow the remedy in the error message: move the directory `entries` away. Then the node
+    // starts without entries.
     fs::rename(dir.path().join("entries"), dir.path().join("aside")).unwrap();
     let node = self::node(dir.path()).await;
     assert_eq!(value(&node.handle(), "a").await, None);

@@ -38,9 +38,9 @@ struct Record {
     slot_voters: Vec<u8>,
 }
 
-/// Writes the records of these managers, as if each had accepted a proposal. The proposed
-/// voters are these managers and the lost manager. They do not know whether the lost
-/// manager has accepted it, too.
+/// Writes the records of these managers, as if each had accepted a proposal. The proposed voters
+/// are these managers and the lost manager. The managers in `names` do not know whether the lost
+/// manager has accepted the proposal as well.
 async fn accepted(town: &Town, dirs: &Path, names: &[&str]) {
     let mut ids = Vec::new();
     for name in names {
@@ -62,7 +62,8 @@ async fn accepted(town: &Town, dirs: &Path, names: &[&str]) {
     }
 }
 
-/// Starts one of these managers. It waits for the decision on the proposal.
+/// Starts one of the managers that `accepted` has prepared. Returns when this manager runs the Raft
+/// group that decides on the proposal.
 async fn waiting(town: &Town, dirs: &Path, name: &str) -> Node {
     let node = Node::start(durable(town, name, dirs, 3)).await.unwrap();
     until("it takes part in the decision", async || {
@@ -89,7 +90,8 @@ async fn at_an_operators_word_the_holders_give_up_at_once_and_found_with_another
         bo.handle().group()?.status.leader
     })
     .await;
-    // The operator can ask any manager. The test asks the one that does not lead.
+    // The operator can send the command to any manager. The test uses the manager that is not the
+    // leader.
     let asked = if decider == id(&bo).await { &cy } else { &bo };
     let began = Instant::now();
     abandoning(asked.handle()).await.unwrap().unwrap();
@@ -126,7 +128,8 @@ async fn an_operators_word_waits_for_a_majority_and_the_holders_join_who_founded
     let cy = Node::start(durable(&town, "cy", dirs.path(), 3))
         .await
         .unwrap();
-    // If the decision was fast, the group is already gone.
+    // If the managers have already decided to abandon the bootstrap, the Raft group has stopped and
+    // `group()` returns `None`.
     until("the holders have elected one", async || {
         let group = bo.handle().group();
         let elected = group.is_none_or(|group| group.status.leader.is_some());
@@ -157,8 +160,8 @@ async fn where_most_who_accepted_are_destroyed_the_last_one_is_told_to_reset() {
     let old = id(&bo).await;
     let promised = fs::read(dirs.path().join("bo/founding")).unwrap();
 
-    // The managers cannot decide on the proposal. This manager also cannot create a new
-    // cluster from its data, because it has no data.
+    // Bo alone is no majority, so the proposal cannot be abandoned. Bo also cannot create a new
+    // cluster with `recover_quorum`, because it has no data of a cluster.
     let stuck = bo.handle().abandon_bootstrap().await.unwrap_err();
     assert_eq!(stuck.code, "no_quorum", "{stuck}");
     assert!(stuck.why.contains("--reset"), "{stuck}");

@@ -22,8 +22,8 @@ pub(crate) struct Town {
 
 impl Town {
     pub(crate) fn new() -> Self {
-        // Use a free port for discovery, and put the port number into the cluster name. So
-        // the nodes of other tests do not find ours.
+        // Use a free port for discovery, and put the port number into the cluster name. So the
+        // nodes of other tests do not find the nodes of this test.
         let free = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr();
         let port = free.unwrap().port();
         Self {
@@ -111,7 +111,8 @@ pub(crate) async fn settles<T>(
             if let Some(answer) = answer(&members) {
                 return answer;
             }
-            // Some changes cause no event, so also read the list now and then.
+            // Some changes of the member list cause no event. So read the list again after 50 ms at
+            // the latest.
             let _ = timeout(Duration::from_millis(50), news.next()).await;
         }
     };

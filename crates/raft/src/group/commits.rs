@@ -53,8 +53,9 @@ mod tests {
     use super::*;
     use crate::group::probes::tests::request;
 
-    /// Feeds requests into `merged`. Each item of `made` has the time of a request in ms,
-    /// and its record count. Returns the same pairs for the requests that are sent.
+    /// Feeds requests into `merged`. Each item of `made` describes one request: its time in
+    /// ms, and its number of records. Returns the time and the number of records of each
+    /// request that `merged` passes on.
     async fn sent(made: &'static [(u64, usize)]) -> Vec<(u128, usize)> {
         let began = Instant::now();
         let requests = stream::iter(made).then(|&(ms, records)| async move {
@@ -76,7 +77,7 @@ mod tests {
     async fn a_busy_leader_reports_a_commit_with_the_next_records_or_a_moment_later() {
         let made = &[(0, 1), (2, 1), (3, 0), (3, 2), (4, 0), (50, 1)];
         assert_eq!(sent(made).await, [(0, 1), (2, 1), (3, 2), (5, 0), (50, 1)]);
-        // The last commit of a stream is sent, too.
+        // If the stream ends with a request without records, this request is still sent.
         let made = &[(0, 1), (2, 1), (3, 0)];
         assert_eq!(sent(made).await, [(0, 1), (2, 1), (3, 0)]);
     }

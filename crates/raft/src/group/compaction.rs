@@ -8,7 +8,7 @@
 //! grows. After a pause, the manager tries again.
 
 use openraft::async_runtime::watch::WatchReceiver;
-// In simulations, tokio's clock is virtual.
+// Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::{Instant, sleep_until};
 
 use crate::state_machine::StateMachine;
@@ -17,14 +17,16 @@ use crate::types::{LogId, Types};
 
 /// A snapshot is made after this many records, or after this many bytes of records. But a
 /// snapshot contains the whole state, and a large state must not be written too often. So
-/// the new records must also have at least half as many bytes as the last snapshot. A
-/// higher limit would slow down a restart, because the manager has to apply these records
-/// again. Simulations are short but also need snapshots, so their limit is lower.
+/// the new records must also have at least half as many bytes as the last snapshot. Waiting
+/// for even more records would slow down a restart, because the manager has to apply these
+/// records again. Simulations are short but also need snapshots, so they use a lower record
+/// limit.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
-/// The log keeps the last records that are also in the snapshot, up to these limits. So if a
-/// manager was offline for a short time, it gets these records, and not the whole snapshot. The log
-/// keeps more than [`KEPT_RECORDS`] records if their total size is smaller than the snapshot.
+/// After a snapshot, the log keeps some of the newest records that the snapshot contains,
+/// up to these limits. So a manager that was offline for a short time gets these records
+/// instead of the whole snapshot. The log keeps more than [`KEPT_RECORDS`] records if their
+/// total size is smaller than the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
 
@@ -38,7 +40,7 @@ struct Asked {
     appended: u64,
 }
 
-/// Runs until the group stops.
+/// Requests snapshots and purges old records from the log, until the group stops.
 pub(super) async fn run(
     raft: openraft::Raft<Types, StateMachine>,
     log: LogStore,
@@ -62,7 +64,8 @@ pub(super) async fn run(
         let records = applied.saturating_sub(snapshot);
         let bytes = log.appended_bytes() - appended;
         let paused_until = attempts.paused_until();
-        // The library makes only one snapshot at a time, and ignores further requests.
+        // Do not request a snapshot while another one is being made, because openraft would
+        // ignore the request.
         let may_ask = asked.is_none() && paused_until.is_none();
         if may_ask && is_due(records, bytes, snapshots.bytes()) {
             asked = Some(Asked {
@@ -87,7 +90,7 @@ pub(super) async fn run(
         }
         let pause = sleep_until(paused_until.unwrap_or_else(Instant::now));
         tokio::select! {
-            // A simulation needs a fixed order.
+            // Poll the branches in a fixed order, so that simulations are reproducible.
             biased;
             changed = metrics.changed() => {
                 if changed.is_err() {

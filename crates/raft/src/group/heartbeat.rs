@@ -24,8 +24,9 @@ pub(super) async fn answer(
 ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
     let (vote, before) = (append.vote, append.prev_log_id);
     let on_disk = raft.watch_log_progress().get();
-    // If the log on disk was written under this leader's vote, it matches the
-    // leader's log up to its last record.
+    // Check whether the record `prev_log_id` is already on disk. If the log on disk was
+    // written under this leader's vote, it is a prefix of the leader's log. So comparing
+    // the last log id is enough.
     let has_all = append.entries.is_empty()
         && on_disk.is_some_and(|end| end.vote == vote && end.last_log_id >= before);
     let answering = raft.append_entries(append);
@@ -33,19 +34,21 @@ pub(super) async fn answer(
         return answering.await;
     }
     tokio::select! {
-        // The library must get the append request before the query in `follows`.
+        // Poll `answering` first, so that openraft gets the append request before the query
+        // that `follows` sends.
         biased;
         answer = answering => answer,
         true = follows(raft, vote) => Ok(AppendEntriesResponse::Success),
     }
 }
 
-/// Whether this manager follows the leader with this vote. The library answers
-/// after it has handled all earlier requests, and does not wait for the disk.
+/// Whether this manager follows the leader with this vote. openraft answers this query
+/// after it has handled all earlier requests, but without waiting for the disk.
 async fn follows(raft: &Raft, leader: Vote) -> bool {
     let (reply, answer) = oneshot::channel();
     let question = raft.external_request(move |state| {
-        // The request may have been answered meanwhile.
+        // The receiver is gone if the append request was answered first. So ignore a send
+        // error.
         let _ = reply.send(*state.vote_ref() == leader);
     });
     question.await.is_ok() && answer.await.unwrap_or(false)

@@ -61,8 +61,8 @@ const HEARTBEAT_MS: u64 = 300;
 const SNAPSHOT_MS: u64 = 10_000;
 /// The maximum number of records in one request. A request also has a limit in bytes.
 const PAYLOAD_MAX: u64 = 256;
-/// How many batches of records can wait while the state is still being read. If there are
-/// more, the library no longer answers other managers.
+/// How many batches of records can be queued while the state is still being loaded. If the
+/// queue is full, openraft no longer answers other managers.
 const BATCHES_MAX: u64 = 1 << 16;
 
 /// Why a group did not do something.
@@ -179,12 +179,13 @@ impl Group {
         )
         .await
         .map_err(|fatal| GroupError::Stopped(fatal.to_string()))?;
-        // Start to read the state only now. While it was built, the library asked
-        // for the snapshot on the disk. If the state were already in memory, the
-        // library would get the newest state instead.
+        // Load the state only after `Raft::build`. During `build`, openraft asks for the
+        // current snapshot, and must get the snapshot on disk. If the state were already
+        // loaded, openraft would get the newest state instead.
         if let Some(loading) = loading {
-            // A manager does not campaign before it has its state. As a leader, it could not
-            // answer clients. It also does not know yet whether it was removed.
+            // Turn off elections until the state is loaded. Without its state, this manager
+            // could not answer clients as a leader. It also does not know yet whether it
+            // was removed from the group.
             raft.runtime_config().elect(false);
             let raft = raft.clone();
             let read = move || loading.run(|| raft.runtime_config().elect(true));
@@ -231,7 +232,8 @@ impl Group {
     /// [`GroupError`]. Then the group has stopped.
     pub async fn started_anew(self, floor: Duration) -> Result<Self, GroupError> {
         let me = self.raft.node_id().0;
-        // If the library has panicked, the panic was already reported.
+        // `shutdown` fails if openraft has panicked. Ignore this error, because the panic
+        // was already reported.
         let _ = self.raft.shutdown().await;
         let opened = store::Opened {
             log: self.log,
@@ -240,9 +242,9 @@ impl Group {
         Self::start_on(self.cluster, me, opened, self.transport, floor).await
     }
 
-    /// Writes the first configuration. It is the same on each of these managers, so
-    /// it does not matter which one writes it first. Does nothing if the group is
-    /// already initialized.
+    /// Writes the first Raft configuration, with these voters. Each of these voters writes
+    /// the same configuration, so it does not matter which voter is first. Does nothing if
+    /// the group is already initialized.
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
@@ -266,12 +268,13 @@ impl Group {
     pub fn check_files(&self) -> std::io::Result<()> {
         match self.log.check() {
             Err(error) if Missing::of(&error).is_some_and(|missing| missing.here) => Err(error),
-            // The next write reports any other error.
+            // Ignore all other errors here, because the next write reports them.
             _ => Ok(()),
         }
     }
 
-    /// The state with which the group can be started again after it has stopped.
+    /// Returns handles to the log and the state in memory. After the group has stopped, it
+    /// can be restarted from these handles.
     pub fn stopped(&self) -> StoppedGroup {
         StoppedGroup {
             log: self.log.clone(),
@@ -284,8 +287,8 @@ impl Group {
         self.cluster
     }
 
-    /// The agreed state, now and after each change. If only consistent entries change, the
-    /// receiver is not notified.
+    /// Returns a receiver that always has the current agreed state. The receiver is
+    /// notified of each change, unless only consistent entries have changed.
     pub fn agreed(&self) -> watch::Receiver<Agreed> {
         self.agreed.clone()
     }
@@ -333,7 +336,7 @@ impl Group {
         })
     }
 
-    /// The state of the group, now and after each change.
+    /// Returns a watch that shows the current Raft status and waits for its changes.
     pub fn watch_status(&self) -> StatusWatch {
         StatusWatch::new(&self.raft)
     }
@@ -407,7 +410,8 @@ impl Group {
     /// [`GroupError::Stopped`].
     pub async fn hand_over(&self, to: NodeId) -> Result<(), GroupError> {
         if self.raft.node_id().0 == to {
-            // The library would accept no writes until the next election.
+            // This manager is the target, so there is nothing to do. If openraft handed
+            // over to itself, it would accept no writes until the next election.
             return Ok(());
         }
         let handed = self.raft.trigger().transfer_leader(RaftId(to)).await;
@@ -496,9 +500,10 @@ impl Group {
         Ok(FullCopy { state, unknown })
     }
 
-    /// Leaves the group and closes its files.
+    /// Stops this manager's Raft instance and closes its files.
     pub async fn stop(&self) {
-        // If the library has panicked, the panic was already reported.
+        // `shutdown` fails if openraft has panicked. Ignore this error, because the panic
+        // was already reported.
         let _ = self.raft.shutdown().await;
         let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
         let close = move || {
@@ -566,8 +571,8 @@ impl Group {
         let state = received.map_err(|error| error.to_string())?;
         let _turn = self.installing.lock().await;
         let is_news = state.applied > self.agreed.borrow().applied;
-        // The library stops if it cannot save a snapshot. So it gets only snapshots that are
-        // already on the disk.
+        // openraft stops if it cannot save a snapshot. So write the snapshot to disk before
+        // passing it to openraft.
         if is_news && let Err(error) = state_machine::prepare(&self.snapshots, &state).await {
             state_machine::free(state).await;
             let refused = rpc::Response::refused(NOT_SAVED, error.to_string());
@@ -578,8 +583,9 @@ impl Group {
             snapshot: Some(state.clone()),
         };
         let answer = self.raft.install_full_snapshot(vote, snapshot).await;
-        // If the library has a newer state, it has dropped its copy of this snapshot at
-        // once. Then `state` may be the last copy, and the prepared file is not needed.
+        // Clean up in case openraft did not install the snapshot, because it already had a
+        // newer state. Then the prepared file is not needed, and `state` may be the last
+        // reference to the received state.
         let (snapshots, index) = (self.snapshots.clone(), state.index());
         let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
         state_machine::free(state).await;
@@ -588,10 +594,12 @@ impl Group {
             .map_err(|error| error.to_string())
     }
 
-    /// Changes the voters or the learners. With `retain`, a former voter becomes a learner.
+    /// Changes the voters or the learners. If `retain` is set, a removed voter becomes a
+    /// learner.
     ///
-    /// A leader that has removed itself stops leading only 150 ms later. Meanwhile the
-    /// library would accept another change, although it assumes that this never happens.
+    /// A leader that has removed itself stops leading only 150 ms later. In this time,
+    /// openraft would accept another change, although its own code assumes that a removed
+    /// leader makes no changes. So this method refuses such a change.
     async fn change(
         &self,
         change: ChangeMembers<RaftId, ManagerKind>,
@@ -605,7 +613,8 @@ impl Group {
         if present.membership().get_node(self.raft.node_id()).is_none() {
             return Err(GroupError::NotLeader(None));
         }
-        // Another change may remove this manager before the library gets this change.
+        // Another change may remove this manager before openraft gets our change. So apply
+        // our change only if the membership is still the one that was checked above.
         let unchanged = Precondition::LastMembershipLogId {
             last_membership_log_id: *present.log_id(),
         };
@@ -614,8 +623,9 @@ impl Group {
         changed.map_err(|error| self.change_error(error)).map(drop)
     }
 
-    /// A change of the voters is two records. If leadership is lost between
-    /// them, the second record is refused, and the first stays.
+    /// Converts the error of a membership change. A change of the voters consists of two
+    /// records. If this manager loses leadership between them, the second record is
+    /// refused, but the first record stays in the log. Then the outcome is unknown.
     fn change_error(&self, error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {
         match write_error(error) {
             GroupError::NotLeader(_) if self.watch_status().status().is_changing() => {
@@ -643,17 +653,19 @@ fn config(election_timeout: ElectionTimeout) -> Config {
         install_snapshot_timeout: SNAPSHOT_MS,
         max_payload_entries: PAYLOAD_MAX,
         state_machine_channel_size: Some(BATCHES_MAX),
-        // See `compaction`, which also limits the bytes.
+        // Turn off openraft's own snapshot policy. The module `compaction` decides when to
+        // make a snapshot, because it also limits the size of the log in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
-        // A leader that restarts must not continue in its old term, because it knows less than
-        // before. The commit index is written only with the next record, so the commit of the last
-        // record is not on disk. The leader would then confirm stale reads. After an election, the
-        // leader appends a record, and then all earlier records are applied.
+        // A restarted leader must not continue in its old term, because it may have
+        // forgotten a commit. The commit index is written only with the next record, so the
+        // commit of the last record is not on disk. The leader would then confirm stale
+        // reads. A new election solves this: the elected leader appends a record, which
+        // commits all earlier records.
         enable_leader_restore: Some(Bug::LeaderRestore.is_made()),
-        // These waits are short, so that a manager soon gets its records when it has come
-        // back.
+        // The pauses between attempts to reach a follower are short. So a follower that
+        // comes back gets its records soon.
         backoff: "50ms 100ms ...500ms".into(),
         ..Config::default()
     }
@@ -675,7 +687,8 @@ fn write_error(error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {
         RaftError::APIError(ClientWriteError::PreconditionFailed(failed)) => {
             GroupError::Unknown(format!("the managers were changed otherwise ({failed})"))
         }
-        // The error does not say whether the record was in the log at that time.
+        // The outcome is unknown, because the error does not say whether the record was
+        // already in the log when openraft stopped.
         RaftError::Fatal(fatal) => GroupError::Unknown(format!("the log stopped ({fatal})")),
     }
 }

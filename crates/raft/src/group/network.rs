@@ -64,7 +64,8 @@ pub(super) struct Link {
     network: Network,
     to: NodeId,
     lane: Lane,
-    /// Whether the manager was found to lack a record from an earlier leader.
+    /// Whether the other manager has reported that it lacks a record of an earlier leader.
+    /// If so, requests to that manager include the old records.
     is_behind: bool,
 }
 
@@ -88,7 +89,8 @@ impl Network {
 
     /// How long the slowest disk may need to save a snapshot of this size.
     fn save_timeout(&self, bytes: u64) -> Duration {
-        // The timeout for records allows for four syncs.
+        // The snapshot is synced once for every `SYNC_BYTES`. `append_timeout` allows for
+        // four syncs, so a quarter of it allows for one sync.
         self.append_timeout() / 4 * (bytes / SYNC_BYTES) as u32
     }
 }
@@ -188,9 +190,10 @@ impl Link {
                 };
                 Request::SnapshotPart(vote, meta.clone(), part)
             };
-            // The other manager answers the last part only when it has saved the
-            // snapshot. After a timeout, the library would send a newer state,
-            // which would time out too. This would repeat as long as clients write.
+            // The last part gets a longer timeout, because the other manager answers it
+            // only after saving the snapshot. If this part timed out, openraft would send a
+            // newer state, which would time out too. This would repeat as long as clients
+            // write.
             let limit = match rest {
                 Some(_) => option.hard_ttl(),
                 None => option.hard_ttl() + self.network.save_timeout(end),
@@ -326,7 +329,7 @@ impl RaftNetworkV2<Types> for Link {
         drop(state);
         let sent = self.send_snapshot(vote, snapshot.meta, pieces, &option);
         tokio::select! {
-            // A simulation needs a fixed order.
+            // Poll the branches in a fixed order, so that simulations are reproducible.
             biased;
             closed = cancel => Err(closed.into()),
             answer = sent => Ok(answer?),
@@ -368,7 +371,8 @@ mod tests {
         }
     }
 
-    /// A manager with a log of this length. It stores the record count of each request.
+    /// A fake follower whose log has the given length. It stores the number of records in
+    /// each request.
     struct Holder(u64, Mutex<Vec<usize>>);
 
     impl Transport for Holder {

@@ -15,8 +15,8 @@ use crate::rpc::SnapshotPart;
 use crate::store::SNAPSHOT_BYTES_MAX;
 use crate::types::{SnapshotMeta, Vote};
 
-/// A snapshot is dropped if no part has come for this long. Its sender has
-/// already given up by then, since it waits only 10 s for an answer.
+/// An incomplete snapshot is dropped if no part has arrived for this long. By then, the
+/// sender has given up, because it waits only 10 s for an answer.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// See the [module](self). Clones share the snapshots.
@@ -112,7 +112,8 @@ impl Parts {
     }
 
     fn arriving(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arriving>> {
-        // No code panics in the middle of a change, so a poisoned lock still has a valid value.
+        // A poisoned lock is safe to use, because no code can panic while the map is partly
+        // updated.
         self.arriving.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

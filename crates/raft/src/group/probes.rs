@@ -12,8 +12,8 @@ use openraft::raft::AppendEntriesRequest;
 
 use crate::types::Types;
 
-/// The same request without the records of earlier leaders. `None` if the request
-/// has no such records.
+/// Returns a copy of the request without the records of earlier leaders. Returns `None` if
+/// the request has no such records.
 pub(super) fn without_old_records(
     request: &AppendEntriesRequest<Types>,
 ) -> Option<AppendEntriesRequest<Types>> {

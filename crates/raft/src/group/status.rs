@@ -46,7 +46,8 @@ impl StatusWatch {
             }
             self.is_pending = true;
         }
-        // The library updates `all` after `server`.
+        // openraft updates `all` after `server`. Wait until `all` shows the change too,
+        // because `status` reads `all`.
         while !self.is_current() {
             if self.all.changed().await.is_err() {
                 return false;

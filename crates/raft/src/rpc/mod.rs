@@ -59,7 +59,8 @@ pub struct SnapshotPart {
     pub bytes: Vec<u8>,
 }
 
-/// No real term or index comes near this limit; the library relies on that.
+/// The highest term or index that a request may contain. No real value comes near this
+/// limit, and openraft relies on values that are not this large.
 const NUMBER_MAX: u64 = 1 << 62;
 
 impl Request {
@@ -75,8 +76,8 @@ impl Request {
                 let mut last = append.prev_log_id.as_ref();
                 for entry in &append.entries {
                     let next = last.map_or(0, |id| id.index.saturating_add(1));
-                    // The very first record may have any index: the log may
-                    // begin there.
+                    // If there is no previous record, the first record may have any index,
+                    // because the log may begin at this index.
                     let follows = entry.log_id.index == next || (last.is_none() && next == 0);
                     if !follows || last.is_some_and(|id| *id > entry.log_id) {
                         return Err("its records do not follow one another");
@@ -102,8 +103,8 @@ impl Request {
             return Err("it uses another manager's id");
         }
         let late = ids.iter().flatten().any(|id| id.leader_id > vote.leader_id);
-        // A candidate's log may come from a later leader than the candidate's
-        // term.
+        // Vote requests are exempt from this check. The last record of a candidate may come
+        // from a leader with a later term than the candidate's own term.
         if late && !matches!(self, Request::Vote(_) | Request::PreVote(_)) {
             return Err("its records come from a later leader than the sender");
         }

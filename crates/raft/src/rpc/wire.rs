@@ -83,7 +83,7 @@ pub(super) struct Transfer {
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Response {
-    /// 1 success, 2 conflict.
+    /// The result of an append request: 1 means success, and 2 means conflict.
     #[prost(uint32, tag = "1")]
     pub(super) append: u32,
     #[prost(message, optional, tag = "2")]

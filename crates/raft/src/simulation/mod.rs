@@ -13,7 +13,8 @@ pub mod watch;
 use std::io;
 use std::time::Duration;
 
-// As in `runtime`.
+// `TokioRuntime` is deprecated at this path. The file `runtime.rs` explains why it is still
+// used.
 #[allow(deprecated)]
 use openraft::impls::TokioRuntime;
 use openraft::rt::deterministic_rng::DeterministicRng;

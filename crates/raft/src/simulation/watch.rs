@@ -20,8 +20,8 @@ pub struct Ordered;
 #[derive(Debug)]
 pub struct Sender<T> {
     value: watch::Sender<T>,
-    // This field is dropped after `value`. So when it wakes the receivers, they see
-    // that the sender is gone.
+    // `queue` is dropped after `value`. So when dropping `queue` wakes the receivers, they
+    // already see that the sender is gone.
     queue: Queue,
 }
 

@@ -79,7 +79,7 @@ fn a_record_copies_only_the_part_that_it_changes_while_readers_hold_every_state(
         assert_eq!(ptr::eq(old.members(), new.members()), !views);
         assert_eq!(ptr::eq(old.demoted(), new.demoted()), !demotes);
         assert!(ptr::eq(old.origins(), new.origins()));
-        // A new view does not copy the ones before it.
+        // When a view is added, the earlier views are shared and not copied.
         let before = old.views().zip(new.views());
         assert!(before.into_iter().all(|(old, new)| ptr::eq(old, new)));
         assert_eq!(new.views().count(), index / 3);
@@ -104,7 +104,7 @@ async fn a_snapshot_that_was_built_late_does_not_replace_a_newer_one() {
     assert_eq!(built.meta.last_log_id, Some(log_id(1)));
     let kept = machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(kept.meta, newest);
-    // The log begins after the newer snapshot, so a restart needs that snapshot.
+    // A restart must load the newer snapshot, because the log begins after this snapshot.
     let (machine, loading) = StateMachine::open(&opened.log, opened.snapshots).unwrap();
     loading.unwrap().run(|| ());
     assert_eq!(machine.agreed.borrow().state.members().len(), 1);

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
-// In simulations, tokio's clock is virtual.
+// Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::Instant;
 
 /// The pause after the first failure. Each further failure doubles it.
@@ -71,7 +71,8 @@ impl Attempts {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code panics in the middle of a change, so a poisoned lock still has a valid value.
+        // A poisoned lock is safe to use, because no code can panic while the state is
+        // partly updated.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

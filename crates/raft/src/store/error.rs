@@ -21,7 +21,7 @@ pub enum StoreError {
     Newer {
         /// The file.
         file: PathBuf,
-        /// Its format.
+        /// The format version of the file.
         found: u32,
         /// The newest format that this dui reads.
         supported: u32,
@@ -32,7 +32,7 @@ pub enum StoreError {
          a new one, and forget the old one", dir.display()
     )]
     Gone {
-        /// The directory where it was.
+        /// The directory that contained the log.
         dir: PathBuf,
     },
     /// A file is damaged. It must not be restored from a backup, because a manager

@@ -34,8 +34,8 @@ pub(super) const WHOLE: u32 = 0;
 /// A file of this kind continues the previous file.
 pub(super) const NEXT: u32 = 1;
 
-/// The suffix that a file name gets when a newer file exists. With it, a restart
-/// can detect that the newest file is missing.
+/// This suffix is added to the name of a file when a newer file exists. If the last file
+/// has this suffix at startup, the store knows that the newest file is missing.
 const FOLLOWED: &str = ".full";
 
 /// How much space is preallocated after the last frame.
@@ -86,8 +86,9 @@ impl Prepared {
         let mut named = give_name(disk, &name_of(self.number));
         for _ in 0..SYNCS_MAX {
             match &named {
-                // The rename needs no file descriptor, so it has happened. It must be
-                // durable before the next frame is written. Otherwise, a crash could undo it.
+                // The rename itself needs no file descriptor, so only the sync of the
+                // directory has failed. Retry this sync before the next frame is written.
+                // Otherwise, a crash could undo the rename.
                 Err(error) if is_out_of_files(error) => {
                     thread::sleep(SYNC_AGAIN);
                     named = disk.sync_names();
@@ -159,7 +160,7 @@ pub(super) fn note_followed(disk: &dyn Disk, number: u64) -> String {
     let followed = format!("{name}{FOLLOWED}");
     match disk.rename(&name, &followed) {
         Ok(()) => followed,
-        // The log is complete even without the rename.
+        // Ignore a failed rename, because the log is also complete without the suffix.
         Err(_) => name,
     }
 }

@@ -1,7 +1,7 @@
 //! Held: the in-memory copy of a Raft group's log and vote.
 //!
-//! Only [`Change`]s modify it, and the disk contains these same changes. So
-//! reading the log at start repeats the steps that wrote it.
+//! Only [`Change`]s modify this copy, and the disk contains the same changes. So at
+//! startup, the store rebuilds the copy by applying the changes from the disk again.
 //!
 //! A file is removed when all of its entries are purged. So reading may begin with a later file.
 //! Such a file starts with the id of the last entry in the earlier files ([`Change::Begin`]). All
@@ -24,7 +24,7 @@ use prost::Message;
 use crate::codec::{decode_entry, encode_entry, log_id_in, log_id_out, proto, vote_in, vote_out};
 use crate::types::{Entry, LogId, Vote};
 
-/// Kind and length.
+/// The size of the header of a change: 1 byte for the kind, and 4 bytes for the length.
 const CHANGE_HEAD_BYTES: usize = 5;
 
 /// A step from one state of the log to the next.
@@ -42,7 +42,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// Appends its encoding to `out`.
+    /// Appends the encoding of this change to `out`.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let (kind, bytes) = match self {
             Self::Vote(vote) => (1, vote_out(vote).encode_to_vec()),
@@ -54,7 +54,8 @@ impl Change {
             Self::Committed(Some(id)) => (5, log_id_out(id).encode_to_vec()),
             Self::Begin(id) => (6, log_id_out(id).encode_to_vec()),
         };
-        // A change that is too large for a `u32` is never queued: see `shared`.
+        // The length of a queued change always fits into a `u32`, because the module
+        // `shared` refuses larger changes.
         let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         out.push(kind);
         out.extend_from_slice(&length.to_le_bytes());
@@ -218,7 +219,7 @@ impl Held {
         self.entry_bytes
     }
 
-    /// Whether entries that begin at this index continue the log.
+    /// Checks that an entry with this index directly follows the last entry of the log.
     pub(super) fn fits(&self, index: u64) -> Result<(), &'static str> {
         // An empty log can begin with any index.
         match self.last() {
@@ -229,8 +230,9 @@ impl Held {
         }
     }
 
-    /// Applies the change. `bytes` is its size on disk. Returns the removed entries, so that
-    /// the caller can free them later. There can be a million of them.
+    /// Applies the change. `bytes` is the size of the change on disk. Returns the removed
+    /// entries, so that the caller can free them later. This matters because one change can
+    /// remove a million entries.
     pub(super) fn apply(
         &mut self,
         change: Change,

@@ -47,7 +47,8 @@ impl LogStore {
         Self::of(Shared::in_memory(), None)
     }
 
-    /// Starts the writer. `sync`: how long the last sync took.
+    /// Creates a store on disk and starts its writer. `sync` is the duration of the last
+    /// sync.
     pub(super) fn start(
         held: Held,
         writer: Writer,
@@ -71,12 +72,14 @@ impl LogStore {
         }))
     }
 
-    /// The whole state: everything that was acknowledged, and perhaps more.
+    /// Returns a copy of the log and the vote. The copy contains all acknowledged changes,
+    /// and may also contain changes that are not durable yet.
     pub(super) fn held(&self) -> Held {
         self.0.shared.look(Held::clone)
     }
 
-    /// Entries up to this one are only in a snapshot.
+    /// The id of the last purged entry. This entry and all earlier entries exist only in a
+    /// snapshot.
     pub(crate) fn purged(&self) -> Option<LogId> {
         self.0.shared.look(Held::purged)
     }
@@ -167,11 +170,12 @@ impl Owner {
 
     fn close(&self) {
         self.shared.close();
-        // This lock is held until the thread has exited. So a second caller of
-        // `close` also waits.
+        // Hold this lock until the writer thread has exited. So a second caller of `close`
+        // also waits for the thread.
         let mut thread = lock(&self.thread);
         if let Some(thread) = thread.take() {
-            // If the thread has panicked, the panic was already reported.
+            // `join` fails if the thread has panicked. Ignore this error, because the panic
+            // was already reported.
             let _ = thread.join();
         }
     }
@@ -190,12 +194,14 @@ impl RaftLogReader<Types> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + fmt::Debug + OptionalSend,
     {
-        // The entries are copied after the lock is released.
+        // `read` clones only the `Arc`s. The entries themselves are copied after the lock
+        // is released.
         let entries = self.0.shared.read(|held| held.entries(range))?;
         Ok(entries.iter().map(|entry| (**entry).clone()).collect())
     }
 
-    /// The records of one request to another manager.
+    /// Returns as many records from `start..end` as fit into one request to another
+    /// manager.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let first = |held: &Held| held.first_entries(start..end, RECORDS_BYTES);
         let entries = self.0.shared.read(first)?;
@@ -249,8 +255,8 @@ impl RaftLogStorage<Types> for LogStore {
         self.make_durable(Change::TruncateAfter(index)).await
     }
 
-    /// Does not wait for the disk. If a crash brings purged entries back, this does no harm,
-    /// because they are in the snapshot as well.
+    /// Purges the entries up to `log_id`, without waiting for the disk. If a crash brings
+    /// purged entries back, this does no harm, because the snapshot has the same entries.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         self.0
             .shared

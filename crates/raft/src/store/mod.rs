@@ -45,7 +45,7 @@ use std::sync::Arc;
 
 use dui_disk::{Directory, Disk, Missing, is_own_directory, prepare};
 use dui_managers::election_timeout::ElectionTimeout;
-// In simulations, tokio's clock is virtual.
+// Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::Instant;
 
 pub use error::StoreError;
@@ -63,7 +63,7 @@ const FILE_BYTES_MIN: u64 = 1 << 20;
 /// The store of a group, opened or created.
 #[derive(Debug)]
 pub struct Opened {
-    /// Its log and vote.
+    /// The log and the vote of the group.
     pub log: LogStore,
     /// The snapshots of the group's state machine.
     pub snapshots: Snapshots,
@@ -108,7 +108,8 @@ pub fn open_again<Snapshot: IntoIterator<Item = Vec<u8>>>(
     match before.check() {
         Ok(()) => open_written(directory),
         Err(error) if Missing::of(&error).is_some_and(|missing| missing.here) => {
-            // Other code takes care of the data directory itself.
+            // Create only the directory of this group again. Other code is responsible for
+            // the node's data directory, which contains this directory.
             directory.renew().map_err(failed_at(&dir))?;
             let opened = write_anew(Arc::new(directory), &dir, before.held(), snapshot())?;
             tracing::warn!(
@@ -135,7 +136,8 @@ pub fn is_in(dir: &Path) -> io::Result<bool> {
 
 fn make(directory: &Directory) -> io::Result<()> {
     directory.make()?;
-    // A vote is durable only if the entry of its directory in the parent directory is durable.
+    // Also sync the parent directory. Otherwise, a crash could lose the new directory, and
+    // the votes in it.
     match directory.path().parent() {
         Some(parent) if parent.as_os_str().is_empty() => Directory::new(".").sync_names(),
         Some(parent) => Directory::new(parent).sync_names(),
@@ -198,7 +200,8 @@ pub fn open_on(disk: Arc<dyn Disk>, dir: &Path, file_bytes_min: u64) -> Result<O
     let log = if !files.is_empty() {
         Restored::read(&*disk, dir, &files)?
     } else if names.iter().any(|name| name == snapshots::NAME) {
-        // The log is always created before any snapshot.
+        // There is a snapshot but no log. The log is always created before any snapshot, so
+        // the log must have been lost.
         return Err(StoreError::Damaged {
             file: dir.join(snapshots::NAME),
             offset: 0,
@@ -226,11 +229,11 @@ fn go_on(
     file_bytes_min: u64,
 ) -> Result<Opened, StoreError> {
     let failed = failed_at(dir);
-    // A crash may have left a large unfinished snapshot. If the disk is full, the log needs
-    // that space now.
+    // Remove temporary files first. A crash may have left a large incomplete snapshot, and
+    // on a full disk the log needs this space.
     remove_unfinished(&*disk).map_err(&failed)?;
     let name = file::name_of(log.number);
-    // Writes a file, to measure how long a sync takes.
+    // `measure` writes a small file, to find out how long a sync takes.
     let measure = || {
         let began = Instant::now();
         let written = prepare(&*disk, &name, &[0]);
@@ -238,12 +241,13 @@ fn go_on(
     };
     let mut sync = measure()?;
     if ElectionTimeout::of(sync).is_stretched() {
-        // The disk may have been busy for a moment, as it often is when a
-        // machine starts.
+        // Measure again before the election timeout is raised. The disk may have been busy
+        // only for a moment, which often happens when a machine starts.
         sync = sync.min(measure()?);
     }
-    // This also syncs the directory. So the next crash cannot undo a rename that
-    // was interrupted before, or change the files that were just read.
+    // Rewrite the newest file. `publish` also syncs the directory. So a later crash cannot
+    // undo a rename that an earlier crash interrupted, or change the set of files that was
+    // just read.
     let newest = Prepared::write(&*disk, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
     let newest = (log.number, newest.map_err(&failed)?);

@@ -13,8 +13,8 @@ use super::file::{self, FORMAT, WHOLE};
 use super::held::{Change, Held};
 use super::writer::{Older, bodies_of};
 
-/// A log, and the contents of its newest file. This file is written again before the log
-/// is used.
+/// A log that was read from disk, and the contents of its newest file. The store rewrites
+/// this file before it uses the log.
 #[derive(Debug)]
 pub(super) struct Restored {
     pub(super) held: Held,

@@ -22,7 +22,8 @@ use super::purged;
 use crate::bugs::Bug;
 use crate::types::{LogId, Types};
 
-/// A frame is closed when it has this many bytes.
+/// The maximum size of a frame, unless a single change is larger. Further changes go into a
+/// new frame.
 const FRAME_BYTES: usize = 4 << 20;
 
 /// The maximum size of a change. A change of this size still fits into a frame
@@ -65,7 +66,7 @@ struct State {
 pub(super) struct Frame {
     /// The encoded changes. Empty if the frame only holds callbacks.
     pub(super) body: Vec<u8>,
-    /// The number of entries in it.
+    /// The number of log entries in this frame.
     pub(super) records: u64,
     pub(super) waiting: Vec<IOFlushed<Types>>,
 }
@@ -131,7 +132,7 @@ impl Shared {
         }
     }
 
-    /// The state of a store on disk. `sync`: how long the last sync took.
+    /// Creates the state of a store on disk. `sync` is the duration of the last sync.
     pub(super) fn on_disk(held: Held, dir: &Path, sync: Duration) -> Self {
         let counts = Counts {
             last_sync: sync,
@@ -164,7 +165,8 @@ impl Shared {
     pub(super) fn read<T>(&self, look: impl FnOnce(&Held) -> T) -> io::Result<T> {
         let state = lock(&self.state);
         match &state.failed {
-            // The disk may never get the changes that are in memory.
+            // Refuse reads after a failure, because the memory may contain changes that
+            // never reach the disk.
             Some(failure) => Err(failure.error()),
             None => Ok(look(&state.held)),
         }
@@ -272,7 +274,8 @@ impl Shared {
             fsync_time_last: counts.last_sync,
             fsync_time_max: slowest.unwrap_or_default(),
             failed: state.failed.as_ref().map(|failure| failure.reason.clone()),
-            // The log does not know its snapshots.
+            // The log knows nothing about snapshots. `Group::store_metrics` fills in this
+            // field.
             snapshot: None,
         }
     }
@@ -300,7 +303,8 @@ impl State {
         &mut self.queue[last]
     }
 
-    /// The frame that has room for this many more bytes.
+    /// Returns the last frame of the queue. If `bytes` more bytes do not fit into this
+    /// frame, a new frame is added first.
     fn frame_for(&mut self, bytes: usize) -> &mut Frame {
         let used = self.last_frame().body.len();
         if used > 0 && used + bytes > FRAME_BYTES {
@@ -344,8 +348,9 @@ fn refused(what: &'static str) -> io::Error {
 // --- the writer's side ---
 
 impl Shared {
-    /// Waits for work. `is_full` gets the total size of all entries. It returns
-    /// whether a new file must begin after the frames of this work.
+    /// Blocks until the writer has work, and returns this work. The callback `is_full` gets
+    /// the total size of all entries. It returns whether a new file must begin after the
+    /// returned frames.
     pub(super) fn wait(&self, is_full: impl Fn(u64) -> bool) -> Work {
         let state = lock(&self.state);
         let waited = self.work.wait_while(state, |state| state.is_idle());
@@ -353,8 +358,9 @@ impl Shared {
 
         let last = state.closing;
         if last {
-            // A separate frame ends the log. If the frame before it is damaged later, this
-            // frame shows that the damage does not come from a crash.
+            // When the log is closed, append one extra frame. If the last real frame is
+            // damaged later, the extra frame proves that this damage is not an incomplete
+            // write from a crash.
             state.queue.push(Frame::default());
         }
         if mem::take(&mut state.committed_changed) || last {
@@ -378,7 +384,7 @@ impl Shared {
         }
     }
 
-    /// Notes that a frame is durable now.
+    /// Updates the metrics after a frame has become durable.
     pub(super) fn note_written(&self, records: u64, bytes: u64, sync: Option<Duration>) {
         let mut state = lock(&self.state);
         let counts = &mut state.counts;
@@ -420,7 +426,7 @@ impl Frame {
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code panics in the middle of a change while it has the lock. So if the lock is
-    // poisoned, its value is still complete.
+    // A poisoned lock is safe to use, because no code can panic while the value is partly
+    // updated.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

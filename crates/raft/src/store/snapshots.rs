@@ -51,8 +51,9 @@ const FRAME_BYTES: usize = 1 << 20;
 /// The file is synced each time this many bytes were written. Syncs of the log have
 /// to wait for such a sync, so several short syncs are better than a long one.
 pub(crate) const SYNC_BYTES: u64 = 4 << 20;
-/// A manager refuses a larger snapshot from another manager. A snapshot contains all consistent
-/// entries. But they must fit into memory, so any realistic quota is far below this limit.
+/// The size limit for a snapshot from another manager. A snapshot contains all consistent
+/// entries. These entries must fit into memory, so any realistic storage quota is far below
+/// this limit.
 pub(crate) const SNAPSHOT_BYTES_MAX: u64 = 64 << 30;
 
 /// The pieces of a saved snapshot, from first to last.
@@ -62,11 +63,11 @@ pub(crate) type Pieces = Box<dyn Iterator<Item = Result<Vec<u8>, StoreError>> + 
 #[derive(Clone, Debug)]
 pub struct Snapshots {
     place: Arc<Place>,
-    /// The index of the last record in the latest snapshot that was saved here. `None`
-    /// after `close`. It is locked during a save, because two saves would write to the
-    /// same file.
+    /// The index of the last record in the latest snapshot that was saved here. The value
+    /// is `None` after `close`. The mutex is held during a save, because two concurrent
+    /// saves would write to the same file.
     latest: Arc<Mutex<Option<u64>>>,
-    /// The prepared snapshot. It is locked while a snapshot is written.
+    /// The prepared snapshot. The mutex is held while a snapshot is written.
     prepared: Arc<Mutex<Option<Prepared>>>,
     /// Set when `close` begins. A running save then fails at once.
     is_closing: Arc<AtomicBool>,
@@ -78,9 +79,9 @@ pub struct Snapshots {
 /// A snapshot that is on the disk, but not in use yet.
 #[derive(Debug)]
 struct Prepared {
-    /// The index of its last record.
+    /// The index of the last record in the snapshot.
     index: u64,
-    /// The size of its file.
+    /// The size of the snapshot file.
     bytes: u64,
 }
 
@@ -164,9 +165,9 @@ impl Snapshots {
         }
     }
 
-    /// Replaces the snapshot with these pieces, which have the records up to `index`. The
-    /// new snapshot is durable on return. If a later one was already saved, this does
-    /// nothing, because the log may begin after that one.
+    /// Replaces the snapshot with these pieces, which contain the records up to `index`.
+    /// The new snapshot is durable on return. Does nothing if a snapshot with a higher
+    /// index was already saved, because the log may begin after that newer snapshot.
     ///
     /// # Errors
     /// An error of the disk. Then there is either the old snapshot or the new one, and it
@@ -190,7 +191,8 @@ impl Snapshots {
                 bytes as u64
             }
             Place::Disk { disk, dir } => {
-                // No other snapshot may be prepared before this file has its final name.
+                // Hold this lock until the file has its final name, so that `prepare`
+                // cannot write another snapshot in the meantime.
                 let mut prepared = lock(&self.prepared);
                 let (written, name) = match prepared.take_if(|it| it.index == index) {
                     Some(prepared) => (Ok(prepared.bytes), RECEIVED),
@@ -268,15 +270,16 @@ impl Snapshots {
     /// Notes the result of an attempt to save a snapshot.
     fn note(&self, dir: &Path, saved: &io::Result<u64>) {
         self.attempts.note(match saved {
-            // The disk has not caused this error.
+            // The save was stopped by `close`, and not by a disk error. So do not record a
+            // failed attempt.
             Err(_) if self.is_closing.load(Ordering::Relaxed) => return,
             Err(error) => Err(format!("{}: {error}; {}", dir.display(), remedy(error))),
             Ok(_) => Ok(()),
         });
     }
 
-    /// Stops a running save, and refuses later saves. Such a save could overwrite a
-    /// newer snapshot that the group has saved after a restart.
+    /// Stops a running save, and refuses later saves. Otherwise, a save of this closed
+    /// store could overwrite a newer snapshot that the restarted group has saved.
     pub(crate) fn close(&self) {
         self.is_closing.store(true, Ordering::Relaxed);
         *lock(&self.latest) = None;
@@ -300,7 +303,8 @@ fn with_needed_space(error: &io::Error, disk: &dyn Disk, bytes: u64) -> io::Erro
              free",
             free / MIB
         ),
-        // The user may have reached a quota.
+        // The free space is unknown, or seems large enough. In the second case, the user
+        // may have reached a disk quota.
         _ => format!("{error}: there is no space for a snapshot of the managers' log"),
     };
     io::Error::new(error.kind(), what)
@@ -401,7 +405,8 @@ fn read(mut reader: Reader) -> Result<(u64, ReadPieces), ReadError> {
 /// The body of the frame at this offset.
 fn next_frame(frames: &mut Frames, from: u64) -> Result<Vec<u8>, ReadError> {
     let mut next = Vec::new();
-    // This reads all frames that begin before the given offset. That is only one frame.
+    // `each` reads all frames that begin before the offset `from + 1`. So it reads only the
+    // frame at `from`.
     frames.each(Some(from + 1), |body| {
         next.extend_from_slice(body);
         Ok(())
@@ -424,6 +429,6 @@ fn body_of_version_1(mut file: Vec<u8>) -> Result<Vec<u8>, Wrong> {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    // A panic never leaves an incomplete value here.
+    // A poisoned lock is safe to use, because a panic never leaves a partly updated value.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

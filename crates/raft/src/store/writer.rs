@@ -22,9 +22,10 @@ use super::shared::{Frame, Shared};
 /// If a whole state is written at once, a frame has at most this many bytes, unless a single
 /// change is larger.
 const SEALED_BYTES: usize = 1 << 20;
-/// A file counts as full only if it is larger than the total size of all entries divided by this
-/// number. So there are few files, and each sync can check that all of them exist. But no single
-/// file holds most of a large log, so the newest file can be rewritten quickly at startup.
+/// A file counts as full only if its size exceeds the total size of all entries divided by
+/// `FILES`. So a log has few files, and the writer can check after each sync that all files
+/// exist. But no single file holds most of a large log, so the newest file can be rewritten
+/// quickly at startup.
 const FILES: u64 = 8;
 /// If the check of the files fails, it is retried. These are the pause between the
 /// checks and the maximum number of retries.
@@ -107,8 +108,8 @@ impl Writer {
         while self.write_next(shared) {}
     }
 
-    /// Waits for changes and makes them durable. `false`: the store is closed or has
-    /// failed.
+    /// Waits for changes and makes them durable. Returns `false` if the store is closed or
+    /// has failed.
     pub(super) fn write_next(&mut self, shared: &Shared) -> bool {
         let _guard = Guard(shared);
         let end = self.file.end();
@@ -127,9 +128,11 @@ impl Writer {
         {
             return give_up(shared, [], &failed);
         }
-        // Remove files only now, because the purge is durable now.
+        // Remove the files whose entries are all purged. This is safe only now, because the
+        // frames above have made the purge durable.
         while let Some(older) = self.older.pop_front_if(|file| file.last <= work.purged) {
-            // If it cannot be removed now, the next start removes it.
+            // Ignore an error. If the file cannot be removed now, it is removed after the
+            // next start.
             let _ = self.disk.remove(&older.name);
         }
         if work.last {
@@ -153,8 +156,8 @@ impl Writer {
         }
         let before = self.file.end();
         if let Err(error) = self.file.write(&frame.body) {
-            // The frame is not on the disk, so the contents of the file are known.
-            // Truncating the file frees space, which the rest of the node needs.
+            // If the disk is full, the frame was not written, so the contents of the file
+            // are known. Truncate the file to free space for the rest of the node.
             if is_full(&error) {
                 self.file.cut();
             }
@@ -168,9 +171,10 @@ impl Writer {
         Ok(())
     }
 
-    /// Checks that the synced files are still in place. If the check fails, it is retried for two
-    /// seconds, because the error may be temporary. The disk may have failed to answer once. Or the
-    /// missing files belong to another part of the node, which soon writes them again.
+    /// Checks that the synced files still exist. A failed check is retried for two seconds
+    /// if the error may be temporary. For example, the disk may have failed to answer once.
+    /// Or the missing files may belong to another part of the node, which soon writes them
+    /// again.
     fn check(&self) -> Result<(), Failed> {
         let mut tries = CHECKS_MAX;
         loop {
@@ -204,8 +208,8 @@ impl Writer {
             }
             Err(error) => return Err((what, error)),
         };
-        // If this fails, it is unknown whether the file was renamed. It has no entries yet,
-        // so the log is the same with and without it.
+        // If `publish` fails, it is unknown whether the new file was renamed. This does no
+        // harm: the new file has no entries yet, so the log is the same in both cases.
         let next = prepared.publish(&*self.disk).map_err(|e| (what, e))?;
         mem::replace(&mut self.file, next).cut();
         let name = file::note_followed(&*self.disk, self.number);

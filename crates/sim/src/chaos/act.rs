@@ -41,7 +41,7 @@ impl Stage {
                 }
             }
             Fault::Leave(one) => {
-                // A stopped process does not notice the signal.
+                // Skip a stopped process, because it would not notice SIGTERM.
                 if let Some(place) = self.expendable(one)
                     && self.world.host(place).runs()
                 {
@@ -181,7 +181,7 @@ impl Stage {
                 let may_go =
                     self.expendable(other) == Some(whom) || self.world.host(whom).peer().is_none();
                 if may_go && self.world.host(by).runs() {
-                    // If the node does not know this id, the call fails and changes nothing.
+                    // Ignore the result: if the call fails, it changes nothing.
                     let _ = self.world.with(by, |peer, now| peer.forget(now, id, true));
                 }
             }
@@ -265,7 +265,7 @@ impl Stage {
         let mut payload = vec![0; bytes.max(8)];
         payload[..8].copy_from_slice(&self.published.to_le_bytes());
         let name = format!("event-{}", self.published);
-        // A leaving node refuses to publish. Then there is no event.
+        // Ignore the result: a leaving node refuses to publish, and then no event exists.
         let _ = self.world.with(place, |peer, now| {
             peer.publish(now, &name, &payload).is_ok()
         });
@@ -277,7 +277,8 @@ impl Stage {
         }
         self.revision += u64::from(before == 0);
         let revision = self.revision.saturating_sub(before);
-        // The length of the list varies, but one revision always has the same list.
+        // The number of voters varies with the revision. Two messages with the same
+        // revision always have the same voters.
         let voters = (0..=u128::from(revision % 16)).map(NodeId).collect();
         let news = LeaderNews {
             cluster_id: 1,
@@ -334,7 +335,8 @@ impl Stage {
         (runs && staying > 2 && place < self.plan.nodes).then_some(place)
     }
 
-    /// A host without a process.
+    /// Uses `number` to select one of the hosts that have no process. Returns `None` if
+    /// every host has a process.
     fn dead(&self, number: u64) -> Option<Place> {
         let hosts = self.world.hosts().iter().enumerate();
         let dead: Vec<Place> = hosts
@@ -345,14 +347,14 @@ impl Stage {
         dead.get(pick).copied()
     }
 
-    /// The hosts through which new nodes join: three hosts of the main cluster,
-    /// and one host of the other cluster.
+    /// Returns the hosts through which new nodes join: three hosts of the main cluster, and
+    /// one host of the other cluster.
     pub(super) fn first(&self) -> impl Iterator<Item = Place> + use<> {
         let strangers = self.plan.nodes..self.plan.nodes + self.plan.strangers;
         (0..3.min(self.plan.nodes)).chain(strangers.take(1))
     }
 
-    /// Whether new nodes and peers can still find this host after a move.
+    /// Whether the other nodes could still find this host if it moved to another address.
     fn may_move(&self, place: Place) -> bool {
         let host = self.world.host(place);
         let found_anywhere = self.plan.multicast || (host.disk.kept && place >= 3);

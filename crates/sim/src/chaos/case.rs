@@ -40,7 +40,7 @@ impl Case {
     }
 }
 
-/// The command-line arguments that repeat this case.
+/// Formats the case as the `dui-sim` arguments that run the same case again.
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "chaos --seeds {}..{}", self.seed, self.seed + 1)?;

@@ -8,9 +8,9 @@ use std::time::Duration;
 /// One fault or normal event. Each host is selected by an integer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fault {
-    /// SIGKILL.
+    /// The process is killed with SIGKILL.
     Kill(u64),
-    /// Power failure: the host's kernel does not answer either.
+    /// The host loses power. The process dies, and the kernel no longer answers packets.
     Vanish(u64),
     /// SIGTERM: the node leaves the cluster and exits.
     Leave(u64),
@@ -25,11 +25,11 @@ pub enum Fault {
     /// Both nodes are killed. The first moves to a new address, and the second
     /// to the old address of the first. Then both start again.
     TakeOver(u64, u64),
-    /// The host of a running node gets another address, and the node switches to it.
+    /// The host of a running node gets a new address, and the node switches to this address.
     Move(u64),
     /// Two running nodes exchange their addresses at the same time.
     Exchange(u64, u64),
-    /// SIGSTOP for this duration.
+    /// The process is stopped with SIGSTOP, and resumes after this duration.
     Stop(u64, Duration),
     /// The machine sleeps for this duration.
     Sleep(u64, Duration),
@@ -47,7 +47,7 @@ pub enum Fault {
     /// The value has two bits per host, which select the group of that host.
     /// Hosts in different groups cannot reach each other.
     Partition(u128),
-    /// All hosts are in one group again. Other faults stay.
+    /// Ends a `Partition`: all hosts are in one group again. Other faults stay active.
     Join,
     /// Packet loss on the whole network, per million.
     Lose(u32),
@@ -57,11 +57,11 @@ pub enum Fault {
     Duplicate(u32),
     /// Delays this many packets per million, so that later packets overtake them.
     Reorder(u32),
-    /// Packets larger than this do not reach the host.
+    /// Packets with more than this number of bytes do not reach the host.
     Narrow(u64, usize),
-    /// Each packet to or from this host needs this much more time.
+    /// Each packet to or from this host is delayed by this additional time.
     Delay(u64, Duration),
-    /// Sets a wall clock this many ms ahead of the true time. A negative value sets it behind.
+    /// Sets a wall clock this many ms ahead of the true time. A negative value sets the clock back.
     ClockAhead(u64, i64),
     /// A clock runs too fast or too slow, by this many parts per million.
     Drift(u64, i32),
@@ -71,7 +71,7 @@ pub enum Fault {
     Readdress(u64),
     /// A disk is full.
     DiskFull(u64),
-    /// The disk has room again.
+    /// Ends a `DiskFull`: the disk has free space again.
     DiskFree(u64),
     /// A node publishes an event of this many bytes.
     Publish(u64, usize),
@@ -81,10 +81,10 @@ pub enum Fault {
     /// The first node gets forged leader news. The second node seems to be the
     /// sender. The third field selects the wrong values in the news.
     Lie(u64, u64, u64),
-    /// The first node gets a forged packet, which claims that this node was
-    /// forgotten. The second node seems to be the sender.
+    /// The first node gets a forged packet, which claims that the cluster has forgotten the
+    /// first node. The second node seems to be the sender.
     LieOfEnd(u64, u64),
-    /// The first node forgets the second. The second can be alive.
+    /// An operator tells the first node to forget the second node, which may still be alive.
     Forget(u64, u64),
     /// All faults end, and nothing happens for this time.
     Rest(Duration),

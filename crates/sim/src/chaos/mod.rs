@@ -23,7 +23,7 @@ pub use plan::Plan;
 pub use shrink::shrink;
 pub use stage::{Played, Stage};
 
-/// Sums over many runs.
+/// The combined statistics of many runs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     /// Number of runs.
@@ -38,7 +38,7 @@ pub struct Tally {
     pub inputs: u64,
     /// The longest time, over all runs, from the last fault until all nodes agreed.
     pub agreed_after_max: Duration,
-    /// The seed of the run with this longest time.
+    /// The seed of the run that needed `agreed_after_max`.
     pub slowest_seed: u64,
 }
 

@@ -19,7 +19,8 @@ pub struct Plan {
     pub strangers: usize,
     /// Whether packets are encrypted.
     pub keyed: bool,
-    /// Whether the other cluster has the same key. Then only the names of the clusters differ.
+    /// Whether the other cluster has the same key as the main cluster. If `true`, only the
+    /// cluster names differ.
     pub same_key: bool,
     /// Percentage of nodes with a data directory.
     pub durable_percent: u64,
@@ -39,8 +40,8 @@ impl Plan {
     /// The plan of a seed.
     pub fn of(seed: u64) -> Self {
         let mut dice = Dice::new(seed);
-        // Most bugs already appear in small clusters, and large clusters take
-        // much longer. So most plans are small.
+        // Most plans get few nodes. Most bugs also appear in small clusters, and a large
+        // cluster takes much longer to simulate.
         let spread = 1 + dice.below(NODES_MAX - NODES_MIN + 1);
         let nodes = (NODES_MIN + dice.below(spread)) as usize;
         let latency = match dice.below(4) {
@@ -89,9 +90,9 @@ impl Plan {
         plan
     }
 
-    /// Adds leader news to half of the plans, at the times of other faults.
-    /// This function has its own random number generator, so that it does not
-    /// change the other faults of a seed.
+    /// For half of the seeds, adds `Fault::Lead` items to the plan. These items have no
+    /// delay, so the other faults keep their times. This function has its own random number
+    /// generator, so that it does not change the other faults of a seed.
     fn draw_leaders(&mut self, seed: u64) {
         let mut dice = Dice::new(seed ^ 0x1ead_0000);
         let first = self.faults.len();
@@ -106,8 +107,8 @@ impl Plan {
         }
     }
 
-    /// Adds forged leader news to a third of the plans. Like `draw_leaders`,
-    /// this function has its own random number generator.
+    /// For a third of the seeds, adds forged messages (`Fault::Lie`, `Fault::LieOfEnd`).
+    /// Like `draw_leaders`, this function has its own random number generator.
     fn draw_lies(&mut self, seed: u64) {
         let mut dice = Dice::new(seed ^ 0x11e5_0000);
         let first = self.faults.len();
@@ -126,7 +127,7 @@ impl Plan {
         }
     }
 
-    /// Removes all faults except these. The remaining faults keep their times.
+    /// Removes all faults whose ids are not in `only`. The remaining faults keep their times.
     pub fn keep(&mut self, only: &[usize]) {
         let mut skipped = Duration::ZERO;
         self.faults = std::mem::take(&mut self.faults)

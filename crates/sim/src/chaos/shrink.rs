@@ -7,7 +7,7 @@
 use super::Case;
 use crate::check::Violation;
 
-/// The largest number of runs.
+/// The maximum number of smaller cases that one call of `shrink` runs.
 const TRIES_MAX: u32 = 400;
 
 /// Returns a smaller case that breaks the same rule, and the violation in that case.
@@ -17,7 +17,8 @@ pub fn shrink(case: &Case, broken: Violation) -> (Case, Violation) {
         broken,
         tries: 0,
     };
-    // With fewer nodes, other faults can become unnecessary. So both steps are repeated.
+    // After nodes were removed, more faults can become unnecessary. So repeat both steps
+    // until the case no longer gets smaller.
     loop {
         let before = search.case.clone();
         search.drop_nodes();
@@ -35,7 +36,7 @@ struct Search {
 }
 
 impl Search {
-    /// Replaces the case by a smaller one, if the smaller one breaks the same rule.
+    /// Runs `smaller`. If it breaks the same rule, stores it in `self.case` and returns `true`.
     fn accept(&mut self, smaller: Case) -> bool {
         self.tries += 1;
         match smaller.play() {

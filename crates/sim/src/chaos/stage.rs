@@ -16,8 +16,9 @@ use crate::world::{Habitat, World};
 
 /// Time between two checks of agreement.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How long all nodes must stay in agreement. Nodes drop rumors that are older
-/// than five seconds. `STAYS_AGREED` is longer, so a run also tests that they drop them.
+/// How long all nodes must stay in agreement. Nodes drop rumors that are older than five
+/// seconds. `STAYS_AGREED` is longer than that, so a run also tests that nodes drop old
+/// rumors.
 const STAYS_AGREED: Duration = Duration::from_secs(6);
 
 /// The results of a run.
@@ -37,17 +38,17 @@ pub struct Played {
     pub fingerprint: Option<String>,
 }
 
-/// The end of a fault that lasts for a limited time.
+/// A scheduled action that ends a temporary fault.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Relief {
     GoOn(Place, u32, Mono),
     Quicken(Place),
 }
 
-/// A world in which a plan is played.
+/// Executes one plan in a simulated world.
 #[derive(Debug)]
 pub struct Stage {
-    /// Public, so that callers can inspect and trace it.
+    /// The simulated world. It is public so that callers can inspect it and set its trace.
     pub world: World,
     pub(super) plan: Plan,
     dice: Dice,
@@ -61,7 +62,7 @@ pub struct Stage {
     pub(super) published: u64,
     /// The highest revision of leader news that `Fault::Lead` has given to any node.
     pub(super) revision: u64,
-    /// Number of packets with forged leader news.
+    /// How many `Fault::Lie` faults have been applied.
     pub(super) lied: u64,
 }
 
@@ -111,7 +112,7 @@ impl Stage {
         }
     }
 
-    /// Plays the plan.
+    /// Executes the plan, and checks all rules during the run.
     ///
     /// # Errors
     /// The first violation of a rule.
@@ -171,7 +172,8 @@ impl Stage {
             let Some(what) = self.disagreement() else {
                 match self.stay_agreed()? {
                     None => return Ok(after),
-                    // A probe that began before the end of the faults can still fail.
+                    // A probe that began before the end of the faults can still fail. So
+                    // tolerate a new disagreement until `VERDICT` has passed.
                     Some(_) if self.world.now() - healed < VERDICT => continue,
                     Some(what) => {
                         return Err(self.violation("agreement", format!("{what}, having agreed")));
@@ -186,7 +188,8 @@ impl Stage {
         }
     }
 
-    /// Runs for `STAYS_AGREED`. Returns the first disagreement.
+    /// Runs the world for `STAYS_AGREED`, and checks once a second that the nodes still
+    /// agree. Returns the first disagreement, if there is one.
     fn stay_agreed(&mut self) -> Result<Option<String>, Violation> {
         let end = self.world.now() + STAYS_AGREED;
         while self.world.now() < end {
@@ -233,7 +236,8 @@ impl Stage {
             self.world.power_on(place);
         }
         if !self.plan.multicast {
-            // New nodes join through these hosts, so these hosts must run again.
+            // Without multicast, nodes join through the hosts from `first()`. So restart
+            // the nodes on these hosts.
             let first: Vec<Place> = self.first().collect();
             for place in first {
                 self.start(place);
@@ -258,7 +262,8 @@ impl Stage {
     fn move_home(&mut self, place: Place) {
         let home = self.world.host(place).address;
         match self.world.at(home) {
-            // Another host has the address now. The node must restart at its present address.
+            // Another host has taken the address `home`. So restart the node, and let it
+            // advertise the address that its host has now (`outer`).
             Some(_) => {
                 let outer = self.world.host(place).outer;
                 self.world.kill(place);
@@ -360,7 +365,7 @@ impl Stage {
 }
 
 impl Case {
-    /// Plays this case.
+    /// Executes the plan of this case, and checks all rules.
     ///
     /// # Errors
     /// The first violation of a rule.

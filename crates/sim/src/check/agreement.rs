@@ -13,31 +13,34 @@ use dui_core::{Incarnation, MemberState, NodeId, Peer, UserEvent};
 use crate::host::Host;
 use crate::world::World;
 
-/// The number of probe rounds until at least one node has probed a dead member.
-/// If all views are equal, one round is enough. If they differ, each of N nodes
-/// probes a random member in each round. The chance that nobody has probed the
-/// dead member after r rounds is e^-r: 1 in 160,000 for 12 rounds. If only one
-/// node lists the member, that node probes it within 2N - 1 rounds (SWIM, section 4.3).
+/// The number of probe rounds until at least one node has probed a dead member. If all
+/// views are equal, one round is enough. If the views differ, each of N nodes probes a
+/// random member in each round. The chance that nobody has probed the dead member after r
+/// rounds is e^-r: 1 in 160,000 for 12 rounds. If only one node lists the member, that node
+/// probes it within 2N - 1 rounds (SWIM, section 4.3).
 const ROUNDS_MIN: u32 = 12;
 /// The longest time until a probe fails. On a slow network, a probe takes 5
 /// units of 400 ms. A node with an awareness score of 8 waits nine times as long.
 pub const VERDICT: Duration = Duration::from_millis(5 * 400 * 9);
-/// Twice the shortest suspicion, for up to 1,000 members.
+/// The maximum suspicion timeout for up to 1,000 members. It is twice the minimum timeout.
 const SUSPICION: Duration = Duration::from_millis(6_400);
-/// Each second, about one node tries to reach a lost peer. So the chance that a
-/// lost group is not found within this time is e^-12, even for a group of one node.
+/// The time in which separated groups of nodes find each other again. Each lost peer is
+/// contacted about once a second. So the chance that a group is not found within this time
+/// is e^-12, even for a group of one node.
 const LOST: Duration = Duration::from_secs(12);
-/// The next probe shows that two views differ. If the difference lasts 200 ms,
-/// the two nodes reconcile. If a message is lost, they reconcile again.
+/// The time that two nodes need to make their views equal. The next probe shows that the
+/// views differ. If the difference lasts 200 ms, the two nodes reconcile. If a message is
+/// lost, they reconcile again.
 const RECONCILED: Duration = Duration::from_secs(5);
-/// While packets do not reach a peer, a node uses a stream. After this time it tries packets again.
+/// If UDP packets do not reach a peer, a node uses a TCP stream instead (a detour). After
+/// this time, the node tries UDP again.
 const DETOUR: Duration = Duration::from_secs(30);
 
-/// The longest time from the last fault until all members agree. In this time,
-/// nodes must detect the dead members, and separated groups must find each
-/// other and reconcile. Each step can delay another one, so the limit is the
-/// sum of their times. `DETOUR` is part of the sum because a cut delays frames
-/// on a stream. The stream retransmits them within this time.
+/// The longest time from the last fault until all members agree. In this time, nodes must
+/// detect the dead members, and separated groups must find each other and reconcile. Each
+/// of these steps can delay the other steps, so the limit is the sum of their durations.
+/// `DETOUR` is part of the sum because a network cut delays the frames on a stream. TCP
+/// retransmits these frames within `DETOUR`.
 pub fn agreed_within(members: usize) -> Duration {
     let by_size = Duration::from_secs_f64((members.max(1) as f64).log10());
     let rounds = (2 * members as u32).saturating_sub(1).max(ROUNDS_MIN);
@@ -49,7 +52,8 @@ pub fn agreed_within(members: usize) -> Duration {
         + DETOUR
 }
 
-/// The first disagreement between running nodes of one cluster, or `None`.
+/// Compares the running nodes of each cluster, and describes the first disagreement.
+/// Returns `None` if the nodes agree.
 pub fn disagreement(world: &World) -> Option<String> {
     let mut clusters: BTreeMap<String, Vec<&Host>> = BTreeMap::new();
     for host in world.hosts().iter().filter(|host| host.peer().is_some()) {
@@ -62,7 +66,8 @@ pub fn disagreement(world: &World) -> Option<String> {
 }
 
 fn differs(hosts: &[&Host]) -> Option<String> {
-    // Begin with the cheap check. It finds most disagreements.
+    // Compare the view fingerprints and event counts first. This check is cheap, and finds
+    // most disagreements.
     let peers = || hosts.iter().filter_map(|host| host.peer());
     let mut views = peers().map(|peer| (peer.this().view, peer.holdings().events));
     let first = views.next()?;
@@ -120,7 +125,8 @@ fn kept(peer: &Peer) -> Vec<UserEvent> {
     events
 }
 
-/// Describes each group of nodes with equal views: how many members and events they have.
+/// Groups the nodes by their views, for an error message. For each group, the text has the
+/// names of the nodes, the number of live members and the number of events.
 fn groups(hosts: &[&Host]) -> String {
     let mut groups: BTreeMap<(u64, usize, usize), Vec<&str>> = BTreeMap::new();
     for host in hosts {

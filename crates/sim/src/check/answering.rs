@@ -1,10 +1,10 @@
 //! Answering: checks that no node declares a reachable member failed. Also
 //! checks that no node replaces ("supersedes") a member that still runs at its listed address.
 //!
-//! The rule applies only after `SETTLED`, when suspicions from an earlier fault
-//! are over. Within one or two probes, a member learns that it is suspected. If
-//! there is only one accuser, the suspicion can last longer. But then the
-//! accuser probes the member in every round.
+//! The first check applies only if no fault has been active for `SETTLED`. By then, all
+//! suspicions from earlier faults are over. Within one or two probes, a member learns that
+//! it is suspected. If there is only one accuser, the suspicion can last longer. But then
+//! the accuser probes the member in every round.
 
 use std::time::Duration;
 
@@ -16,8 +16,9 @@ use crate::world::{News, World};
 /// The longest suspicion with up to 1,000 members, plus the time for three
 /// probes. In this time, a member learns that it is suspected, and refutes the suspicion.
 const SETTLED: Duration = Duration::from_millis(6_400 + 3_000);
-/// How long a node remembers that a member has claimed an address. If the claim
-/// was made before a move, an earlier owner of the address may answer it.
+/// How long a node remembers that a member has claimed an address. If the claim is older
+/// than a change of address, the earlier owner of the address may still confirm the claim.
+/// So the checker allows `Superseded` for this time after a start or a move.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -55,7 +56,8 @@ impl Check for Answering {
     }
 }
 
-/// How long the process with this incarnation has run. Zero if it does not run.
+/// Returns how long the process that has this incarnation of `member` has been running.
+/// Returns zero if this process is not running.
 fn lived_for(world: &World, truth: &Truth, member: &Member) -> Duration {
     let hosts = world.hosts().iter().enumerate();
     let lives = hosts.filter(|(_, host)| host.id == member.id && host.runs() && !host.is_leaving());

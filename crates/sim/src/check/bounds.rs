@@ -1,7 +1,7 @@
 //! Bounds: packets, frames and the memory of each node stay within their limits.
 //!
-//! The number of rumors must also stay limited. When a new rumor arrives, nodes
-//! must drop the old ones.
+//! The number of rumors must also stay limited. When a new rumor arrives, a node must drop
+//! its old rumors.
 
 use super::rule::{Check, Truth};
 use crate::world::World;
@@ -13,19 +13,19 @@ const RUMOR_BYTES_MAX: usize = 8 << 20;
 const WINDOWS_MAX: usize = 16_384;
 const EVENTS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 1_024;
-/// A node opens two streams for the ring and up to 64 short ones. Each peer can
-/// open the same number of streams to this node. In these tests, no node ever
-/// had more streams than this limit.
+/// The limit for the open streams of one node. A node opens two idle streams to its ring
+/// neighbours, and up to 64 short-lived streams. Each peer can open the same number of
+/// streams to this node. In these tests, no node ever exceeded this limit.
 const STREAMS_MAX: usize = 66 * 4;
 
-/// The limit for the average number of inputs per node and second. Each of 64
-/// members sends three rumors in a second. Each rumor arrives from six
+/// The limit for the average number of inputs per node and second. The limit assumes that
+/// each of 64 members sends three rumors in a second. Each rumor arrives from six
 /// neighbours, and its id arrives six more times: 64 × 3 × 12 = 2,304.
 const INPUTS_MAX: u64 = 2_304;
 
 #[derive(Debug, Default)]
 pub(super) struct Bounds {
-    /// Inputs of all nodes up to the last check.
+    /// The total number of inputs of all nodes, at the time of the last call of `look`.
     inputs: u64,
 }
 
@@ -53,8 +53,9 @@ impl Check for Bounds {
         Ok(())
     }
 
-    /// Each node has just sent one rumor, after five seconds without rumors. So
-    /// a node may store only these rumors, and at most one refutation by each node.
+    /// Checks that nodes have dropped their old rumors. At the end of a run, there were no
+    /// rumors for five seconds, and then each node sent one rumor. So a node may store at
+    /// most two rumors per node: this last rumor, and one refutation.
     fn end(&mut self, world: &World, _: &Truth) -> Result<(), String> {
         for host in world.hosts() {
             if let Some(peer) = host.peer() {

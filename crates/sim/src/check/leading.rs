@@ -1,8 +1,8 @@
 //! Leading: checks the leader news of each node.
 //!
-//! No process goes back to older news. No process treats forged news as
-//! confirmed. Each process reports the news that it stores. At the end, all
-//! nodes of a cluster have the newest news that any of them received.
+//! A process must not replace its news with older news, or treat forged news as confirmed.
+//! Each process must report the news that it stores. At the end of a run, all nodes of a
+//! cluster must have the newest news that any of them received.
 
 use std::collections::BTreeMap;
 

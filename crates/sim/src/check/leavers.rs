@@ -1,6 +1,7 @@
 //! Leavers: if a node saw that a member left, it never reports this member as failed.
 //!
-//! If the member left while no fault was active, no node at all reports it as failed.
+//! If the member left while no fault was active, the rule is stricter: no node may report
+//! this member as failed.
 
 use std::collections::BTreeMap;
 

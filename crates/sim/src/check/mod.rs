@@ -1,9 +1,9 @@
 //! Check: the rules that every run must obey, one rule in each file.
 //!
-//! A checker gets every event that a node reports. It also inspects the world
-//! once a second and at the end. It knows facts that no node knows: which
-//! processes run, which hosts can be reached, and when the last fault ended.
-//! `tests/bugs.rs` proves that each checker finds a deliberately injected bug.
+//! A checker gets every event that a node reports. It also inspects the world once a second
+//! and at the end. A checker knows facts that no node knows: which processes run, which
+//! hosts can be reached, and when the last fault ended. `tests/bugs.rs` proves that each
+//! checker finds a deliberately injected bug.
 
 mod agreement;
 mod answering;
@@ -47,11 +47,11 @@ impl fmt::Display for Violation {
     }
 }
 
-/// All rules.
+/// The checkers of all rules.
 pub struct Checkers(Vec<Box<dyn Check>>);
 
 impl Checkers {
-    /// Creates all rules, for a new world.
+    /// Creates one checker for each rule. Use them for a new world.
     pub fn new() -> Self {
         Self(vec![
             Box::new(resurrection::Resurrection::default()),

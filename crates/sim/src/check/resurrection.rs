@@ -1,8 +1,8 @@
 //! Resurrection: a member that has left never becomes alive again with the same
 //! incarnation.
 //!
-//! A forgotten id never becomes alive again at all. Both rules apply to each
-//! node that saw the member leave or saw the id forgotten.
+//! A forgotten id never becomes alive again at all. Both rules apply only to a node that
+//! has itself reported that the member left or was forgotten.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,8 @@ use crate::world::{News, World};
 
 #[derive(Debug, Default)]
 pub(super) struct Resurrection {
-    /// The last incarnation of each id that left. For a forgotten id, the highest possible number.
+    /// The last incarnation of each member that has left. For a forgotten member, the value
+    /// is `u64::MAX`, so that every incarnation violates the rule.
     gone: PerLife<BTreeMap<NodeId, Incarnation>>,
 }
 

@@ -7,7 +7,7 @@ use dui_core::{Event, Incarnation, Member, Mono, NodeId};
 use crate::host::{Host, Place};
 use crate::world::{News, World};
 
-/// Facts that the state of the world does not show.
+/// Facts about the history of a run. The checkers cannot read these facts from the `World`.
 #[derive(Debug, Default)]
 pub struct Truth {
     /// The time at which the last fault ended. `None` while a fault is active.
@@ -71,7 +71,8 @@ pub(super) fn subject(event: &Event) -> Option<&Member> {
     }
 }
 
-/// The state of a checker for each process. A new process starts with an empty state.
+/// Stores a separate checker state `T` for each process. When a host starts a new process,
+/// the state of this host is reset.
 #[derive(Debug)]
 pub(super) struct PerLife<T>(BTreeMap<Place, (u32, T)>);
 

@@ -1,5 +1,5 @@
-//! Waking: in the first second after a stall, a node must not use its own
-//! failed probes to accuse a member.
+//! Waking: in the first second after its process has resumed from a stall, a node must not
+//! accuse a member because of its own failed probes.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::world::{News, World};
 /// If a stall lasts at least this long, the node always detects that it was
 /// suspended. Whether it detects a shorter stall depends on when its timer was due.
 const SLEPT: Duration = Duration::from_millis(2_600);
-/// How long the node must not accuse a member.
+/// For this time after a stall, the node must not accuse a member.
 const QUIET: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]

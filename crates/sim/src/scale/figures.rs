@@ -35,11 +35,12 @@ pub struct Figures {
     pub false_suspected: usize,
     /// Overloaded members that a node suspected.
     pub stalled_suspected: usize,
-    /// How often each node sent the complete event.
+    /// How often a node sent an event with its payload. There is one count per node and event.
     pub sends: Tally,
-    /// How often each node sent only the id of an event.
+    /// How often a node sent only the id of an event. There is one count per node and event.
     pub ids: Tally,
-    /// Bytes that a node sent in each second of the idle time. IP and UDP headers are not counted.
+    /// The average bytes that a node sent per second, while the cluster was idle. IP and
+    /// UDP headers are not counted.
     pub bytes_per_node_s: f64,
     /// Fingerprint of the whole simulation.
     pub trace_hash: String,
@@ -82,7 +83,7 @@ impl Times {
     /// Computes the percentiles of sorted durations. Returns `None` if the slice is empty.
     pub fn of(sorted: &[Duration]) -> Option<Self> {
         let last = sorted.last()?;
-        // The nearest-rank method.
+        // Compute the percentiles with the nearest-rank method.
         let rank = |percent: usize| sorted[(sorted.len() * percent).div_ceil(100).max(1) - 1];
         Some(Self {
             p50_ms: ms(rank(50)),

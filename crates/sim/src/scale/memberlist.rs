@@ -1,12 +1,12 @@
 //! Memberlist: a model of HashiCorp's memberlist on the same network, for comparison.
 //!
-//! The model implements memberlist's gossip and suspicion protocols, with the
-//! defaults for a LAN. Every 200 ms, each node sends its messages to three
-//! random nodes. The node sends each message at most 4 ⌈log10(N + 1)⌉ times.
-//! Each second, it probes the next member of a shuffled list. If that member
-//! does not answer, the node suspects it at the end of the second. A suspicion
-//! lasts for 6 · 4 · max(1, log10 N) s. Two independent accusers can shorten it
-//! to 4 · max(1, log10 N) s. The model ignores message sizes, joins and false suspicions.
+//! The model implements memberlist's gossip and suspicion protocols, with the defaults for
+//! a LAN. Every 200 ms, each node sends its messages to three random nodes. The node sends
+//! each message at most 4 ⌈log10(N + 1)⌉ times. Each second, it probes the next member of a
+//! shuffled list. If that member does not answer, the node suspects it at the end of the
+//! second. A suspicion lasts for 6 · 4 · max(1, log10 N) s. If two more nodes independently
+//! suspect the member, the suspicion lasts only 4 · max(1, log10 N) s. The model ignores
+//! message sizes, joins and false suspicions.
 //!
 //! Source: memberlist's config.go, suspicion.go, util.go (v0.5); SWIM (Das et
 //! al., DSN 2002); Lifeguard (arXiv:1707.00788).
@@ -121,8 +121,9 @@ impl Model {
         let others = self.nodes.len() - 1;
         if let Some(dead) = dead {
             for node in (0..self.nodes.len()).filter(|node| *node != dead) {
-                // The time depends on the position of the dead node in a
-                // shuffled list, and on the phase of the probes.
+                // Choose when this node's probe of the dead node fails. The time depends on
+                // the position of the dead node in the shuffled probe list, and on the
+                // offset of this node's probe timer.
                 let turn = self.dice.below(others as u64);
                 let phase = self.dice.below(PROBE_INTERVAL_MS * MS);
                 let at = (turn + 1) * PROBE_INTERVAL_MS * MS + phase;
@@ -179,7 +180,8 @@ impl Model {
         }
         if let Message::Suspect(_) = message {
             let suspicions = state.heard.len();
-            // Additional suspicions are neither counted nor passed on.
+            // After the first suspicion and `CONFIRMATIONS` more, the node neither counts
+            // nor forwards further suspicions.
             if suspicions > 1 + CONFIRMATIONS {
                 return;
             }
@@ -191,8 +193,9 @@ impl Model {
         self.nodes[node].queue.insert(message, 0);
     }
 
-    /// When a suspicion ends. With more accusers, its duration falls
-    /// logarithmically from the maximum to the minimum. The source is suspicion.go.
+    /// Returns the time at which the suspicion times out on this node. With more accusers,
+    /// the timeout falls logarithmically from the maximum to the minimum. The formula is
+    /// from memberlist's suspicion.go.
     fn suspicion_ends(&self, node: usize) -> Option<Ns> {
         let state = &self.nodes[node];
         let since = state.suspects_since?;
@@ -235,9 +238,9 @@ impl Model {
 mod tests {
     use super::*;
 
-    /// Another simulator of this protocol had these results: of 1,024 nodes,
-    /// the last one had the event after 979 to 1,309 ms. No node sent it more
-    /// than 16 times.
+    /// The expected values come from another simulator of memberlist's protocol. There, the
+    /// last of 1,024 nodes received the event after 979 to 1,309 ms. No node sent the event
+    /// more than 16 times.
     #[test]
     fn an_event_takes_about_a_second_to_the_last_of_a_thousand() {
         let scale = Scale {
@@ -252,7 +255,7 @@ mod tests {
         assert!(figures.sends.max <= 16);
     }
 
-    /// With 1,000 nodes, the shortest suspicion takes 12 s.
+    /// With 1,000 nodes, the minimum suspicion timeout is 12 s.
     #[test]
     fn a_death_is_known_after_the_suspicion_and_not_before() {
         let scale = Scale {

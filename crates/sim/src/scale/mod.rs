@@ -1,11 +1,10 @@
 //! Scale: measures clusters with thousands of nodes.
 //!
-//! The stages run one after another. First all nodes start at the same time,
-//! and join through the first node. Then nodes publish events, one by one.
-//! After an idle time, members are killed, and then other members leave.
-//! Finally, new nodes join at the same time. [`Figures`] has the time after
-//! which each node learned of each change. These results do not depend on the
-//! speed of the machine.
+//! The stages run one after another. First all nodes start at the same time, and join
+//! through the first node. Then nodes publish events, one by one. After an idle time,
+//! members are killed, and then other members leave. Finally, new nodes join at the same
+//! time. [`Figures`] records how long each node needed to learn of each change. These
+//! results do not depend on the speed of the machine.
 
 mod figures;
 mod memberlist;
@@ -40,7 +39,7 @@ pub struct Progress {
     pub now: Mono,
 }
 
-/// Number of events between two reports of progress.
+/// Number of simulation steps between two progress reports.
 const STEPS_PER_REPORT: u64 = 20_000;
 
 /// Runs the simulation, and regularly reports its progress.
@@ -119,7 +118,7 @@ impl<'a> Run<'a> {
         self.figures
     }
 
-    /// Builds and starts a node. It joins through another node.
+    /// Builds a host and starts its node. If `through` is set, the node joins through that host.
     fn start(&mut self, through: Option<Place>) -> Place {
         let name = format!("n{}", self.world.hosts().len());
         let keys = if self.scale.sealed {
@@ -142,7 +141,8 @@ impl<'a> Run<'a> {
         place
     }
 
-    /// Removes a node from `living` and returns it. Never selects an overloaded node.
+    /// Removes a random node from `living` and returns it. Never selects the first node or
+    /// an overloaded node.
     fn take_one(&mut self) -> Option<Place> {
         let well: Vec<usize> = (1..self.living.len())
             .filter(|at| !self.stalls.has(self.living[*at]))
@@ -165,8 +165,8 @@ impl<'a> Run<'a> {
         });
     }
 
-    /// Passes each event to `heard`, and runs until `heard` returns `true`.
-    /// Returns `false` if `span` passes first.
+    /// Runs the world, and passes each event that a node reports to `heard`. Returns `true`
+    /// as soon as `heard` returns `true`. Returns `false` if `span` elapses first.
     fn until(&mut self, span: Duration, mut heard: impl FnMut(&World, &News) -> bool) -> bool {
         let start = self.world.now();
         let end = start + span;
@@ -270,8 +270,8 @@ mod tests {
         assert_eq!(figures.detect.len(), 29 + 28);
     }
 
-    /// Proves that the check works. Here a suspicion ends too soon, so a node
-    /// that only stalls for seconds is reported as failed.
+    /// Proves that the simulation counts wrong failure reports. The test sets a very short
+    /// suspicion timeout, so a node that only stalls for seconds is reported as failed.
     #[test]
     fn whoever_is_called_dead_and_lives_is_counted() {
         let mut hasty = Scale {

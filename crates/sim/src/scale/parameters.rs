@@ -31,9 +31,9 @@ pub struct Scale {
     pub leave: usize,
     /// Number of nodes that join at the same time, at the end.
     pub join: usize,
-    /// Whether other nodes can notice the death of a process, by ICMP, a reset
-    /// or the end of a stream. If not, the host of a killed process also loses
-    /// its power.
+    /// Whether other nodes can notice the death of a process, by ICMP, a reset or the end
+    /// of a stream. If `false`, the simulation kills a process by cutting the power of its
+    /// host.
     pub evidence: bool,
     /// Whether packets are encrypted.
     pub sealed: bool,

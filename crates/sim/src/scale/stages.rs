@@ -14,7 +14,8 @@ use crate::world::World;
 const LIMIT: Duration = Duration::from_secs(60);
 /// A pause after each stage. The next stage needs a quiet cluster.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Time between two events. Gossip sends the last repair message for a rumor after 630 ms.
+/// Time between two published events. It is longer than 630 ms, the time after which gossip
+/// sends the last repair message for a rumor.
 const EVENT_EVERY: Duration = Duration::from_millis(700);
 
 impl Run<'_> {
@@ -166,8 +167,8 @@ impl Run<'_> {
     /// Measures, for each remaining node, the time until it learns that `member` is in `state`.
     fn learn(&mut self, start: Mono, member: Place, state: MemberState) -> Vec<Duration> {
         let id = self.world.host(member).id;
-        // Skip overloaded nodes. They learn of the change late, and that says
-        // nothing about the protocol.
+        // Skip overloaded nodes. They learn of the change late because of their stalls, not
+        // because of the protocol.
         let well = self.living.iter().filter(|place| !self.stalls.has(**place));
         let mut lack: BTreeSet<Place> = well.copied().collect();
         let mut took = Vec::new();

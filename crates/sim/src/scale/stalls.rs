@@ -20,7 +20,7 @@ const STARVES_FOR: Duration = Duration::from_secs(10);
 enum Condition {
     Well,
     Stopped,
-    /// The process is stopped for a moment. Such stops repeat until this time.
+    /// The process is stopped for a moment. Such short stops repeat until the time `until`.
     Starved {
         until: Mono,
     },

@@ -18,14 +18,16 @@ const CALL: Duration = Duration::from_millis(2);
 const AGAIN: Duration = Duration::from_secs(5);
 
 impl World {
-    /// Called when a node has received news that a manager must confirm.
+    /// Starts the simulated call that asks a manager to confirm `claim`. The answer comes
+    /// after `CALL`.
     pub(super) fn hear_claim(&mut self, place: Place, claim: LeaderNews) {
         let life = self.hosts[place].life;
         let to = place;
         self.later(CALL, Happening::Claim { to, life, claim });
     }
 
-    /// Passes the answer of the call to the node.
+    /// Completes the simulated call: confirms or denies `claim` on the node. If the claim
+    /// is denied but the node still uses it, repeats the call after `AGAIN`.
     pub(super) fn answer_claim(&mut self, place: Place, claim: LeaderNews) {
         let waits = self.hosts[place].peer();
         if !waits.is_some_and(|peer| peer.leader_claims().any(|waiting| *waiting == claim)) {
@@ -46,7 +48,8 @@ impl World {
         }
     }
 
-    /// Finds a reachable node whose confirmed news is at least as new as the claim.
+    /// Finds a reachable node whose confirmed news is at least as new as `claim`, and
+    /// returns that news.
     fn confirmed(&self, place: Place, claim: &LeaderNews) -> Option<LeaderNews> {
         let asker = &self.hosts[place];
         let mut others = self.hosts.iter().enumerate().filter(|(other, host)| {

@@ -9,18 +9,18 @@ use dui_core::{Config, EndOfStream, Incarnation, Input, NodeId, Now, Peer, Role,
 use super::{Happening, World};
 use crate::host::{Arrival, Host, Pause, Place, Process};
 
-/// Same as the node's default. After this time a leaving node stops, even if no
-/// peer has confirmed that it leaves.
+/// After this time, a leaving node exits, even if no peer has acknowledged the leave. The
+/// real node has the same default.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(8);
-/// This many records always fit into a frame, even with the longest names.
+/// This many member records always fit into a frame, even with the longest names.
 const RECORDS_PER_FRAME: usize = 250;
 
 impl World {
     // --- processes ---
 
-    /// Starts a process on a host. The process continues as the node whose
-    /// state is on the disk, or starts as a new node. Returns `false` if a
-    /// process already runs here or the disk is full.
+    /// Starts a process on a host. If the disk has the state of a node, the process
+    /// restarts that node. Otherwise it starts a new node. Returns `false` if a process
+    /// already runs here or the disk is full.
     pub fn start(&mut self, place: Place) -> bool {
         if self.hosts[place].process.is_some() {
             return false;
@@ -46,8 +46,8 @@ impl World {
         let (known, forgotten) = match record {
             Some(record) => {
                 shared.contacts = record.contacts;
-                // The monotonic clock keeps running while the node is down. So
-                // add the time that has passed.
+                // The monotonic clock keeps running while the node is down. So add the time
+                // since the record was written to the saved time `ms`.
                 shared.reckoned_ms = record.reckoning.map(|(at, ms)| {
                     let elapsed = now.mono.saturating_sub(at);
                     ms.saturating_add(elapsed.as_millis() as u64)
@@ -88,8 +88,8 @@ impl World {
         true
     }
 
-    /// Makes all running nodes know one another, as if they had been a cluster
-    /// for a long time. This replaces thousands of joins.
+    /// Makes all running nodes know one another, as if they had been a cluster for a long
+    /// time. This avoids the simulation of thousands of joins.
     pub fn acquaint(&mut self) {
         const STREAM: StreamId = StreamId(u64::MAX);
         let running = |(_, host): &(Place, &Host)| host.process.is_some();
@@ -139,7 +139,7 @@ impl World {
         self.end_process(place, false);
     }
 
-    /// Cuts the power of the host. Then its kernel does not answer either.
+    /// Cuts the power of the host. The process dies, and the kernel no longer answers packets.
     pub fn vanish(&mut self, place: Place) {
         self.hosts[place].on = false;
         self.end_process(place, false);
@@ -188,15 +188,16 @@ impl World {
         self.call(place, act)
     }
 
-    /// Removes a node from the world, and returns it with the current time of
-    /// its clocks. For the other nodes it looks as if the process had been killed.
+    /// Removes a node from the world, and returns its `Peer` and the current time on its
+    /// clocks. For the other nodes, the effect is the same as if the process had been
+    /// killed.
     pub fn take_out(&mut self, place: Place) -> Option<(Peer, Now)> {
         let now = self.hosts[place].clock.now(self.now);
         let process = self.end_process(place, false)?;
         Some((*process, now))
     }
 
-    /// Gives a node addresses to join, now and at each later start.
+    /// Makes a node join the cluster through these addresses, now and at each later start.
     pub fn join(&mut self, place: Place, addresses: Vec<SocketAddr>) {
         self.hosts[place].joins.clone_from(&addresses);
         self.deliver(place, Arrival::Candidates { addresses });
@@ -214,16 +215,17 @@ impl World {
     pub fn set_drift(&mut self, place: Place, ppm: i32) {
         let now = self.now;
         self.hosts[place].clock.set_drift(now, ppm);
-        // The timer of the process is now due at another true time.
+        // With the new drift, the timer of the process is due at a different true time. So
+        // discard the scheduled wake-up.
         if let Some(process) = &mut self.hosts[place].process {
             process.armed = None;
         }
         self.plan_going_on(place);
     }
 
-    /// Gives a host another address on the network, without informing its node.
-    /// Peers see the new source address, and nobody answers at the old one.
-    /// Causes: a NAT that changes its mapping, or an expired DHCP lease.
+    /// Gives a host another address on the network, without informing its node. Peers see
+    /// the new source address, and nobody answers at the old one. In a real network, this
+    /// happens when a NAT changes its mapping or a DHCP lease expires.
     pub fn readdress(&mut self, place: Place, outer: SocketAddr) {
         let old = self.hosts[place].outer;
         if self.by_address.get(&old) == Some(&place) {
@@ -233,8 +235,8 @@ impl World {
         self.by_address.insert(outer, place);
     }
 
-    /// Gives a host another address, and informs its node as the shell would.
-    /// The old address and all streams are gone. Peers are not informed.
+    /// Gives a host another address, and informs its node as the shell would. The host
+    /// loses its old address and all its streams. Peers are not informed.
     pub fn move_to(&mut self, place: Place, address: SocketAddr) {
         self.readdress(place, address);
         let host = &mut self.hosts[place];

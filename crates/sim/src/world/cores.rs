@@ -1,9 +1,9 @@
 //! Cores: the CPU cores that many processes of one machine share.
 //!
-//! Usually each host has its own CPU. If the world sets a number of cores, a
-//! process waits for a free core. Then it reads all input that has arrived in
-//! the meantime, and runs its timer if that is due. If more processes want to
-//! run, each one waits longer and finds more input.
+//! Usually each host has its own CPU. If the world sets a number of cores, a process waits
+//! for a free core. Then it reads all input that has arrived in the meantime, and runs its
+//! timer if that is due. If more processes compete for the cores, each process waits
+//! longer, and then has more input to read.
 
 use std::time::Duration;
 
@@ -41,7 +41,8 @@ impl Cores {
         self.free_at.iter().copied().min().unwrap_or_default()
     }
 
-    /// Runs a process for this much CPU time, from now on. Returns the time at which it finishes.
+    /// Occupies the first free core for `cost` plus the time of one switch. Returns the
+    /// time at which this core is free again.
     pub(super) fn take(&mut self, now: Ns, cost: Ns) -> Ns {
         let cost = cost + self.switch;
         self.spent += cost;

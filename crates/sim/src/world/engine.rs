@@ -1,10 +1,10 @@
 //! Engine: the event loop of the simulator. It passes each event to the right process.
 //!
-//! A simulated process works in the same order as the shell of a real node.
-//! First the core (the `Peer`) learns whether the process was suspended. Then
-//! the core gets the input, and the process carries out all outputs. A process
-//! reads all waiting input before it checks its timer. After that, it stops
-//! reading for a short time (a pause), if the core allows a pause.
+//! A simulated process works in the same order as the shell of a real node. First the core
+//! (the `Peer`) learns whether the process was suspended. Then the core gets the input, and
+//! the process carries out all outputs. A process reads all waiting input before it checks
+//! its timer. After that, the process stops reading for a short time (a pause), if the core
+//! allows this.
 
 use std::time::Duration;
 
@@ -120,9 +120,9 @@ impl World {
         self.pause_reading(to);
     }
 
-    /// Begins a pause if the process has read all input, and if the core allows
-    /// one. All input waits until the pause is over. This is stricter than a
-    /// real node, which delays only the packets on its peer socket.
+    /// Makes the process stop reading for a short time (a pause), if it has read all input
+    /// and `Peer::pause` allows a pause. In the simulator, all input waits until the pause
+    /// is over. A real node delays only the packets on its peer socket.
     fn pause_reading(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let mono = host.clock.now(self.now).mono;
@@ -220,7 +220,7 @@ impl World {
         let Some(process) = &mut self.hosts[place].process else {
             return;
         };
-        // Another wake-up has replaced this one.
+        // Ignore this wake-up if another wake-up has replaced it.
         if process.armed != Some(now) {
             return;
         }
@@ -256,7 +256,8 @@ impl World {
         }
     }
 
-    /// Schedules a wake-up, unless an earlier one is scheduled.
+    /// Schedules a wake-up for the timer of the core, unless an earlier wake-up is already
+    /// scheduled.
     fn arm(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let life = host.life;
@@ -485,7 +486,7 @@ impl World {
             Input::StreamFrame { stream, bytes } => {
                 self.trace.note(now, name, "frame", stream, bytes);
             }
-            // The trace already has the reason of the timeout.
+            // `do_what_is_due` has already recorded this timeout in the trace, with its reason.
             Input::Timeout => {}
             other => self.trace.note(now, name, "input", other, &[]),
         }

@@ -1,8 +1,8 @@
 //! World: one simulation, with its hosts, the network between them, and the virtual time.
 //!
-//! One queue holds all future events. The world takes the next event, passes it
-//! to its host, and adds the events that result from it. So a world only
-//! depends on its seed, and on the commands from outside and their order.
+//! One queue holds all future events. The world takes the next event, passes it to its
+//! host, and adds the resulting events to the queue. So a run depends only on the seed, and
+//! on the sequence of commands that the caller gives.
 
 mod claims;
 mod commands;
@@ -46,7 +46,8 @@ pub struct Habitat {
 }
 
 impl Habitat {
-    /// A host of the cluster `town`. It has no key, and has a data directory.
+    /// The default settings for a host with this name: cluster `town`, no key, and a data
+    /// directory.
     pub fn named(name: &str) -> Self {
         Self {
             name: name.into(),
@@ -71,7 +72,7 @@ pub struct News {
     pub event: Event,
 }
 
-/// The result of a write.
+/// The result of a write of a shared entry.
 #[derive(Clone, Debug)]
 pub struct Deed {
     /// The host that made the write.
@@ -175,7 +176,7 @@ enum Happening {
         entries: Vec<Entry>,
         removed: Vec<Entry>,
     },
-    /// A manager answers a node that asked about news of a leader.
+    /// A manager answers a node's request to confirm leader news.
     Claim {
         to: Place,
         life: u32,
@@ -195,9 +196,9 @@ pub struct World {
     /// Writes that did not get enough acks in time. The last field is the
     /// number of members that stored the write.
     pub overdue: Vec<(Place, Ticket, usize)>,
-    /// If `false`, events of nodes are not stored.
+    /// If `false`, the events that nodes report are not added to `news`.
     pub keeps_news: bool,
-    /// Every datagram that arrived (from, to, bytes). `None` if they are not recorded.
+    /// Every datagram that arrived (from, to, bytes). Set this field to `Some` to start recording.
     pub recorded: Option<Vec<(SocketAddr, SocketAddr, Vec<u8>)>>,
     /// Records everything that happens, as a fingerprint or as text.
     pub trace: Trace,
@@ -279,7 +280,8 @@ impl World {
         self.traffic
     }
 
-    /// Number of future events and of streams. Tests check that both stay bounded.
+    /// Returns the number of queued events and the number of streams. Tests check that both
+    /// stay bounded.
     pub fn backlog(&self) -> (usize, usize) {
         (self.queue.len(), self.wires.len())
     }
@@ -362,7 +364,7 @@ impl World {
         true
     }
 
-    /// Runs all events of this time span.
+    /// Advances the virtual time by `span`, and runs all events that are due in this time.
     pub fn run(&mut self, span: Duration) {
         let end = self.now() + span;
         while self.step(end) {}

@@ -62,7 +62,8 @@ impl World {
         }
     }
 
-    /// The host runs, but no process uses the port. So the kernel answers.
+    /// Sends an ICMP "port unreachable" error to the sender of a packet. A kernel sends
+    /// this error if its host is running but no process uses the port.
     fn answer_port_unreachable(&mut self, from: Place, to: SocketAddr, mut quoted: Vec<u8>) {
         let Some(sender) = self.at(to) else {
             return;

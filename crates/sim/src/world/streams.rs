@@ -33,7 +33,8 @@ impl World {
             process.streams.insert(stream, (wire, OPENER));
         }
         let delay = match self.at(to) {
-            // TCP would retransmit the lost SYN after 1 s. By then, the shell has given up.
+            // If the SYN or its answer is lost, the connection times out. TCP would
+            // retransmit the SYN after 1 s, but the shell gives up before that.
             Some(target) => match self.network.both_ways(from, target, &mut self.dice) {
                 true => self.network.latency(from, target, &mut self.dice),
                 false => CONNECT_TIMEOUT.as_nanos() as Ns,
@@ -59,8 +60,8 @@ impl World {
         }
     }
 
-    /// Closes the streams of a process that has exited. The kernel informs the
-    /// other side, if the host still runs.
+    /// Closes the streams of a process that has exited or moved. If `told` and
+    /// `network.evidence` are both set, the kernel sends a FIN to the other side.
     pub(super) fn end_streams(&mut self, ends: Vec<(u64, usize)>, told: bool) {
         for (wire, end) in ends {
             if let Some(near) = self.end_mut(wire, end) {
@@ -143,7 +144,8 @@ impl World {
             let at = self.now + back;
             return self.end_later(at, opener, life, stream, EndOfStream::Broken);
         }
-        // The connection needs one more message, and the handshake needs two more after it.
+        // The TCP connection is ready when the acceptor's answer arrives (`back`). With a
+        // key, the handshake then needs two more messages.
         let mut ready_at = self.now + back;
         if keyed {
             ready_at += self.network.frame(opener, acceptor, &mut self.dice);
@@ -191,7 +193,8 @@ impl World {
         };
         let (place, life, stream, gone) = (far.place, far.life, far.stream, far.gone);
         if gone || !self.lives(place, life) {
-            // This end is closed. Its host informs the other side.
+            // The receiving side has already closed the stream. If a frame arrives, its
+            // host answers with a reset.
             if matches!(segment, Segment::Fin) {
                 self.wires.remove(wire);
             } else if self.network.evidence && self.hosts[place].is_reachable() {
@@ -278,7 +281,8 @@ impl World {
         self.queue.push(at, segment);
     }
 
-    /// The sender and the receiver of a segment. `None` if nothing can pass between them now.
+    /// Returns the sending and the receiving host for a segment from the side `end`.
+    /// Returns `None` if these hosts cannot reach each other now.
     fn way_of(&self, wire: u64, end: usize) -> Option<(Place, Place)> {
         let wire = self.wires.get(wire)?;
         let (near, far) = (wire.ends[end].as_ref()?, wire.ends[1 - end].as_ref()?);
@@ -356,7 +360,8 @@ impl World {
         let (ours, theirs) = (one.keys.fingerprint(), other.keys.fingerprint());
         let refused = |refusal, stranger| Arrival::Refused { refusal, stranger };
         if ours != theirs && other.keys.find(ours).is_none() {
-            // If one side has no key, there is no handshake to refuse.
+            // The opener gets the acceptor's details (`stranger`) only if both sides have a
+            // key. Otherwise there is no handshake that the acceptor could refuse.
             let keyed = ours != KeyFingerprint::NONE && theirs != KeyFingerprint::NONE;
             let name = other.cluster.parse().ok();
             let wall_ms = other.clock.now(self.now).wall_ms;

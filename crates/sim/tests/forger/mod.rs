@@ -1,5 +1,5 @@
-//! Forger: a test helper for amplification attacks. It sends short packets with
-//! a forged sender, which request large answers.
+//! Forger: a test helper for amplification attacks. It sends short requests that ask for
+//! large answers. The sender of each request is forged.
 
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
@@ -26,9 +26,10 @@ pub fn fill(town: &mut Town, names: &[&str]) {
     town.run(secs(10));
 }
 
-/// Sends several packets with a forged sender to a node, and compares the size
-/// of each answer with the size of its packet. Returns the largest ratio, and
-/// the name of that packet. `sender` has the forged id and the source address.
+/// Sends several packets with a forged sender to a node, and compares the size of each
+/// answer with the size of its packet. Returns the largest ratio of answer size to request
+/// size, and the name of the request with this ratio. `sender` has the forged id and the
+/// source address.
 pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64, &'static str) {
     let this = town.peer(from).record().info;
     let told = RumorIds {
@@ -38,7 +39,8 @@ pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64,
         large: Vec::new(),
     };
     let (mut peer, now) = town.take_out(from);
-    // The node also sends packets that were due before. They are not answers, so remove them first.
+    // Run the node's timers now. The packets that they send are not answers, and the loop
+    // discards them before the first request.
     peer.handle(now, Input::Timeout);
     let mut most = (0.0, "");
     for (what, mut packet) in questions(told) {

@@ -78,7 +78,8 @@ pub fn changes(town: &Town, on: &str) -> Vec<(Change, String)> {
     .collect()
 }
 
-/// The result of a write: whether the key had a value before, and how many members store the write.
+/// Returns the result of a write, or `None` if the write is not finished. A successful
+/// result says whether the key had a value before, and how many members store the write.
 pub fn written(
     town: &Town,
     on: &str,

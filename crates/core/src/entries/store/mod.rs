@@ -6,9 +6,10 @@
 //! second tree contains the keys of all values, sorted by key, and is used for listings.
 //! Overwriting an existing value does not change the second tree.
 //!
-//! A delete leaves a tombstone, and an expiry leaves a stub. Tombstones and stubs are
-//! included in fingerprints, like values. They are dropped when they are so old that
-//! every node refuses writes of that age. Then no node can bring an older write back.
+//! A delete leaves a tombstone, and an expiry leaves a similar marker, called a stub.
+//! Tombstones and stubs are included in fingerprints, like values. They are dropped when
+//! they are so old that every node refuses writes of that age. Then no node can bring an
+//! older write back.
 //!
 //! The expiry of a ttl is not a write. Each node decides by itself when an entry expires.
 //! It uses the hybrid clock, which shows almost the same time on all nodes.
@@ -23,21 +24,22 @@ use crate::clock::Timestamp;
 use crate::entry::{Entry, Kind, names_of};
 use crate::reconcile::{HIGHEST, Key, LOWEST, Set, Tree};
 
-/// For each affected value: by how many ms a clock jump has postponed its expiry.
+/// Maps the name of a value to the number of ms by which clock jumps have postponed its
+/// expiry.
 type Spared = BTreeMap<Key, u64>;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Store {
-    /// This tree also knows when a value expires, and when a tombstone or stub
-    /// is dropped.
+    /// All entries, by name. The tree also tracks when each value expires, and when each
+    /// tombstone or stub must be dropped.
     by_name: Tree<Held>,
     /// The keys of values.
     keys: BTreeSet<Box<str>>,
     /// The nodes that wrote tombstones and stubs.
     origins: Origins,
     cost: Cost,
-    /// Values that expire later because of a jump; see
+    /// Values whose expiry was postponed because of a clock jump; see
     /// [`steady`](super::steady).
     spared: Spared,
     life_ms: u64,
@@ -51,12 +53,12 @@ pub(crate) struct Store {
 pub(crate) struct Found {
     /// The lowest name that this key can have.
     lowest: Key,
-    /// The name and the entry of the key, including a tombstone.
+    /// The stored entry for the key, with its name. The entry may be a tombstone.
     held: Option<(Key, Entry)>,
 }
 
 impl Found {
-    /// The entry of the key, including a tombstone.
+    /// Returns the stored entry for the key. The entry may be a tombstone.
     pub(crate) fn entry(&self) -> Option<&Entry> {
         self.held.as_ref().map(|(_, entry)| entry)
     }
@@ -73,7 +75,8 @@ pub(crate) enum Merged {
     /// The store has accepted the entry. `now` is the stored entry, and `before` is the
     /// entry that it replaced.
     News { now: Entry, before: Option<Entry> },
-    /// The store has a newer entry of this key, or the entry is too old.
+    /// The store has ignored the entry. Either it has a newer entry for this key, or the
+    /// entry is too old.
     Old,
 }
 
@@ -126,8 +129,8 @@ impl Store {
         named.sort_unstable_by_key(|(name, _)| *name);
         named.dedup_by_key(|(name, _)| *name);
         self.by_name = Tree::from_sorted(named);
-        // Nothing is due at 0, but this call makes the tree find the first due
-        // time.
+        // No entry is due at time 0. This call is made only so that the tree computes its
+        // earliest due time.
         self.due_by(0, usize::MAX);
     }
 
@@ -141,7 +144,7 @@ impl Store {
 
     // --- getters ---
 
-    /// The entry of a key, including a tombstone.
+    /// Returns the stored entry for a key. The entry may be a tombstone.
     pub(crate) fn get(&self, key: &str) -> Option<Entry> {
         self.search(key.as_bytes()).held.map(|(_, entry)| entry)
     }
@@ -149,8 +152,8 @@ impl Store {
     /// Looks up a key. The result is needed to [`merge`](Self::merge) an entry.
     pub(crate) fn search(&self, key: &[u8]) -> Found {
         let (lowest, highest) = names_of(key);
-        // All names in this range belong to the same key, unless two keys have
-        // the same hash.
+        // All entries in this range of names have the same key, unless two keys have the
+        // same hash. So compare the key itself to exclude a hash collision.
         let mut named = self.by_name.range(&lowest, &highest);
         let held = named.find(|(_, held)| held.key_bytes() == key);
         let held = held.map(|(name, held)| (*name, held.entry(&self.origins)));
@@ -242,7 +245,7 @@ impl Store {
         self.cost + origins
     }
 
-    /// No entry has a later timestamp than this.
+    /// Returns an upper bound for the timestamps of all entries.
     pub(crate) fn latest(&self) -> Timestamp {
         self.latest
     }
@@ -260,8 +263,8 @@ impl Store {
 
     // --- changes ---
 
-    /// Stores an entry if it is newer than the present entry of its key. `found`:
-    /// the result of the search for this key.
+    /// Stores an entry if it is newer than the stored entry for its key. `found` is the
+    /// result of `search` for this key.
     pub(crate) fn merge(&mut self, at_ms: u64, found: Found, entry: Entry) -> Merged {
         if self.is_outlived(at_ms, &entry) {
             return Merged::Old;
@@ -279,8 +282,8 @@ impl Store {
         Merged::News { now, before }
     }
 
-    /// Stores an entry in place of the present entry of its key, even if that
-    /// one is newer.
+    /// Replaces the stored entry for the key of `entry`, even if the stored entry is
+    /// newer.
     pub(crate) fn put_in_place(&mut self, entry: Entry) {
         let found = self.search(entry.key_bytes());
         self.place(found, entry);
@@ -289,8 +292,8 @@ impl Store {
     /// Processes at most `most` entries that are due at `at_ms`.
     pub(crate) fn tend(&mut self, at_ms: u64, most: usize) -> VecDeque<Due> {
         let mut done = VecDeque::new();
-        // An entry that expired long ago becomes a stub and is dropped in the
-        // same call.
+        // Repeat until nothing is due. If a value expired long ago, its stub is due at
+        // once, and is dropped in the same call.
         while let due = self.due_by(at_ms, most - done.len())
             && !due.is_empty()
         {
@@ -362,8 +365,8 @@ impl Store {
         Some(Due::Gone(self.release(&name, &gone)))
     }
 
-    /// The entries that are due by this time, the earliest first. At most
-    /// `most`.
+    /// Returns the due times and names of at most `most` entries that are due at `at_ms`.
+    /// The result is sorted by due time.
     fn due_by(&mut self, at_ms: u64, most: usize) -> Vec<(u64, Key)> {
         let life_ms = self.life_ms;
         let spared = &self.spared;
@@ -377,7 +380,7 @@ impl Store {
         due
     }
 
-    /// Stores an entry in place of the one that was found.
+    /// Stores `entry` in place of the entry in `found`. Returns the replaced entry.
     fn place(&mut self, found: Found, entry: Entry) -> Option<Entry> {
         let name = found.name_of(&entry);
         let held = found.held.map(|(name, _)| name);
@@ -402,13 +405,13 @@ impl Store {
         before
     }
 
-    /// Adds a new entry to all sums.
+    /// Updates `cost` and `latest` for a new entry.
     fn count(&mut self, entry: &Entry) {
         self.cost = self.cost + Cost::of(entry);
         self.latest = self.latest.max(entry.version().timestamp);
     }
 
-    /// Subtracts a removed entry from all sums.
+    /// Unpacks a removed entry, subtracts it from `cost`, and removes it from `spared`.
     fn release(&mut self, name: &Key, held: &Held) -> Entry {
         let entry = self.origins.release(held);
         self.cost = self.cost - Cost::of(&entry);

@@ -32,7 +32,7 @@ fn deed() -> impl Strategy<Value = Deed> {
     (0u8..12, 0u64..100_000, 0u8..3, left)
 }
 
-/// The entry of this write. Its value contains the write.
+/// Builds the entry that this write creates.
 fn entry((key, ms, origin, left): Deed) -> Entry {
     let version = Version {
         timestamp: Timestamp::from_ms(ms),
@@ -94,8 +94,8 @@ fn judge(entries: &Store) {
         Some(entry.expires_ms()?.saturating_add(spared_ms))
     });
     let due = due.chain(gone.iter().filter_map(|entry| entries.end_of(entry)));
-    // The due time is never too late. It may be too early if its entry was
-    // replaced.
+    // `due_ms()` must never be later than the earliest real due time. It may be earlier
+    // if an entry was replaced.
     assert!(entries.due_ms().unwrap_or(u64::MAX) <= due.min().unwrap_or(u64::MAX));
 }
 
@@ -153,7 +153,8 @@ proptest! {
         }
         early.tend(at_ms, usize::MAX);
         judge(&early);
-        // A store that gets all writes at the end has the same entries.
+        // The store `late` receives the writes only at `at_ms`. It must end up with the
+        // same entries as `early`.
         let mut all = Store::new(LIFE);
         for deed in &deeds {
             all.add(0, entry(*deed));
@@ -230,7 +231,7 @@ fn a_store_that_is_written_and_emptied_looks_at_nothing_twice() {
     assert_eq!(entries.due_ms(), Some(149 + LIFE.as_millis() as u64));
 }
 
-/// The measurement uses the allocator of the binary.
+/// The memory test below must use the same allocator as the `dui` binary.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -16,7 +16,7 @@ pub(in crate::peer) enum Act {
         examined: Option<u64>,
     },
     /// Send this request in a packet. Pad the packet to the length that `question.way`
-    /// requires. `cookie`: the cookie of the receiver, if it is known.
+    /// requires. `cookie` is the cookie of the receiver, if it is known.
     Ask {
         to: SocketAddr,
         question: Examine,
@@ -28,7 +28,7 @@ pub(in crate::peer) enum Act {
         to: SocketAddr,
         question: Examine,
     },
-    /// Open a stream, and send this request on it. Report the stream to
+    /// Open a stream, and send this request on it. Pass the id of the stream to
     /// [`Examinations::handle_opened`].
     Open { to: SocketAddr, question: Examine },
     /// Close this stream.
@@ -56,7 +56,7 @@ pub(in crate::peer) enum By {
     /// On the path of the request. The `NodeId` is the sender of the request.
     /// The answer also lists some members.
     Path(Path, NodeId),
-    /// On a new stream to this address, for the examination with this id.
-    /// Report the stream to [`Examinations::handle_answering`].
+    /// On a new stream to this address, for the examination with this id. Pass the id of
+    /// the stream to [`Examinations::handle_answering`].
     Stream(SocketAddr, u64),
 }

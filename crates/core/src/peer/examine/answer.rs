@@ -16,7 +16,8 @@ use crate::wire::{Examine, Examined, Path, Way, Ways};
 /// remembered.
 const OTHERS_MAX: usize = 64;
 const OTHERS_KEPT: Duration = Duration::from_secs(15);
-/// Limits for one examination: answers, requests for packets, and beacons.
+/// For one examination, the maximum numbers of answers, of granted requests for extra
+/// packets, and of beacons.
 const ANSWERS_MAX: u32 = 256;
 const FAVOURS_MAX: u32 = 3;
 const BEACONS_MAX: u32 = 8;
@@ -34,7 +35,7 @@ pub(super) struct Other {
     answers: u32,
     packets: u32,
     streams: u32,
-    /// The latest stream.
+    /// The latest stream that this node has opened to the examining node.
     stream: Option<StreamId>,
     beacons: u32,
 }
@@ -53,8 +54,8 @@ pub(super) struct Others {
 }
 
 impl Others {
-    /// The state of this examination. `None` if there are too many
-    /// examinations.
+    /// Returns the state of the examination with the id `number`, and creates it if
+    /// needed. Returns `None` if there are too many examinations.
     pub(super) fn other(&mut self, now: Mono, number: u64) -> Option<&mut Other> {
         self.by_number
             .retain(|_, other| now.saturating_sub(other.since) < OTHERS_KEPT);
@@ -72,9 +73,9 @@ impl Others {
         }))
     }
 
-    /// Another node examines this node. Records which message has arrived,
-    /// answers it, and sends the extra messages that the other node wants.
-    /// `padding`: number of padding bytes in the request.
+    /// Handles a request of a node that examines this node. Records which message has
+    /// arrived, answers it, and sends the extra messages that the other node wants.
+    /// `padding` is the number of padding bytes in the request.
     pub(super) fn handle_question(
         &mut self,
         own: Asker,
@@ -97,8 +98,8 @@ impl Others {
         let truthful = padding + 200 >= asked.way.packet_bytes();
         other.arrived.insert(way);
         let answer = truthful && once_more(&mut other.answers, ANSWERS_MAX);
-        // This node sends packets and streams only to the IP address from which
-        // the request came. So nobody can direct them to another host.
+        // This node sends extra packets and streams only to the IP address from which the
+        // request came. So an attacker cannot direct this traffic to another host.
         let honest = asked.address.ip() == path.address().ip();
         let packets = !by_packet
             && honest
@@ -151,7 +152,8 @@ impl Others {
         }
     }
 
-    /// The shell has opened the stream for this answer. `stream` is `None` if opening failed.
+    /// Records the stream that was opened to answer the examination `number`. `stream` is
+    /// `None` if opening failed.
     pub(super) fn handle_answering(&mut self, now: Mono, number: u64, stream: Option<StreamId>) {
         if let Some(other) = self.other(now, number) {
             other.stream = stream;

@@ -65,7 +65,7 @@ pub(super) struct Examinations {
     others: Others,
     /// Addresses that have sent a hello or a beacon to this examiner.
     overheard: Vec<SocketAddr>,
-    /// The links on which this node listens.
+    /// The links (multicast, broadcast) on which this node listens.
     links: Ways,
     pub(super) acts: VecDeque<Act>,
 }
@@ -88,7 +88,8 @@ impl Examinations {
         self.own.as_ref()?.deadline()
     }
 
-    /// Whether an examination is running. If so, all refusals must be passed to it.
+    /// Whether our own examination is running. If so, the caller must pass all refusals
+    /// to `handle_refusal`.
     pub(super) fn is_open(&self) -> bool {
         self.own.as_ref().is_some_and(Own::is_open)
     }
@@ -125,7 +126,7 @@ impl Examinations {
         self.own = Some(Own::new(now, subjects, rng));
     }
 
-    /// Sends the requests that are due. `address`: this node's own address.
+    /// Sends the requests that are due. `address` is this node's own address.
     pub(super) fn on_time(&mut self, now: Now, address: SocketAddr, streams: &Streams) {
         let asker = self.asker(now, address);
         if let Some(own) = &mut self.own {
@@ -133,37 +134,36 @@ impl Examinations {
         }
     }
 
-    /// A hello or a beacon from this address has arrived.
+    /// Records an address from which a hello or a beacon has arrived.
     pub(super) fn overhear(&mut self, address: SocketAddr) {
         if self.overheard.len() < OVERHEARD_MAX && !self.overheard.contains(&address) {
             self.overheard.push(address);
         }
     }
 
-    /// A packet to this address was answered with the ICMP message *port
-    /// unreachable*.
+    /// Records that a packet to this address was answered with the ICMP message *port unreachable*.
     pub(super) fn handle_unreachable(&mut self, address: SocketAddr) {
         if let Some(subject) = self.at(address) {
             subject.seen.refused = true;
         }
     }
 
-    /// A message has arrived on a link, from any sender.
+    /// Records that a message has arrived by multicast or broadcast, from any sender.
     pub(super) fn handle_link(&mut self, provider: &str) {
         if let (Some(own), Some(way)) = (&mut self.own, Way::of_provider(provider)) {
             own.heard.insert(way);
         }
     }
 
-    /// This node has refused another one, or the other one has refused this
-    /// node.
+    /// Stores a refusal in the results for the matching peer. Either this node has
+    /// refused the peer, or the peer has refused this node.
     pub(super) fn handle_refusal(&mut self, refusal: &Refusal) {
         let Some(from) = refusal.from() else {
             return;
         };
-        // If the refused message was a beacon, its source port is not the peer port. Then
-        // only the IP address can match. If the examined peer has answered or is a
-        // member, the refusal must be about another node on the same host.
+        // If the refused message was a beacon, its source port is not the peer port. Then only the
+        // IP address can match. But do not match a peer that has answered or is an alive member. In
+        // that case, the refusal must be about another node on the same host.
         let fits = |subject: &Subject| {
             let alone = !from.ip().is_loopback() && subject.seen.state != Some(MemberState::Alive);
             subject.id.is_none()
@@ -174,7 +174,7 @@ impl Examinations {
         }
     }
 
-    /// A node with another key has refused our packet or stream.
+    /// Records that a node with another key has refused our packet or stream.
     pub(super) fn handle_stranger(
         &mut self,
         now: Now,
@@ -189,19 +189,19 @@ impl Examinations {
         let told = subject.seen.turned_away.get_or_insert_default();
         told.by.insert(way);
         told.same_name = same_name;
-        // This ignores the delay of the packet, because a wrong clock differs
-        // by much more.
+        // This estimate ignores the network delay, because the error of a wrong clock is
+        // much larger than that delay.
         let ahead = by.wall_ms.wrapping_sub(now.wall_ms) as i64;
         subject.seen.clock_ahead_ms = Some(ahead);
     }
 
-    /// A stream of this node has ended. It may belong to an examination.
+    /// If the stream belongs to our examination, records how the stream has ended.
     pub(super) fn handle_stream_end(&mut self, stream: StreamId, how: EndOfStream) {
         let Some(subject) = self.subject(|subject| subject.stream == Some(stream)) else {
             return;
         };
         subject.stream = None;
-        // A later broken stream does not change the result of an earlier one.
+        // If an earlier stream has connected, a later broken stream does not change the result.
         subject.seen.stream = match (subject.seen.stream, how) {
             (StreamSeen::Answered, _) => StreamSeen::Answered,
             (_, EndOfStream::Refused) => StreamSeen::Refused,
@@ -212,7 +212,7 @@ impl Examinations {
         };
     }
 
-    /// A beacon has arrived. It may belong to an examination.
+    /// If the beacon belongs to an examination, records the link on which it has arrived.
     pub(super) fn handle_beacon(&mut self, now: Mono, beacon: &Beacon, provider: &str) {
         let Some(way) = Way::of_provider(provider) else {
             return;
@@ -229,22 +229,23 @@ impl Examinations {
         }
     }
 
-    /// The shell has opened the stream to this examined peer. `stream` is `None` if opening failed.
+    /// Records the stream that was opened to this examined peer. `stream` is `None` if
+    /// opening failed.
     pub(super) fn handle_opened(&mut self, address: SocketAddr, stream: Option<StreamId>) {
         if let Some(subject) = self.at(address) {
             subject.stream = stream;
         }
     }
 
-    /// This examiner has received an answer that lists members. `address`: this
-    /// node's own address.
+    /// Adds the members that an answer lists to the examination. `address` is this node's
+    /// own address.
     pub(super) fn handle_members(&mut self, address: SocketAddr, members: &[MemberRecord]) {
         if let Some(own) = &mut self.own {
             own.handle_members(address, members);
         }
     }
 
-    /// Another node examines this one; see [`Others::handle_question`].
+    /// Handles a request of a node that examines this node; see [`Others::handle_question`].
     pub(super) fn handle_question(
         &mut self,
         now: Now,
@@ -259,12 +260,13 @@ impl Examinations {
             .handle_question(own, streams, source, padding, asked, acts);
     }
 
-    /// The shell has opened the stream for this answer. `stream` is `None` if opening failed.
+    /// Records the stream that was opened to answer the examination `number`. `stream` is
+    /// `None` if opening failed.
     pub(super) fn handle_answering(&mut self, now: Mono, number: u64, stream: Option<StreamId>) {
         self.others.handle_answering(now, number, stream);
     }
 
-    /// An answer to our examination has arrived; see [`Own::handle_answer`].
+    /// Handles an answer to our examination; see [`Own::handle_answer`].
     pub(super) fn handle_answer(
         &mut self,
         now: Now,
@@ -280,7 +282,7 @@ impl Examinations {
         }
     }
 
-    /// A peer has sent its cookie; see [`Own::handle_challenge`].
+    /// Handles a challenge that contains a peer's cookie; see [`Own::handle_challenge`].
     pub(super) fn handle_challenge(
         &mut self,
         now: Now,
@@ -294,7 +296,7 @@ impl Examinations {
         }
     }
 
-    /// The local operating system has refused to send a packet.
+    /// Records that the local operating system has refused to send a packet to this address.
     pub(super) fn handle_denial(&mut self, to: SocketAddr) {
         if let Some(subject) = self.at(to) {
             subject.seen.denied = true;

@@ -23,7 +23,7 @@ pub const SUBJECTS_MAX: usize = 64;
 /// loses a third of its packets in each direction. Then all attempts fail in
 /// only one of 40,000 examinations.
 const TRY_EVERY: Duration = Duration::from_millis(150);
-/// Starting with this attempt, the node also asks each time which messages have arrived so far.
+/// From this attempt on, each attempt also asks the peer which messages have arrived so far.
 const ROLL_CALL: u32 = 6;
 /// The value of `tries` when an examination is over.
 const OVER: u32 = u32::MAX;
@@ -37,7 +37,7 @@ pub const LASTS_MAX: Duration = Duration::from_secs(12);
 const OVERTIME_EVERY: Duration = Duration::from_millis(400);
 /// A new stream is opened only if at least this much time is left.
 const STREAM_TAKES: Duration = Duration::from_millis(600);
-/// If a stream brings no answer in this time, another one replaces it.
+/// If no answer arrives on a stream within this time, a new stream replaces it.
 const STREAM_WAITS: Duration = Duration::from_millis(1_500);
 
 /// See the [module](self).
@@ -46,7 +46,7 @@ pub(super) struct Own {
     pub(super) number: u64,
     began: Mono,
     tries: u32,
-    /// The planned length of the examination. It may grow.
+    /// The planned length of the examination. It grows to `LASTS_MAX` if streams are slow to open.
     lasts: Duration,
     subjects: Vec<Subject>,
     left_out: usize,
@@ -58,7 +58,7 @@ pub(super) struct Own {
 pub(super) struct Asker {
     pub(super) now: Now,
     pub(super) address: SocketAddr,
-    /// The links on which this node listens.
+    /// The links (multicast, broadcast) on which this node listens.
     pub(super) links: Ways,
 }
 
@@ -123,13 +123,13 @@ impl Own {
         let peers = self.subjects.iter().map(|subject| {
             let mut seen = subject.seen.clone();
             if seen.stream == StreamSeen::Untried && subject.stream.is_some() {
-                // If the connection had failed, the shell would have reported
-                // it.
+                // The stream has connected, but got no answer. If the connection had
+                // failed, the shell would have reported the failure.
                 seen.stream = StreamSeen::Silent;
             }
             if !seen.answered() && seen.stream == StreamSeen::Silent {
-                // Without a key, a node that refuses a stream does not say why.
-                // Its beacons may have shown the reason.
+                // A node without a key does not say why it refuses a stream. Its beacons may have
+                // shown the reason, so look for a refusal from the same IP address.
                 let from_there =
                     |it: &&Refusal| it.from().is_some_and(|from| from.ip() == seen.address.ip());
                 let refusal = refusals.iter().find(from_there).cloned();
@@ -199,8 +199,8 @@ impl Own {
         }
     }
 
-    /// An answer has arrived. `ours`: it came on a stream that this node
-    /// opened.
+    /// Records the results in an answer. `ours` is true if the answer came on a stream
+    /// that this node opened.
     pub(super) fn handle_answer(
         &mut self,
         asker: Asker,
@@ -250,8 +250,8 @@ impl Own {
         }
     }
 
-    /// A peer has sent its cookie, because it does not know our salt. Asks
-    /// again with this cookie.
+    /// Repeats the request with the peer's cookie. The peer has sent this cookie in a
+    /// challenge, because it does not know our salt.
     pub(super) fn handle_challenge(
         &mut self,
         asker: Asker,
@@ -292,7 +292,8 @@ impl Own {
         for way in Way::PACKETS {
             let through = there.contains(way) && back.contains(way);
             let due = match way {
-                // The answer to this request also reports which other messages have arrived.
+                // From the attempt `ROLL_CALL` on, always send the short packet. The
+                // answer reports which other messages have arrived.
                 Way::Packet => !through || turn >= ROLL_CALL,
                 // Long packets are sent only if short ones get through.
                 _ => !through && (there.contains(Way::Packet) || back.contains(Way::Packet)),
@@ -313,8 +314,8 @@ impl Own {
         }
     }
 
-    /// The open stream to a subject. If the stream has waited too long, it is
-    /// closed.
+    /// Returns the open stream to a peer. If that stream has waited too long for an
+    /// answer, closes it and returns `None`.
     fn stream_to(
         &mut self,
         now: Mono,
@@ -351,7 +352,7 @@ impl Own {
         })
     }
 
-    /// The caller adds the cookie that the answer has to echo.
+    /// Builds a request. The caller must add the cookie that the answer has to echo.
     fn question(&self, asker: Asker, way: Way, wishes: Wishes) -> Examine {
         Examine {
             number: self.number,

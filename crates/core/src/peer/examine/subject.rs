@@ -70,7 +70,7 @@ impl Subject {
         packets && !(self.is_done_with_streams() && back)
     }
 
-    /// Whether every message that can get through has got through.
+    /// Whether the examination of this peer is complete: every message that can arrive has arrived.
     pub(super) fn complete(&self, links: Ways, heard: Ways) -> bool {
         let through = |ways: Ways| {
             ways.contains_all(&Way::PACKETS)
@@ -80,7 +80,7 @@ impl Subject {
         };
         let streams =
             self.seen.stream == StreamSeen::Answered && self.seen.back.contains(Way::StreamBack);
-        // A peer with another key refuses both packets and streams.
+        // A peer with another key refuses both packets and streams, so wait for both refusals.
         let refused = match (&self.seen.refusal, self.seen.turned_away) {
             (Some(Refusal::OtherKey { .. }), told) => {
                 told.is_some_and(|told| told.by.contains_all(&[Way::Packet, Way::Stream]))

@@ -9,7 +9,8 @@
 use super::{Child, Key, NEVER, Node, Tree, child_of};
 
 impl<V> Tree<V> {
-    /// No item is due before this time. `None`: no item has a due time.
+    /// Returns a lower bound for the due times of all items, or `None` if no item has a
+    /// due time.
     pub fn due_ms(&self) -> Option<u64> {
         (self.due_ms != NEVER).then_some(self.due_ms)
     }
@@ -26,9 +27,9 @@ impl<V> Tree<V> {
         }
     }
 
-    /// At most `most` items that are due by this time, each with its due time.
-    /// `due_of` computes when an item is due. Replace or remove each returned
-    /// item, because the tree does not return it again.
+    /// Returns at most `most` items that are due at `at_ms`, each as its due time and its
+    /// key. `due_of` computes when an item is due. The caller must replace or remove each
+    /// returned item, because the tree does not return it again.
     pub fn due_by(
         &mut self,
         at_ms: u64,
@@ -44,8 +45,8 @@ impl<V> Tree<V> {
 }
 
 impl<V> Node<V> {
-    /// Adds the items that are due to `found`, and returns when the next one is
-    /// due.
+    /// Adds the items that are due to `found`. Returns a lower bound for the due times of
+    /// the remaining items.
     fn due_by(
         &mut self,
         at_ms: u64,

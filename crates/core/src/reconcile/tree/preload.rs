@@ -10,7 +10,7 @@ use std::hint::black_box;
 
 use super::{Key, Node, Tree, child_of, guess, place_of};
 
-/// A tree with fewer items stays in the cache anyway.
+/// A tree with fewer items than this stays in the CPU cache, so it needs no prefetching.
 const ITEMS_MIN: usize = 4_096;
 /// Most searches end at most this many items away from the estimated index.
 const NEAR: usize = 3;

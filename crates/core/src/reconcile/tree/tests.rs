@@ -108,8 +108,8 @@ proptest! {
                     break;
                 }
                 for (due_ms, key) in some {
-                    // Half of the items are removed. The others are never due
-                    // again.
+                    // Remove the items with an even due time. Give the other items the
+                    // value 0, so that they are never due again.
                     if due_ms % 2 == 0 {
                         model.remove(&key);
                         tree.remove(&key);
@@ -171,7 +171,7 @@ fn a_preload_reads_the_value_that_each_search_will_find_first() {
     }
     let read = std::cell::RefCell::new(Vec::new());
     let wanted: Vec<u64> = (0..20_000).step_by(7).collect();
-    // No item comes after the highest key.
+    // Also search for `HIGHEST`. That search finds no item, so it reads no value.
     let keys: Vec<Key> = wanted.iter().map(|n| key(*n)).chain([HIGHEST]).collect();
     tree.preload(keys.into_iter(), |value| read.borrow_mut().push(*value));
     assert_eq!(read.into_inner(), wanted);

@@ -1,4 +1,5 @@
-//! Model: managers that bootstrap a cluster, and every event that is possible next.
+//! Model: a simplified model of managers that bootstrap a cluster. For each state, the
+//! model lists all events that can happen next.
 //!
 //! Each manager runs the real [`Bootstrap`]. Messages arrive in any order, twice,
 //! or never. Managers crash. They restart with their durable record, or with a new
@@ -21,11 +22,11 @@ use crate::ids::ClusterId;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Without {
     Nothing,
-    /// A rule of the state machine.
+    /// Removes one rule of the state machine, by switching on this bug.
     Rule(Bug),
-    /// A manager that holds a proposal never gives it up by itself.
+    /// Removes the rule that a manager never gives up an accepted proposal by itself.
     Holding,
-    /// A written record is durable at once.
+    /// Removes the rule that a written record is durable at once.
     Syncing,
 }
 
@@ -81,8 +82,8 @@ struct Manager {
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct State {
-    /// Managers by id. `None`: the manager has not started yet, or its record is
-    /// lost.
+    /// The managers, indexed by id. An item is `None` if the manager has not started yet,
+    /// or if its record is lost.
     managers: Vec<Option<Manager>>,
     born: usize,
     /// Every message that may still arrive: sender, receiver, proposal, message.
@@ -164,7 +165,8 @@ impl State {
             if bootstrap.current.is_some() {
                 steps.push(Step::Abort(id));
             } else if bootstrap.is_fresh() && self.proposals.len() < bounds.proposals {
-                // The manager may see any manager that has ever existed.
+                // The proposer can choose any managers with higher ids, even managers that
+                // no longer exist.
                 let others: Vec<usize> = (id + 1..self.born).collect();
                 let sets = subsets(&others, bounds.n - 1).into_iter();
                 steps.extend(sets.map(|set| Step::Propose(id, set)));
@@ -318,7 +320,7 @@ impl State {
         next
     }
 
-    /// Lets a manager act, and sends its messages.
+    /// Runs `action` on the manager `id`, and carries out the resulting writes and sends.
     fn with(
         &mut self,
         id: usize,
@@ -333,8 +335,8 @@ impl State {
                 Output::Send {
                     to,
                     proposal,
-                    // Only these messages can arrive later. The answers to queries
-                    // arrive at once, or never.
+                    // Only `Propose` and `Accepted` are stored for later delivery. In this
+                    // model, the answer to a query arrives at once, or never.
                     message: message @ (Message::Propose | Message::Accepted),
                 } => {
                     let made = self.proposals.iter().position(|made| *made == proposal);

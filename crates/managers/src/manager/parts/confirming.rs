@@ -13,7 +13,7 @@ const AGAIN: Duration = Duration::from_secs(5);
 /// The shortest time between two warnings about unconfirmed news.
 const REPORT_AGAIN: Duration = Duration::from_secs(60);
 
-/// What this manager has asked other managers about.
+/// The state of this node's requests to confirm leader news.
 #[derive(Debug, Default)]
 pub(crate) struct Confirming {
     /// Whether this manager waits for an answer.
@@ -24,8 +24,8 @@ pub(crate) struct Confirming {
 }
 
 impl Confirming {
-    /// How long to wait until this node may ask about the news that it uses. If the
-    /// result is zero, the caller must ask now.
+    /// Returns how long this node must wait before it asks again about the unconfirmed news
+    /// that it already uses. If the result is zero, the caller must ask now.
     pub(crate) fn ask_about_held(&mut self, now: Duration) -> Duration {
         let due = self.held_asked.map_or(now, |at| at + AGAIN);
         let wait = due.saturating_sub(now);

@@ -72,21 +72,22 @@ impl GroupPart {
             .is_some_and(|raft| raft.leader.is_none())
     }
 
-    /// How long to wait until a group may be started. `None` if it may be started
-    /// now. There is a wait only after a failure.
+    /// Returns how long to wait until a group may be started, or `None` if the group may be
+    /// started now. A wait is necessary only after a failure.
     pub(crate) fn waits(&self, now: Duration) -> Option<Duration> {
         self.not_before
             .checked_sub(now)
             .filter(|wait| !wait.is_zero())
     }
 
-    /// Marks the running group as unusable: this id never takes part in it again.
+    /// Marks the running group as unusable. This node never takes part in the group again
+    /// with its current id.
     pub(crate) fn mark_unusable(&mut self) {
         self.unusable.extend(self.runs);
     }
 
-    /// Called when a member is gone. Returns `true` if this member was the leader
-    /// and `me` is a voter.
+    /// Handles the loss of the member `id`. If this member was the leader and `me` is a
+    /// voter, prepares a campaign and returns `true`.
     pub(crate) fn lost_leader(&mut self, id: NodeId, me: NodeId) -> bool {
         let led = self
             .last_status

@@ -10,11 +10,11 @@ use crate::join::Observed;
 use crate::manager::{GroupFacts, NotDone};
 use crate::status::RaftStatus;
 
-/// The time that a majority without a leader gets to elect one. It is extended to
-/// `ELECTION_TIMEOUTS` election timeouts if these take longer.
+/// How long a recovery waits for a majority to elect a leader. If `ELECTION_TIMEOUTS`
+/// election timeouts take longer than this, the recovery waits for that longer time.
 const ELECTION_MAX: Duration = Duration::from_secs(3);
 const ELECTION_TIMEOUTS: u32 = 4;
-/// How long the time of an operator's first recovery request is remembered.
+/// How long a manager remembers when an operator first requested a recovery.
 const ASKED_MAX: Duration = Duration::from_secs(600);
 
 /// A majority of the voters that is alive, as far as this manager knows.
@@ -31,8 +31,8 @@ pub(crate) struct Quorum {
 }
 
 impl Quorum {
-    /// Checks whether a majority of the voters of the cluster `own` is alive, and
-    /// returns this majority. `raft` is the group that this manager runs.
+    /// Returns the majority of the voters of the cluster `own`, or `None` if no majority is
+    /// alive. `raft` is the status of the group that this manager runs.
     pub(crate) fn find(
         own: Option<ClusterId>,
         raft: Option<&RaftStatus>,
@@ -87,7 +87,8 @@ impl Quorum {
             );
             return Err(NotDone::new("has_quorum", why));
         }
-        // The voters may have elected a leader since then.
+        // Check whether the leader has changed since `find` was called. If so, the voters
+        // have just held an election, and the recovery must wait.
         let elected = group.and_then(|group| group.raft.leader) != self.leads;
         let wait = group.map_or(ELECTION_MAX, |group| {
             ELECTION_MAX.max(group.elections.longest() * ELECTION_TIMEOUTS)

@@ -10,10 +10,11 @@ use crate::manager::{NewCluster, NotDone, Ticket};
 /// What a manager stores about its recovery.
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
-    /// The proposal that an operator wants to abandon. This manager holds it.
+    /// The id of the proposal that this manager holds, if an operator wants to abandon this
+    /// proposal.
     pub(crate) abandons: Option<ClusterId>,
-    /// When an operator first asked for a recovery while a majority might elect a
-    /// leader.
+    /// When an operator first requested a recovery. It is set only if the request was
+    /// refused because a majority might still elect a leader.
     pub(crate) wanted_at: Option<Duration>,
     /// The last cluster that this manager has asked for its predecessors, and the
     /// time of that request.
@@ -44,13 +45,13 @@ pub(crate) enum Step {
 /// Where the state of the new cluster comes from.
 #[derive(Debug)]
 pub(crate) enum Source {
-    /// This manager's own data of a cluster. The error says why the data cannot be
-    /// used.
+    /// This manager's own data of the given cluster. If the data cannot be used, the
+    /// `Result` contains the reason.
     Copy(ClusterId, Result<(), NotDone>),
     Backup(Box<Backup>),
 }
 
-/// The reason for the new cluster.
+/// The initiator of a recovery: an operator, or this manager itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum By {
     Operator(Ticket),

@@ -42,7 +42,7 @@ pub(crate) struct Trouble {
 }
 
 impl Trouble {
-    /// Called when a group has started.
+    /// Stores the time at which the group has started.
     pub(crate) fn begins(&mut self, now: Duration) {
         self.since = now;
     }
@@ -55,13 +55,14 @@ impl Trouble {
         self.reported.insert(what.into())
     }
 
-    /// Whether this reason was already logged during the current problem. Several
-    /// reasons may alternate during one problem.
+    /// Returns `true` if a failure is in progress, and this message was already logged
+    /// during the failure. Several messages may alternate during one failure.
     pub(crate) fn repeats(&mut self, what: &str) -> bool {
         !self.reported.is_empty() && !self.is_new(what)
     }
 
-    /// Whether the problem is over and the recovery must be logged.
+    /// Returns `true` once when a reported problem is over. The caller must then log the
+    /// recovery.
     pub(crate) fn ends(&mut self, now: Duration, store: &StoreMetrics) -> bool {
         let worked = now.saturating_sub(self.since) >= WELL_AFTER;
         let well = worked && store.fsyncs.count() > 0 && store.failed.is_none();
@@ -71,8 +72,8 @@ impl Trouble {
     /// Logs that the Raft library has stopped. Most likely the disk has failed.
     pub(crate) fn report_stopped(&mut self, why: &str, store: &StoreMetrics) {
         let failed = store.failed.as_deref();
-        // The library's message is different for each record. So compare the
-        // store's message.
+        // The error message of the Raft library is different for each record. So use the
+        // error message of the store to recognize a repeated failure.
         if !self.is_new(failed.unwrap_or(why)) {
             return;
         }
@@ -166,7 +167,8 @@ mod tests {
         assert!(trouble.is_new("it cannot be opened"));
         for _ in 0..100 {
             assert!(!trouble.is_new("it cannot be opened"));
-            // There is space for a vote, but not for the next record.
+            // The failure is not over if the disk has space for a vote, but not for the
+            // next record.
             assert!(!trouble.ends(second, &store(1, false)));
             assert!(!trouble.ends(WELL_AFTER, &store(1, true)));
             // Nothing was written yet, so the disk may still be full.
@@ -197,7 +199,8 @@ mod tests {
         assert!(!is_reported(Some(Ok(()))));
         assert!(is_reported(Some(Err("40 MiB are free".into()))));
         assert!(is_reported(Some(Err("39 MiB are free".into()))));
-        // The group was restarted, and has not tried to save a snapshot yet.
+        // `None` means that the group was restarted, and has not tried to save a snapshot
+        // yet. So the problem still counts as reported.
         assert!(is_reported(None));
         assert!(!is_reported(Some(Ok(()))));
     }

@@ -69,8 +69,9 @@ impl Manager {
         match done {
             Done::Started(cluster, started) => self.handle_started(cluster, started),
             Done::Lock(Lock::Bootstrap, first) => self.handle_bootstrap_lock(first),
-            // An error means that the system has no abstract sockets. Then no
-            // manager continues the cluster by itself.
+            // Continue the cluster only if this manager has got the lock. An error means
+            // that the system has no abstract sockets. On such a system, no manager
+            // continues the cluster without an operator.
             Done::Lock(Lock::Successor(_), Ok(true)) => self.examine(By::Itself, true),
             Done::Lock(..) => {}
             Done::Read(copy) => self.handle_copy(copy.map(|copy| *copy)),
@@ -124,9 +125,9 @@ impl Manager {
         Ok(())
     }
 
-    /// Continues this cluster with this manager alone. The cluster was only in
-    /// memory, and most of its voters have exited. So there is no newer data, and
-    /// no leader can ever be elected.
+    /// Tries to create a successor of this cluster, with this manager as the only voter.
+    /// The old cluster was only in memory, and most of its voters have exited. So no newer
+    /// data exists, and the old cluster can never elect a leader again.
     pub(super) fn continue_alone(&mut self) {
         if let Some(group) = &self.facts.group
             && group.state.decision() == Some(Decision::Created)
@@ -160,9 +161,9 @@ impl Manager {
         self.ask_for_majority(by, Source::Copy(origin, may))
     }
 
-    /// Creates a new cluster from this data or backup, unless the old cluster still
-    /// works. The members may remember a leader that has lost its majority since
-    /// then. So this manager asks the known leaders directly.
+    /// Creates a new cluster from `source`, unless the old cluster still works. The leader
+    /// news may show a leader that no longer has a majority. So this manager asks the known
+    /// leaders directly.
     fn ask_for_majority(&mut self, by: By, source: Source) -> Result<(), NotDone> {
         let own = self.bootstrap.record().member;
         let raft = self.facts.group.as_ref().map(|group| &group.raft);
@@ -171,8 +172,8 @@ impl Manager {
             return self.recover_from(by, source);
         };
         if raft.is_none() {
-            // The leaders answer only managers of their own group, and this manager
-            // runs no group. So it has to rely on the news.
+            // Leaders answer only managers of their own group, and this manager runs no
+            // group. So this manager cannot ask, and has to rely on the leader news.
             let led = !quorum.leaders.is_empty();
             return self.judge(by, &quorum, led, source);
         }
@@ -181,11 +182,11 @@ impl Manager {
         Ok(())
     }
 
-    /// Handles the answers of the leaders. `led`: whether one of them has a
-    /// majority.
+    /// Continues the recovery, unless the old cluster works or may soon work again. `led`
+    /// says whether one of the leaders has a majority.
     fn judge(&mut self, by: By, quorum: &Quorum, led: bool, source: Source) -> Result<(), NotDone> {
-        // A manager that restores a backup has promised nothing to the old cluster.
-        // So it need not wait for an election.
+        // A manager that restores a backup has promised nothing to the old cluster. So this
+        // manager does not wait for an election in the old cluster.
         let hasty = matches!(source, Source::Backup(_));
         let (group, wanted_at) = (self.facts.group.as_ref(), &mut self.recovery.wanted_at);
         quorum.judge(led, hasty, group, wanted_at, self.now.mono)?;
@@ -283,14 +284,16 @@ impl Manager {
         }
     }
 
-    /// Reports why there is no new cluster. Nothing has changed.
+    /// Reports why no new cluster was created. This manager still belongs to the same
+    /// cluster as before.
     fn fail(&mut self, by: By, refused: NotDone) {
         match by {
             By::Operator(ticket) => {
                 self.push(Output::Reply(ticket, Reply::NewCluster(Err(refused))))
             }
             By::Itself => {
-                // Another voter may be able to continue the cluster.
+                // Release the kernel lock, because another voter may be able to continue
+                // the cluster.
                 self.push(Output::ReleaseLock);
                 tracing::warn!(
                     target: "dui", event = "not_carried_on", reason = %refused,

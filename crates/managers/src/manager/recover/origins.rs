@@ -22,7 +22,8 @@ impl Manager {
         Ok(())
     }
 
-    /// Begins the reset. After that, this node must be started again.
+    /// Begins the reset by marking the data directory. After the reset, this node must be
+    /// restarted.
     pub(super) fn mark_reset(&mut self, reset: Reset) {
         self.recovery.step = Some(Step::Mark(reset));
         self.push(Output::MarkReset);
@@ -104,8 +105,8 @@ impl Manager {
 
     // --- another cluster ---
 
-    /// Asks whether the other cluster continues this manager's cluster. This
-    /// manager may have missed the recovery.
+    /// Asks the voters of the cluster `other` whether their cluster continues this
+    /// manager's cluster. This manager may have missed the recovery that created `other`.
     pub(in crate::manager) fn ask_origins(&mut self, other: ClusterId) {
         let now = self.now.mono;
         let asked = self.recovery.origins_asked;

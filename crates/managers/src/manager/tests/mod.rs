@@ -14,8 +14,9 @@ fn seeds() -> std::ops::Range<u64> {
     0..lives.map_or(150, |lives| lives.parse().unwrap())
 }
 
-/// Runs a simulated cluster from each seed, and checks how it ends. Some clusters
-/// may need an operator in the end. This never happens on loopback.
+/// Runs one simulated cluster for each seed, and checks the final states. At most a quarter
+/// of the clusters may need an operator in the end. A cluster on loopback never needs an
+/// operator.
 fn live(town: fn(u64, Option<Mistake>) -> Town) {
     let ends: Vec<End> = seeds()
         .map(|seed| town(seed, None).live().unwrap())
@@ -65,7 +66,8 @@ fn the_town_finds_each_rule_that_is_taken_out() {
         (unlike, Mistake::HidesItsKind, "have bootstrapped together"),
         (unlike, Mistake::NeverWaitsLonger, "does not come to rest"),
     ] {
-        // The rarest mistake has an effect only once in several hundred runs.
+        // Try many seeds, because the rarest mistake has an effect only once in several
+        // hundred runs.
         let lives = (0..2_000).map(|seed| town(seed, Some(mistake)).live());
         let mut wrongs = lives.filter_map(Result::err);
         let found = wrongs.any(|wrong| wrong.contains(what));

@@ -65,8 +65,8 @@ fn a_name_to_advertise_is_ours_or_the_one_that_is_translated_to_ours() {
     let named = |to: &[&str]| auto().resolves("db-1.example", to);
     named(&["192.168.1.2", "10.9.9.9"]).settles("192.168.1.2", "192.168.1.2", "--advertise");
     named(&["203.0.113.9"]).settles("10.0.0.7", "203.0.113.9", "--advertise");
-    // On Debian, `/etc/hosts` has both a loopback address and a network address for the
-    // machine's own name.
+    // On Debian, `/etc/hosts` has both a loopback address and a network address for the machine's
+    // own name. The node must ignore the loopback address.
     named(&["127.0.1.1", "192.168.1.2"]).settles("192.168.1.2", "192.168.1.2", "--advertise");
 }
 
@@ -91,7 +91,7 @@ fn a_loopback_address_is_not_told_beyond_loopback_by_whatever_name() {
     }
     let debian = bound("auto", "db-1.example").at().unwrap_err();
     assert!(debian.to_string().contains("127.0.1.1"), "{debian}");
-    // All of these mean a loopback address.
+    // A node that is bound to loopback can advertise a loopback address, in any of these forms.
     for told in ["127.0.0.1", "lo", "localhost"] {
         bound("127.0.0.1", told).settles("127.0.0.1", "127.0.0.1", "");
     }
@@ -112,7 +112,8 @@ fn the_broadcast_address_of_a_network_of_this_machine_is_no_place() {
         let error = scene(told, "10.0.4.7").at().unwrap_err();
         assert!(matches!(error, StartError::BindUnusable { .. }), "{error}");
     }
-    // Both ends of a point-to-point link have ordinary addresses.
+    // None of these is a broadcast address. The first two are inside the /22 network. The others
+    // belong to point-to-point links, where both ends have ordinary addresses.
     for at in ["10.0.4.255", "10.0.5.0", "10.9.0.1", "10.9.1.0", "10.9.1.1"] {
         scene("10.0.4.7", at).settles("10.0.4.7", at, "--advertise");
     }
@@ -177,7 +178,8 @@ fn a_link_local_address_is_bound_with_its_interface_and_told_without() {
     assert!(gone.contains("no interface with fe80::9"), "{gone}");
     let none = scene("fe80::1%eth7").at().unwrap_err().to_string();
     assert!(none.contains("'eth7' with fe80::1"), "{none}");
-    // Other nodes cannot use this address, because the node uses another interface.
+    // The node is bound to 10.0.0.7, so other nodes could not reach it at this link-local address.
+    // It must not advertise that address.
     let elsewhere = scene("10.0.0.7").advertise("fe80::1%eth0").at();
     assert!(matches!(
         elsewhere,

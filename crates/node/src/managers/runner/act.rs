@@ -1,4 +1,4 @@
-//! Act: carries out the outputs that concern the manager's Raft group.
+//! Act: carries out the manager's outputs that concern its Raft group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use crate::managers::lead;
 use crate::managers::state::lock;
 
 impl Runner {
-    /// Starts a group. `begins`: the group is new, and has no data yet.
+    /// Starts the Raft group of this cluster. `begins` is `true` if the group is new and has no
+    /// data yet.
     pub(super) async fn start(
         &mut self,
         cluster: ClusterId,
@@ -39,8 +40,9 @@ impl Runner {
             None => Group::start(cluster, me, self.place(cluster), past, wire, floor).await,
         };
         let group = group.map_err(|error| error.to_string())?;
-        // This group may vote from now on. The old state was kept until here, because
-        // another start attempt might need it: the data directory might not exist yet.
+        // The started group may vote from now on, so the data of the stopped group is outdated.
+        // That data was kept until now because a start can fail, for example while the data
+        // directory is missing. The next attempt then needs the data again.
         self.groups.stopped = None;
         self.run_group(group).await
     }
@@ -85,7 +87,8 @@ impl Runner {
     pub(super) async fn act(&mut self, output: Output) {
         if let Output::Prepared = output {
             if let Some(prepared) = self.groups.prepared.take() {
-                // This fails only if the leader has already handed over.
+                // Ignore errors. Sending fails only if this leader has already handed over, and so
+                // no longer waits.
                 let _ = prepared.send(());
             }
             return;
@@ -100,14 +103,14 @@ impl Runner {
                     ephemeral: self.store.is_none(),
                 };
                 if let Err(error) = group.begin(&voters, kind).await {
-                    // The group has stopped because of this error, and also reports
-                    // that itself.
+                    // Only log the error. The group has stopped because of it, and reports the stop
+                    // through its status.
                     tracing::error!(target: "dui", event = "group_not_started", reason = %error);
                 }
             }
             Output::SetCampaigning(campaigns) => group.set_campaigning(campaigns),
             Output::Campaign(leader) => {
-                // The group reports an error by itself.
+                // Ignore the result, because the group reports its errors itself.
                 let _ = group.leader_died(leader).await;
             }
             Output::Record(round, term, command) => {
@@ -116,7 +119,8 @@ impl Runner {
             Output::Step(term, step) => lead::take(group, step, term, sender),
             Output::HandOver(successor) => {
                 tokio::spawn(async move {
-                    // The next check shows whether this has worked.
+                    // Ignore the result. The manager sees at its next check whether the handover
+                    // has worked.
                     let _ = group.hand_over(successor).await;
                 });
             }

@@ -16,7 +16,7 @@ use crate::managers::lead::ASK_MAX;
 use crate::managers::state::Message;
 use crate::rpc::RpcClient;
 
-/// How long to wait for all managers that are asked about one claim.
+/// The total time for asking other managers to confirm one claim of leadership.
 const CONFIRM_MAX: Duration = Duration::from_secs(4);
 /// How long to wait until a leader says whether it has a majority.
 const LED_MAX: Duration = Duration::from_secs(3);
@@ -34,8 +34,9 @@ impl Runner {
         });
     }
 
-    /// Whether one of these leaders still has a majority. A leader that does not answer may
-    /// still have a majority, so this returns `true`. Then an operator can use `--force`.
+    /// Returns whether one of these leaders still has a majority. Also returns `true` if a remote
+    /// leader does not answer, because it might still have a majority. In that case, an operator
+    /// can use `--force`.
     pub(super) async fn has_majority(&self, leaders: Vec<NodeId>) -> bool {
         let Some(group) = self.groups.group() else {
             return true;
@@ -44,7 +45,8 @@ impl Runner {
             let led = if leader == self.setup.me {
                 matches!(timeout(LED_MAX, group.confirm()).await, Ok(Ok(())))
             } else {
-                // A leader can only answer this request if it has a majority.
+                // Use a backup request as the test: a leader refuses it if no majority confirms its
+                // leadership.
                 let call = Request::Backup(group.cluster()).encode();
                 let answer = self.calls.call(leader, Lane::Bulk, call, LED_MAX).await;
                 let answer = answer.ok().and_then(|bytes| Response::decode(&bytes).ok());
@@ -88,8 +90,8 @@ async fn answer_to(question: Output, calls: &RpcClient, me: NodeId) -> Option<In
             Some(Input::Claim(claim, word.ok().flatten()))
         }
         Output::AskOrigins(other, voters) => {
-            // A voter that has just started might not know any members yet. So ask
-            // each one several times.
+            // A voter that has just started might not know any members yet, and then cannot answer.
+            // So ask each voter several times.
             for voter in voters.iter().cycle().take(voters.len() * 5) {
                 if let Some(Response::Origins(reported)) =
                     call(calls, *voter, &Request::Origins(other)).await
@@ -109,10 +111,10 @@ async fn call(calls: &RpcClient, to: NodeId, call: &Request) -> Option<Response>
     bytes.ok().and_then(|bytes| Response::decode(&bytes).ok())
 }
 
-/// Asks these managers, and returns the first answer that confirms the claim. A manager of
-/// an older version refuses the request. If that manager is the leader according to the
-/// claim, it is asked for a backup instead. A manager sends a backup only after a majority
-/// has confirmed its leadership.
+/// Asks the managers in `asked` whether a claim of leadership is true. Returns the first answer
+/// that confirms the claim. A manager of an older version refuses this request. If such a manager
+/// is the claimed leader, this function asks it for a backup instead. A backup also confirms the
+/// claim, because a manager sends one only after a majority has confirmed its leadership.
 async fn confirm(
     calls: &RpcClient,
     asked: &[NodeId],

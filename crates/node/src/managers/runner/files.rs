@@ -39,7 +39,7 @@ impl Runner {
                     remedy = format!("{}: retried every second", remedy(&error)),
                 ),
                 Ok(Err(_)) => {}
-                // The runtime is stopping.
+                // The blocking task fails when the runtime is shutting down. So stop retrying.
                 Err(_) => break,
             }
             tokio::time::sleep(WRITE_AGAIN).await;
@@ -47,7 +47,7 @@ impl Runner {
         false
     }
 
-    /// The directory of a group's data. `None` if the data is only in memory.
+    /// The directory of a group's data. Returns `None` if the data is only in memory.
     pub(super) fn place(&self, cluster: ClusterId) -> Option<Directory> {
         let store = self.store.as_ref()?;
         Some(Directory::inside(
@@ -65,7 +65,8 @@ impl Runner {
             .map_err(|error| format!("the managers' log cannot be made: {error}"))
     }
 
-    /// Deletes the data of a group. If files remain, they are never used again.
+    /// Deletes the data of a group. Errors are ignored, because remaining files are never used
+    /// again.
     pub(super) async fn remove(&self, cluster: ClusterId) {
         if let Some(store) = &self.store {
             let dir = record_file::group_dir(store.dir(), cluster);
@@ -97,7 +98,8 @@ impl Runner {
         cluster: ClusterId,
         state: State,
     ) -> Result<(), String> {
-        // The thread that writes the state also frees it.
+        // Drop our copy of the state now. Then the thread that writes the state has the last copy,
+        // and frees the entries.
         self.groups.restoring = None;
         let me = self.setup.me;
         let created = match self.place(cluster) {
@@ -121,8 +123,8 @@ impl Runner {
         marked.map_err(|error| error.to_string())
     }
 
-    /// Checks that the files of the group still exist. A group that writes nothing
-    /// would not notice their loss.
+    /// Checks that the files of the group still exist. Without this check, a group that writes
+    /// nothing would not notice that its files were removed.
     pub(super) async fn look_for_files(&mut self) {
         self.files_at = Instant::now() + FILES_INTERVAL;
         let Some(group) = self.groups.group().cloned() else {

@@ -16,14 +16,14 @@ pub(super) struct Groups {
     pub(super) running: Option<Running>,
     /// The last group that has stopped. Its log can still be read.
     last: Option<Group>,
-    /// The data of a group that has stopped. The group needs it when it starts
-    /// again, because its files may be missing, and its votes must not be lost.
+    /// The data of a group that has stopped. The group needs this data when it starts again: its
+    /// files may be missing then, and its votes must not be lost.
     pub(super) stopped: Option<(ClusterId, StoppedGroup)>,
     /// A group without a data directory. It was created, but has not started yet.
     pub(super) created: Option<(ClusterId, Opened)>,
-    /// The state from a backup. It is kept until the new group is created, or until the
-    /// manager refuses the backup. If this is the last copy, freeing its entries takes
-    /// time.
+    /// The state from a backup. It is kept until the new group is created, or until the manager
+    /// refuses the backup. Freeing the last copy of a state takes time, so the runner then passes
+    /// this copy to another thread.
     pub(super) restoring: Option<State>,
     /// Tells the task of a leaving leader that another manager votes in its place.
     pub(super) prepared: Option<oneshot::Sender<()>>,
@@ -99,7 +99,8 @@ impl Groups {
         }
     }
 
-    /// All data of the group, even if it has stopped.
+    /// Returns a full copy of the data of the running group. If no group runs, uses the last group
+    /// that has stopped.
     pub(super) async fn read_all(&self) -> Result<FullCopy, String> {
         let Some(group) = self.group().or(self.last.as_ref()) else {
             return Err("this manager runs no group".into());

@@ -1,8 +1,8 @@
 //! Runner: passes events to this node's [`Manager`], and carries out its outputs.
 //!
-//! Some outputs need a fixed order, such as writing the record, and starting and
-//! stopping groups. The runner carries them out one after the other. If an output
-//! has to wait for other nodes, it runs in its own task, which reports the result.
+//! Some outputs need a fixed order, such as writing the record, and starting and stopping groups.
+//! The runner carries them out one after the other. If an output has to wait for other nodes, the
+//! runner starts a separate task for it. This task reports the result to the runner.
 
 mod act;
 mod ask;
@@ -70,7 +70,7 @@ enum Wake {
 }
 
 impl Runner {
-    /// Creates the runner. `written` is what this node has written before.
+    /// Creates the runner. `written` is the bootstrap record that this node has stored earlier.
     pub(crate) fn new(
         setup: Setup,
         (store, written): (Option<Arc<Store>>, Written),
@@ -79,8 +79,9 @@ impl Runner {
         (managers, messages): (Arc<ManagersState>, mpsc::Receiver<Message>),
         history: Arc<History>,
     ) -> Self {
-        // Show other processes of this host that this manager belongs to a cluster, even if
-        // the cluster was created without the loopback lock.
+        // Every manager on loopback gets a `LoopbackLock`, even if its cluster is created without
+        // this lock. The manager needs the lock to show other processes of this host that it
+        // belongs to a cluster.
         let is_member = setup.manager && setup.loopback;
         let manager = Manager::new(setup.clone(), written);
         let wanted: fn(&NodeEvent) -> bool = if setup.manager {
@@ -182,7 +183,7 @@ impl Runner {
                 if !self.groups.runs() {
                     self.take(Input::Wanted(cluster)).await;
                 }
-                // The caller may have stopped waiting.
+                // Ignore a send error. It only means that the caller has stopped waiting.
                 let _ = reply.send(self.groups.of(cluster));
             }
         }
@@ -221,7 +222,8 @@ impl Runner {
             while next.is_none()
                 && let Some(output) = self.manager.poll_output()
             {
-                // This future is large, and most inputs cause no output.
+                // Box this future, because it is large, and most inputs cause no output and do not
+                // need it.
                 next = Box::pin(self.carry_out(output)).await.map(Input::Done);
             }
         }
@@ -234,7 +236,8 @@ impl Runner {
         }
     }
 
-    /// What the manager has to know at this moment.
+    /// Collects the current facts that the manager needs to handle `input`: the members, the leader
+    /// news and the state of the Raft group.
     async fn facts(&self, input: &Input) -> Facts {
         let mut named = self.manager.concerned();
         if let Input::News(news) = input {
@@ -277,8 +280,8 @@ impl Runner {
         match output {
             Output::Write(written) => {
                 if !self.write(written).await {
-                    // All later outputs depend on this write. So do not carry them
-                    // out.
+                    // The write has failed because the node is stopping. All later outputs depend
+                    // on this write, so discard them.
                     while self.manager.poll_output().is_some() {}
                 }
             }
@@ -335,7 +338,8 @@ impl Runner {
             | Output::AskViews(..)
             | Output::AskWitnesses(..)
             | Output::AskOrigins(..) => self.ask(output),
-            // If the node has stopped, nothing is published.
+            // The next three outputs go to the core. `ask` fails only if the node has stopped, so
+            // its errors are ignored.
             Output::PublishLeader(news) => {
                 let reported = self.core.ask(|peer, now| peer.tell_leader(now, news));
                 let _ = reported.await;
@@ -368,11 +372,12 @@ impl Runner {
 
     fn reply(&mut self, ticket: Ticket, reply: Reply) {
         if let Some(refused) = self.groups.restoring.take() {
-            // Free the entries on another thread, so that other tasks need not wait.
+            // The manager has not used the state from the backup. Freeing its entries takes time,
+            // so free them on another thread.
             spawn_blocking(move || drop(refused));
         }
         if let Some(open) = self.open.remove(&ticket) {
-            // The caller may have stopped waiting.
+            // Ignore a send error. It only means that the caller has stopped waiting.
             let _ = open.send(reply);
         }
     }
@@ -389,14 +394,14 @@ impl Runner {
     }
 }
 
-/// Whether the runner handles this event. `manager`: whether this node is a
-/// manager. The runner is not woken for other events, because there may be
-/// thousands. Workers ignore other workers that join, and no runner needs the
-/// events of entries.
+/// Whether the runner handles this event. `manager` is `true` if this node is a manager. Other
+/// events do not wake the runner, because there may be thousands of them. On a worker, the runner
+/// ignores other workers that join. No runner needs the events of entries.
 fn is_wanted(event: &NodeEvent, manager: bool) -> bool {
     match event {
         NodeEvent::Core(Event::LeaderNews(_) | Event::LeaderClaimed(_)) | NodeEvent::Reset => true,
-        // The leader may have come back.
+        // A worker also needs this event for managers, because the member that is alive again may
+        // be the leader.
         NodeEvent::Core(Event::MemberAlive(member)) => manager || member.role == Role::Manager,
         NodeEvent::Core(event) => Manager::handles(event, manager),
         NodeEvent::View(..) | NodeEvent::Leaving => false,

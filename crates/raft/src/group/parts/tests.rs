@@ -36,7 +36,7 @@ fn part(sending: u64, offset: u64, bytes: &[u8]) -> SnapshotPart {
     }
 }
 
-/// A snapshot that has arrived in these parts.
+/// The result that `Parts::take` returns for a complete snapshot with these two parts.
 fn whole(parts: [&[u8]; 2]) -> Result<Option<Vec<Vec<u8>>>, &'static str> {
     Ok(Some(parts.map(<[u8]>::to_vec).into()))
 }
@@ -45,16 +45,17 @@ fn whole(parts: [&[u8]; 2]) -> Result<Option<Vec<Vec<u8>>>, &'static str> {
 #[derive(Default)]
 struct Follower {
     parts: Parts,
-    /// Whether it behaves like the previous version, which does not support parts.
+    /// Whether this follower behaves like the previous version of dui, which does not
+    /// support parts.
     old: bool,
-    /// Whether its disk has no space.
+    /// Whether the disk of this follower is full.
     full: bool,
     /// Which call is lost. The first call is number 1.
     lost: usize,
     calls: AtomicUsize,
     /// How long each call may take.
     limits: Mutex<Vec<Duration>>,
-    /// The requests that reached it.
+    /// The requests that have reached this follower.
     requests: Mutex<Vec<Vec<u8>>>,
     installed: Mutex<Vec<Vec<u8>>>,
 }
@@ -92,7 +93,7 @@ impl Transport for Follower {
 }
 
 impl Follower {
-    /// The sizes of the requests that reached it.
+    /// The sizes of the requests that have reached this follower.
     fn sizes(&self) -> Vec<usize> {
         self.requests.lock().unwrap().iter().map(Vec::len).collect()
     }
@@ -116,7 +117,8 @@ async fn send(to: &Arc<Follower>, bytes: &[u8]) -> Result<(), RPCError<Types>> {
     sent.await.map(drop)
 }
 
-/// Bytes that differ from part to part.
+/// Returns a fake snapshot of this length. Its bytes vary, so that each part has different
+/// contents.
 fn snapshot(length: usize) -> Vec<u8> {
     (0..length).map(|at| (at / 1_000) as u8).collect()
 }
@@ -133,8 +135,8 @@ async fn a_large_snapshot_arrives_in_small_requests() {
     assert!(bo.parts.arriving().is_empty());
 }
 
-/// If the leader gave up before the snapshot is saved, it would send a newer state,
-/// again and again.
+/// If the leader timed out before the follower has saved the snapshot, the leader would
+/// send newer states again and again.
 #[tokio::test]
 async fn a_leader_waits_longer_until_a_large_snapshot_is_saved() {
     let bo = Arc::new(Follower::default());
@@ -159,7 +161,8 @@ async fn a_snapshot_that_could_not_be_saved_is_sent_again_after_a_pause() {
     assert!(began.elapsed() >= Duration::from_secs(5));
 }
 
-/// A manager of the previous version understands only this kind of request.
+/// A manager of the previous version of dui understands only `Request::Snapshot`, and not
+/// `Request::SnapshotPart`.
 #[tokio::test]
 async fn a_snapshot_that_fits_into_one_request_is_sent_as_ever() {
     let bo = Arc::new(Follower::default());

@@ -29,7 +29,8 @@ pub(super) struct Cluster {
     disks: Arc<Mutex<BTreeMap<NodeId, Memory>>>,
     /// These managers are cut off from all other managers.
     cut: Arc<Mutex<BTreeSet<NodeId>>>,
-    /// This manager cannot reach another manager once that manager knows of a change of the voters.
+    /// If set, this manager cannot reach any manager that has received the first record of
+    /// a change of the voters.
     cut_once_changing: Arc<Mutex<Option<NodeId>>>,
     /// How long a request takes, unless it is a heartbeat or a vote.
     log_call_takes: Arc<Mutex<Duration>>,
@@ -183,14 +184,15 @@ impl Cluster {
         group.unwrap().stop().await;
     }
 
-    /// Kills a manager's process: only its written data stays.
+    /// Simulates that a manager's process is killed. Only the data that the manager has
+    /// written to its disk remains.
     pub(super) async fn kill(&self, id: NodeId) {
         let left = self.disk(id).after_crash(|choices| choices - 1);
         self.disks.lock().unwrap().insert(id, left);
         self.stop(id).await;
     }
 
-    /// The leader, once all managers agree on it.
+    /// Waits until all managers agree on the leader, and returns this leader.
     pub(super) async fn leader(&self) -> NodeId {
         let groups = self.groups();
         let leaders = || {
@@ -225,7 +227,7 @@ pub(super) async fn within<T>(
     }
 }
 
-/// Runs `what` for all of them at once.
+/// Runs `what` concurrently for each id in `ids`, and waits for all results.
 pub(super) async fn each<F>(ids: &[NodeId], what: impl Fn(NodeId) -> F)
 where
     F: Future<Output = ()> + Send + 'static,

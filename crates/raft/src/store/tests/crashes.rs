@@ -49,16 +49,16 @@ fn what_was_acknowledged_survives_a_crash_at_every_call_to_the_disk() {
                 let first = contents(&mut log).await;
                 assert!(possible.contains(&first), "{reported}: {first:?}");
 
-                // Data that was read once survives another crash, even if nothing
-                // was written in between.
+                // Data that the store has returned once must survive another crash, even if
+                // no change was written in between.
                 let disk = disk.after_crash(&mut dice);
                 let mut log = open(&disk)
                     .unwrap_or_else(|e| panic!("{reported}: {e}"))
                     .log;
                 assert_eq!(contents(&mut log).await, first, "{reported}");
 
-                // The store continues from there. Changes that the crash has
-                // removed do not come back.
+                // The store accepts new changes after the crashes. The changes that were
+                // lost in the first crash must not come back.
                 let step = Step::Append(1, 50);
                 assert!(take(&mut log, &first, &step).await.unwrap(), "{reported}");
                 let disk = disk.after_crash(&mut dice);
@@ -121,8 +121,8 @@ fn data_that_only_the_cache_has_after_a_failed_sync_is_written_anew_before_it_is
         log.save_committed(None).await.unwrap_err();
         assert_eq!(log.metrics().failed.as_deref(), Some(reported));
 
-        // The page cache has the second vote, and a caller that reads this vote
-        // relies on it.
+        // The page cache still has the second vote, so the reopened store returns this
+        // vote. The caller then relies on the vote, so the vote must survive a crash.
         let mut log = open(&disk).unwrap().log;
         assert_eq!(log.read_vote().await.unwrap(), Some(vote(2)));
         let disk = disk.after_crash(|_| 0);
@@ -156,7 +156,7 @@ fn a_snapshot_is_the_one_before_or_the_new_one_whenever_the_disk_crashes() {
             let mut possible = Vec::new();
             let mut kept = None;
             if let Ok(opened) = open(&disk) {
-                // Nothing is saved yet at first.
+                // The disk has no snapshot before this call.
                 possible = save(&opened.snapshots);
                 kept = load(&opened.snapshots).unwrap_or(None);
             }
@@ -193,8 +193,8 @@ proptest! {
                     model = model.after(&step);
                     prop_assert_eq!(&contents(&mut log).await, &model);
                 }
-                // A purge does not wait for the disk. This call waits until all
-                // earlier changes are durable.
+                // A purge does not wait for the disk. So append an empty list, which waits
+                // until all earlier changes are durable.
                 append(&mut log, vec![]).await.unwrap().await.unwrap().unwrap();
                 if close {
                     log.close();

@@ -31,15 +31,17 @@ proptest! {
             }
             Err(error) => return Err(TestCaseError::fail(error.to_string())),
             Ok(mut opened) => {
-                // The last frame has a header of 16 bytes, and a commit mark of 5 bytes.
+                // The store may open only if the flipped bit is in the last frame. This
+                // frame has a header of 16 bytes, and a commit mark of 5 bytes.
                 prop_assert!(at >= bytes.len() - (16 + 5), "{}", at);
                 prop_assert_eq!(&block_on(contents(&mut opened.log)), history.now());
             }
         }
     }
 
-    /// The same test after a crash. Then the last frame can contain changes. Here
-    /// it contains one step, which can be lost.
+    /// Flips a bit in a log that was not closed cleanly. The last frame of such a log can
+    /// contain changes. In this test, the last frame contains one step, and only this step
+    /// may be lost.
     #[test]
     fn a_bit_that_flips_behind_a_crash_costs_the_last_frame_at_most(at in any::<prop::sample::Index>(), bit in 0..8_u8) {
         let disk = Memory::default();

@@ -75,8 +75,9 @@ fn a_file_is_removed_when_all_of_its_entries_are_purged() {
     });
 }
 
-/// The first file has entries that were replaced later. It is removed, and the second file
-/// has the replacements.
+/// The first file has entries that were replaced later, and the second file has their
+/// replacements. The test removes the first file with a purge, and then opens the log
+/// again.
 #[test]
 fn entries_that_were_replaced_in_a_later_file_do_not_come_back() {
     let disk = Memory::default();
@@ -86,7 +87,8 @@ fn entries_that_were_replaced_in_a_later_file_do_not_come_back() {
         for step in [
             Step::Vote(1),
             Step::Append(4, 400),
-            // Now the file is full, and this is its last frame.
+            // The first file is now full. The next vote becomes the last frame of this
+            // file.
             Step::Vote(2),
             Step::Truncate(3),
             Step::Append(5, 10),
@@ -124,7 +126,8 @@ fn a_log_without_one_of_its_files_is_not_taken_for_a_whole_one() {
     let disk = in_several_files();
     let files = disk.names();
     disk.remove(&files[1]).unwrap();
-    // The log now begins after the gap, and no snapshot has the earlier entries.
+    // The log now begins after the missing file, and no snapshot has the earlier entries.
+    // So the state machine must refuse to open.
     let opened = open(&disk).unwrap();
     let started = StateMachine::open(&opened.log, opened.snapshots);
     let refused = started.map(drop).unwrap_err().to_string();
@@ -158,7 +161,7 @@ fn a_log_of_version_1_is_read_and_replaced() {
         first,
         second,
     ];
-    // The older file is there because of a crash.
+    // Write two files. File 4 is a leftover from a crash, and must be ignored.
     for (number, changes) in [(4, &[Change::Vote(vote(2))][..]), (5, &live[..])] {
         let mut body = Vec::new();
         for change in changes {

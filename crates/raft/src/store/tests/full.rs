@@ -85,7 +85,9 @@ fn a_log_that_cannot_be_opened_on_a_full_disk_stays_as_it_is() {
 
 #[test]
 fn a_process_that_can_open_no_more_files_goes_on_with_the_log_that_it_has_open() {
-    // A second file descriptor is needed to make the new file name durable.
+    // With no free file descriptor, the new file cannot be created. With one free
+    // descriptor, the file is created, but the sync of the directory needs a second
+    // descriptor.
     for left in 0..2 {
         let disk = Memory::default();
         block_on(async {

@@ -27,7 +27,8 @@ async fn a_change_of_voters_that_its_leader_did_not_finish_is_finished_by_the_ne
     };
     until("it has caught up", caught_up).await;
 
-    // All managers have the first record, and none has the second.
+    // Cut off the leader during the change. Then all managers get the first record of the
+    // change, but no other manager gets the second record.
     cluster.cut_once_changing(first);
     let replaced = ALL.into_iter().find(|id| *id != first).unwrap();
     let all = ALL.into_iter().chain([NEW]);
@@ -70,7 +71,8 @@ async fn a_change_of_voters_that_its_leader_did_not_finish_is_finished_by_the_ne
     let before = second.watch_status().status();
     assert!(before.is_changing() && before.voters.contains(&replaced));
     let began = Instant::now();
-    // A new leader has to commit a record of its own first.
+    // Retry, because a new leader refuses the change until it has committed a record of its
+    // own.
     while let Err(error) = second.finish_change().await {
         assert!(began.elapsed() < Duration::from_secs(12), "{error}");
         tokio::time::sleep(Duration::from_millis(10)).await;

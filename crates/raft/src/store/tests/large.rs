@@ -62,8 +62,8 @@ async fn a_log_of_many_bytes_is_replaced_by_a_snapshot_which_a_new_manager_gets_
     write(&leader, 20, 1_000_000).await;
     let has_snapshot = || disk.names().contains(&"snapshot".into()).then_some(());
     until("a snapshot after few records", has_snapshot).await;
-    // As long as the log still has its first record, the new manager would get
-    // records instead of a snapshot.
+    // Write more records, so that the leader purges the start of its log. Otherwise, the
+    // new manager would get records instead of a snapshot.
     write(&leader, 20, 1_000_000).await;
 
     cluster.add(NEW).await;
@@ -105,7 +105,7 @@ async fn a_log_of_many_records_is_replaced_by_a_snapshot_but_for_the_last_thousa
     }
     join_all((0..500).map(|_| group.write(created.clone()))).await;
     let purged = until("the beginning is removed", || log.purged()).await;
-    // The snapshot is made a moment after it is due.
+    // The exact index varies, because the snapshot is made a moment after it is due.
     assert!((3_000..3_600).contains(&purged.index), "{purged}");
     let last = log.get_log_state().await.unwrap().last_log_id.unwrap();
     assert!(last.index - purged.index >= 1_000);

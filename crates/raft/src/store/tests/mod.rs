@@ -226,7 +226,7 @@ async fn take(log: &mut LogStore, model: &Model, step: &Step) -> io::Result<bool
     Ok(true)
 }
 
-/// All states in order, and the last acknowledged one.
+/// The expected state after each step, and the index of the last acknowledged state.
 struct History {
     states: Vec<Model>,
     acknowledged: usize,

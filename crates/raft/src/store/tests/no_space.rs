@@ -47,7 +47,7 @@ async fn a_manager_without_space_for_a_snapshot_goes_on_and_saves_one_later() {
     };
     group.write(created).await.unwrap();
 
-    // The log fits into this space, but not together with a snapshot.
+    // This space is enough for the log alone, but not for the log and a snapshot.
     disk.room(Some(32 * MIB));
     write(&group, 17, 1_000_000).await;
     let why = until("an attempt", || refusal(&group)).await;
@@ -61,7 +61,7 @@ async fn a_manager_without_space_for_a_snapshot_goes_on_and_saves_one_later() {
     assert!(!disk.names().contains(&"snapshot.new".into()));
 
     disk.room(None);
-    // From now on, the next attempt does not take real time.
+    // Switch to virtual time, so that the test does not really wait for the next attempt.
     tokio::time::pause();
     until("a snapshot", || has_snapshot(&disk)).await;
     let saved = || (group.store_metrics().snapshot == Some(Ok(()))).then_some(());
@@ -79,8 +79,9 @@ async fn a_manager_without_space_for_a_received_snapshot_goes_on_and_gets_it_lat
     for _ in 0..30 {
         write(&leader, 1, 1_000_000).await;
     }
-    // The new manager gets a snapshot only if the leader no longer has the first records.
-    // The file with these records got a suffix when the next file began.
+    // Wait until the first log file is removed, because only then does the new manager get
+    // a snapshot. Compare only the start of the file name, because the name got a suffix
+    // when the next file began.
     let purged = || {
         let names = ALL.map(|id| cluster.disk(id).names()).concat();
         let is_first = |name: &String| name.starts_with("log-0000000001");
@@ -103,7 +104,8 @@ async fn a_manager_without_space_for_a_received_snapshot_goes_on_and_gets_it_lat
     disk.room(None);
     let expected = leader.agreed().borrow().state.view();
     let caught_up = || (new.agreed().borrow().state.view() == expected).then_some(());
-    // Both managers pause for five seconds.
+    // Allow a long time, because the leader and the new manager each pause for five seconds
+    // after the failure.
     within(Duration::from_secs(20), "it has caught up", caught_up).await;
     for group in cluster.groups() {
         group.stop().await;
@@ -145,7 +147,8 @@ fn a_large_snapshot_leaves_the_last_space_to_the_log() {
     });
     let error = snapshots.save(1, pieces).unwrap_err();
     assert!(is_full(&error), "{error}");
-    // Between two checks, 4 MiB are written.
+    // The free space is checked only after every 4 MiB. So the snapshot may use up to 4 MiB
+    // of the reserved space.
     assert!(least + 4 * MIB >= SPARE_BYTES as usize, "{least}");
     snapshots.save(1, [vec![7; MIB]]).unwrap();
 }

@@ -18,7 +18,7 @@ fn record(number: u128) -> Command {
     }
 }
 
-/// The revision of the first confirmed read.
+/// Retries a read until a majority confirms it. Returns the revision that this read sees.
 async fn confirmed(group: &Group) -> u64 {
     for _ in 0..1_200 {
         match group.confirm().await {
@@ -37,7 +37,8 @@ async fn a_leader_that_restarts_before_an_election_confirms_no_old_read() {
     for group in cluster.groups() {
         group.set_campaigning(false);
     }
-    // Heartbeats confirm a read, and they do not wait for records.
+    // Delay records, but not heartbeats. So heartbeats can confirm a read before the new
+    // records are replicated.
     cluster.slow_log_calls(Duration::from_millis(20));
     for number in 0..3 {
         let group = cluster.group(leader).unwrap();
@@ -58,7 +59,8 @@ async fn a_record_whose_leader_is_cut_off_has_an_outcome_that_is_unknown() {
         let group = group.clone();
         async move { group.write(record(1)).await }
     });
-    // The record is only in the log of the old leader.
+    // Wait until the record is in the log of the old leader. No other manager gets this
+    // record.
     let last = || group.watch_status().status();
     until("the record", || {
         (last().last > last().committed).then_some(())
@@ -85,7 +87,8 @@ async fn a_record_whose_leader_is_cut_off_has_an_outcome_that_is_unknown() {
         matches!(written, Err(GroupError::Unknown(_))),
         "{written:?}"
     );
-    // If it is certain that nothing was written, the error says so.
+    // The old leader refuses a new record at once. So this error is `NotLeader`, and not
+    // `Unknown`.
     let refused = group.write(record(2)).await;
     assert!(
         matches!(refused, Err(GroupError::NotLeader(_))),
@@ -103,7 +106,8 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
         let last = writer.watch_status().status().last;
         let has_it = || (group.watch_status().status().last >= last).then_some(());
         until("the record everywhere", has_it).await;
-        // A running group has the same state as a stopped one would have.
+        // `full_copy` returns the acknowledged record while the group runs. The same is
+        // checked below for a stopped group.
         assert_eq!(
             group.full_copy().await.unwrap().state.revision(),
             acknowledged
@@ -119,7 +123,8 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
         let whole = group.full_copy().await.unwrap();
         assert_eq!(whole.state.revision(), acknowledged, "{survivor}");
         assert!(whole.state.demoted().contains(&NodeId(1_001)));
-        // It reports how many records it is unsure of.
+        // The survivor does not know that the last record was committed. So `full_copy`
+        // counts this record in `unknown`.
         assert!(applied < acknowledged && whole.unknown > 0, "{whole:?}");
     }
 }

@@ -13,7 +13,7 @@ use dui_managers::status::RaftStatus;
 use super::cluster::{ALL, Cluster, each, until};
 use crate::group::{Group, Lane, ResponseFuture, Transport, Unreached};
 
-/// This is longer than the election timeout for fast disks.
+/// The duration of a slow sync. It is longer than the election timeout for fast disks.
 const SLOW: Duration = Duration::from_millis(700);
 
 fn is_outpaced(group: &Group) -> bool {
@@ -67,14 +67,15 @@ async fn a_dead_leader_is_replaced_although_a_vote_takes_longer_than_the_shortes
     }
 }
 
-/// Does what a real manager does while a majority is alive but has no leader:
-/// restarts the group whenever the timeout floor has risen.
+/// Restarts the group each time that `TimeoutFloor` asks for a restart, until there is a
+/// leader. A real manager does the same while a majority is alive but has no leader.
 async fn elect(cluster: Cluster, id: NodeId) {
     let (mut floor, began) = (TimeoutFloor::default(), Instant::now());
     loop {
         let group = cluster.group(id).unwrap();
         let leader = group.watch_status().status().leader;
-        // The status still shows the dead leader until a manager campaigns.
+        // Check that the leader is running, because the status shows the dead leader until
+        // a manager campaigns.
         if leader.is_some_and(|leader| cluster.group(leader).is_some()) {
             return;
         }
@@ -101,8 +102,9 @@ async fn a_fast_and_a_slow_disk_elect_one_of_them() {
     cluster.stop(first).await;
 
     each(&rest, |id| elect(cluster.clone(), id)).await;
-    // Wait for a leader that can write: a manager whose floor has just risen
-    // restarts its group, and another election may follow.
+    // Wait for a leader that can write. The first leader might not last: a manager whose
+    // minimum timeout has just risen restarts its group, and this can cause another
+    // election.
     let record = Command::Demote {
         manager: NodeId(9),
         demoted: true,
@@ -130,7 +132,8 @@ async fn a_leader_keeps_its_majority_while_the_other_disks_are_busy() {
         let group = group.clone();
         async move { group.write(record).await }
     });
-    // A read needs heartbeats that a majority answers.
+    // `confirm` succeeds only if a majority answers heartbeats. These answers must not wait
+    // for the slow syncs.
     while !writing.is_finished() {
         group.confirm().await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -42,16 +42,16 @@ fn a_store_whose_files_are_removed_acknowledges_nothing_and_forgets_nothing() {
                 refused.to_string().contains("found again"),
                 "{how}: {refused}"
             );
-            // The store does not create the data directory, because the directory
-            // may be on an unmounted disk.
+            // `open_again` must fail if the node's data directory is missing. It must not
+            // create this directory, because the directory may be on an unmounted disk.
             let elsewhere = Directory::new(parent.path().join("none/of/it"));
             open_again(elsewhere, &opened.log, || [b"state".to_vec()]).unwrap_err();
 
             let place = Directory::new(&dir);
             let mut again = open_again(place, &opened.log, || [b"state".to_vec()]).unwrap();
             let mut expected = history.now().clone();
-            // The store keeps the failed vote, although the manager never reported
-            // it to another manager.
+            // The reopened store also has vote 99, whose write has failed. The vote was in
+            // memory, although the manager never reported it to another manager.
             expected.vote = Some(vote(99));
             assert_eq!(contents(&mut again.log).await, expected, "{how}");
             again.log.save_vote(&vote(100)).await.unwrap();
@@ -77,7 +77,8 @@ fn a_log_that_must_exist_is_never_created_again() {
     }
     drop(open(Directory::new(&dir)).unwrap());
     assert!(is_in(&dir).unwrap());
-    // An I/O error does not mean that the log is lost.
+    // A symlink loop causes an I/O error. The store must report this error as `Io`, and not
+    // as a lost log.
     let round = parent.path().join("round");
     std::os::unix::fs::symlink(&round, &round).unwrap();
     is_in(&round).unwrap_err();

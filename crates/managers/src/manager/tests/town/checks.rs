@@ -12,8 +12,8 @@ use crate::bootstrap::Decision;
 use crate::ids::ClusterId;
 
 impl Town {
-    /// Checks that there are not two clusters with running voters. A cluster does not count
-    /// if another cluster continues it and it can no longer decide anything.
+    /// Checks that at most one cluster has running voters. An old cluster is not counted if
+    /// it has a successor and has lost its majority.
     pub(super) fn check_that_there_is_one(&mut self) {
         let over = |cluster: &ClusterId| {
             let voters = &self.groups[cluster].voters;
@@ -29,7 +29,8 @@ impl Town {
         if clusters.len() > 1 {
             self.complain("there are two clusters");
         }
-        // Until the first change of the voters, the voters are the managers that
+        // Check that managers with a disk and managers without a disk have not bootstrapped
+        // together. Only groups whose voters have never changed still show which managers
         // have bootstrapped.
         let just_created = |group: &&Group| {
             group.state.decision() == Some(Decision::Created) && group.changes == 0
@@ -49,8 +50,8 @@ impl Town {
         let group = &self.groups[&cluster];
         let alive = group.voters.iter().filter(|id| self.nodes.contains_key(id));
         let lost = alive.count() <= group.voters.len() / 2;
-        // A manager may believe that it is still a voter. All nodes that knew of
-        // its removal may be lost.
+        // Also count a removed voter that still believes that it votes. All nodes that knew
+        // of its removal may be lost.
         let votes = |(id, node): (&NodeId, &Node)| {
             let news = node.manager.join.own_news();
             let news = news.filter(|news| news.cluster_id == cluster.0);

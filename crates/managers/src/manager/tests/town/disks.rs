@@ -32,10 +32,10 @@ impl Town {
         if slow { SLOW } else { Duration::ZERO }
     }
 
-    /// Whether this candidate is elected before an election timeout ends. The
-    /// candidate syncs its own vote before it asks for others, and each voter syncs
-    /// its vote before it answers. A voter becomes a candidate itself if it does
-    /// not learn of the leader in time.
+    /// Whether this candidate is elected before an election timeout expires. The candidate
+    /// syncs its own vote before it asks for other votes, and each voter syncs its vote
+    /// before it answers. If a voter does not learn of the new leader in time, this voter
+    /// becomes a candidate too.
     pub(super) fn outwaits(&self, cluster: ClusterId, candidate: NodeId) -> bool {
         let voters = &self.groups[&cluster].voters;
         let own = self.sync_of(candidate);
@@ -48,8 +48,9 @@ impl Town {
         voters.iter().filter(follows).count() > voters.len() / 2
     }
 
-    /// Simulates an operator who reads the message that managers with a disk and managers
-    /// without one do not bootstrap together. The operator then gives each manager a disk.
+    /// Simulates an operator. If a manager reports that managers with and without a disk
+    /// cannot bootstrap together, the operator replaces the fresh managers that have no
+    /// disk.
     pub(super) fn heed(&mut self) {
         let fresh = |id: &NodeId| self.nodes[id].manager.bootstrap.is_fresh();
         let refused =

@@ -52,8 +52,8 @@ impl Town {
         group.map(|group| group.cluster)
     }
 
-    /// Whether a majority of the group runs. If there is a leader, the majority
-    /// must also reach it.
+    /// Whether a majority of the voters runs the group. If there is a leader, only voters
+    /// that can reach the leader are counted.
     pub(super) fn works(&self, cluster: ClusterId) -> bool {
         let group = &self.groups[&cluster];
         let reached = |id: &&NodeId| {
@@ -69,8 +69,8 @@ impl Town {
     // --- what a manager sees ---
 
     pub(super) fn group_facts(&mut self, id: NodeId) -> Option<GroupFacts> {
-        // Logs can grow while this manager asks the others about their logs. These
-        // new records are not committed.
+        // Add a random number of uncommitted records to the log. So the logs can change
+        // while the managers compare them.
         let grown = self.chance(3) as u64;
         let copy = self.nodes[&id].group.clone()?;
         let group = self.groups.get(&copy.cluster);
@@ -78,7 +78,8 @@ impl Town {
         let really = group.filter(|group| {
             group.leader == Some(id) && copy.leads == Some(group.term) && self.works(copy.cluster)
         });
-        // The leader sees its own records at once.
+        // The real leader sees the newest state of the group. Other managers see only their
+        // own copy.
         let (mut raft, state) = match really {
             Some(group) => (group.raft(), Arc::new(group.state.clone())),
             None => (copy.raft, copy.state),
@@ -218,9 +219,9 @@ impl Town {
         }
     }
 
-    /// Gives the group's state to the managers that run the group. Some of them get
-    /// it later. A leader that was replaced may believe for a while that it still
-    /// leads.
+    /// Copies the state of the group to the managers that run the group. While faults
+    /// happen, some managers are skipped, and get the state in a later step. So a replaced
+    /// leader may believe for a while that it still leads.
     pub(super) fn catch_up(&mut self, cluster: ClusterId) {
         for id in self.ids() {
             if !self.runs(cluster, id) || (!self.calm && self.chance(2) == 0) {
@@ -275,8 +276,9 @@ impl Town {
 
     // --- what a leader does ---
 
-    /// Decides whether a round of this leader takes effect, and whether the leader
-    /// learns of the success. The leader may be replaced during the round.
+    /// Decides the outcome of a round of the leader `id`. Returns the cluster, whether the
+    /// round takes effect, and whether the leader learns of the success. These can differ,
+    /// because the leader may be replaced during the round.
     fn round(&mut self, id: NodeId, term: u64) -> Option<(ClusterId, bool, bool)> {
         let cluster = self.runs_what(id)?;
         let group = self.groups.get(&cluster)?;
@@ -341,8 +343,8 @@ impl Town {
                 Step::SetVoters(voters) => {
                     group.learners.retain(|id| !voters.contains(id));
                     let former = std::mem::replace(&mut group.voters, voters.clone());
-                    // A change of the voters needs two records, and the second one
-                    // may be missing.
+                    // A change of the voters needs two records. If the leader did not learn
+                    // of the success, simulate that the second record is missing.
                     group.former = Some(former).filter(|_| !worked);
                     group.state.note_voters();
                     self.spread(cluster, id);

@@ -40,8 +40,8 @@ use groups::{Copy, Group};
 
 /// The length of one step of the simulation.
 const TICK: Duration = Duration::from_millis(20);
-/// The number of steps with random events. After them, the cluster must work again
-/// within `CALM` steps.
+/// `WILD` is the number of steps with random events. After these steps, the cluster must
+/// work again within `CALM` steps.
 const WILD: usize = 1_500;
 const CALM: usize = 5_000;
 /// The maximum number of nodes that run at the same time.
@@ -250,7 +250,8 @@ impl Town {
             (id, disk.unwrap())
         } else if self.nodes.len() < most {
             self.born += 1;
-            // The first node may have a higher id than later ones.
+            // Choose a random id, so that an earlier node can have a higher id than a later
+            // node.
             let high = self.chance(1_000) as u128 * 1_000;
             (self.equip(high + self.born), Disk::default())
         } else {
@@ -299,8 +300,8 @@ impl Town {
     /// Crashes a process. This can happen at any moment, even between two outputs.
     fn crash(&mut self, id: NodeId) {
         if self.unlike && is_ephemeral(id) {
-            // This manager has no disk, so its promises would be lost. Then an
-            // operator would have to act, and the simulation could not go on.
+            // Do not crash a manager without a disk in this kind of town. Its promises
+            // would be lost, and the cluster could not continue without an operator.
             return;
         }
         let lost = !self.loopback && self.losses > 0 && self.chance(8) == 0;
@@ -308,8 +309,8 @@ impl Town {
         self.end(id, MemberState::Failed, !self.loopback && !lost);
     }
 
-    /// A manager gives up its vote, if possible, and leaves. If it is the only
-    /// voter, it first makes another manager a voter.
+    /// Lets a random manager leave. The manager first gives up its vote, if possible. If it
+    /// is the only voter, it makes another manager a voter before that.
     fn leave(&mut self) {
         let Some(id) = self.somebody() else {
             return;
@@ -362,7 +363,7 @@ impl Town {
         }
     }
 
-    /// Every leader loses its leadership, so that there are new elections.
+    /// Removes the leader of every group, to cause new elections.
     fn depose(&mut self) {
         for group in self.groups.values_mut() {
             group.leader = None;
@@ -409,8 +410,8 @@ impl Town {
         self.check_that_there_is_one();
     }
 
-    /// A node learns about another node. On loopback, each node knows all others
-    /// after a second.
+    /// Randomly updates what the node `id` knows about the other nodes. On loopback, each
+    /// node knows all other nodes after a second.
     fn see(&mut self, id: NodeId) {
         let age = self.now.saturating_sub(self.nodes[&id].began);
         let all = self.calm || (self.loopback && age >= Duration::from_millis(900));
@@ -459,7 +460,7 @@ impl Town {
         node.manager.handle_event(now, &event);
     }
 
-    /// A node passes its news on to another node.
+    /// Simulates gossip: the node `id` gets the leader news of a random node.
     fn chat(&mut self, id: NodeId) {
         let other = self.somebody().unwrap_or(id);
         if self.cuts.contains(&(id, other)) || (!self.calm && self.chance(4) > 0) {

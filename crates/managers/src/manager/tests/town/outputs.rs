@@ -155,7 +155,8 @@ impl Town {
         });
     }
 
-    /// The request as the other manager receives it.
+    /// Returns the request as the receiver gets it. With `Mistake::HidesItsKind`, the
+    /// request loses the kind of its sender.
     pub(super) fn on_the_way(&self, request: Request) -> Request {
         match request {
             Request::Proposal(proposal, message, _)
