@@ -89,16 +89,10 @@ impl Subscriber for Log {
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
-        // Lines with the target ALWAYS count as errors here, so that they are shown
-        // at every level.
-        let all = [
-            Level::ERROR,
-            Level::WARN,
-            Level::INFO,
-            Level::DEBUG,
-            Level::TRACE,
-        ];
-        let shown = self.level.load(Relaxed);
+        let all = [Level::INFO, Level::DEBUG, Level::TRACE];
+        // Lines with the target `ALWAYS` can have the level info. With a lower hint,
+        // `tracing` would drop them before it calls `enabled`.
+        let shown = self.level.load(Relaxed).max(rank(Level::INFO));
         let level = all.into_iter().find(|level| rank(*level) == shown);
         level.map(LevelFilter::from_level)
     }

@@ -122,6 +122,15 @@ fn signals_work_while_a_pipe_is_read_that_nobody_writes() {
 }
 
 #[test]
+fn a_node_reports_that_it_is_ready_at_every_log_level() {
+    for level in ["warn", "error"] {
+        let ann = Cluster::new("quiet").start("ann", &["--log-level", level]);
+        assert!(ann.said("ready"));
+        assert!(!ann.said("member_alive"));
+    }
+}
+
+#[test]
 fn a_hang_up_without_a_terminal_reloads_the_log_level() {
     let cluster = Cluster::new("reload");
     let directory = tempfile::tempdir().unwrap();
