@@ -1,5 +1,7 @@
 //! Events: `dui event` publishes one, and `dui events` lists them.
 
+use std::collections::BTreeSet;
+
 use dui_client::{EventFilter, EventList, Payload, UserEvent, WatchEvent, WatchFilter};
 
 use super::client::{client, read};
@@ -59,9 +61,7 @@ pub(crate) async fn events(args: EventsArgs) -> Result<(), Failure> {
         watch = Some(client.watch(&filter, None).await?);
     }
     let events = client.events(args.name.as_deref()).await?;
-    let mut shown = events
-        .last()
-        .map(|event| (event.timestamp, event.origin.clone()));
+    let mut listed: BTreeSet<_> = events.iter().map(identity).collect();
     let mut names = Names::default();
     if !args.json {
         names = Names::of_members(&client).await?;
@@ -81,9 +81,7 @@ pub(crate) async fn events(args: EventsArgs) -> Result<(), Failure> {
         let WatchEvent::UserEvent(event) = watched?.event else {
             continue;
         };
-        let place = (event.timestamp, event.origin.clone());
-        if shown.take_if(|shown| place <= *shown).is_some() {
-            shown = Some(place);
+        if listed.remove(&identity(&event)) {
             continue;
         }
         if args.json {
@@ -96,6 +94,11 @@ pub(crate) async fn events(args: EventsArgs) -> Result<(), Failure> {
         screen.print(&line(&event, &names, &args.times.clock()))?;
     }
     Ok(())
+}
+
+/// No two events have the same timestamp and the same origin.
+fn identity(event: &UserEvent) -> (u64, String) {
+    (event.timestamp, event.origin.clone())
 }
 
 fn table(events: &[UserEvent], names: &Names, clock: &Clock, layout: Layout) -> Text {
