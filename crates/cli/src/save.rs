@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 /// Writes a file. On return it is durable, and only its owner can read it.
 ///
 /// # Errors
-/// The I/O error. In this case, the file has not changed.
+/// The I/O error. The file then has all of its old bytes, or all of the new bytes.
 pub(crate) fn save(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut draft = Draft::new(file)?;
     draft.write(bytes)?;

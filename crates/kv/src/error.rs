@@ -2,7 +2,8 @@
 //!
 //! The error codes and messages are exactly the same as in etcd, because clients compare them.
 
-/// Why a request was refused. The request has changed nothing.
+/// Why a request was refused. The request has changed no key, unless the error is
+/// `DoneBefore`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The request has no key.

@@ -129,7 +129,7 @@ impl RpcServer {
 
 impl std::fmt::Debug for RpcServer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Door")
+        f.debug_struct("RpcServer")
             .field("me", &self.me)
             .finish_non_exhaustive()
     }
