@@ -4,7 +4,7 @@
 //! There is one log for the shared entries, and one for the managers. Each log defines
 //! its files, their contents, and what a torn write at the end means. Both logs are built
 //! on the same parts. A [`Disk`] provides the file operations, and a test can replace it.
-//! A file gets its final name only when it is [complete](put). [Frames](Frames) have
+//! A file gets its final name only when it is [complete](put). [Frames] have
 //! checksums, which detect damage from a crash or a bad disk.
 //!
 //! The [`Directory`] of a real disk also detects when another process removes a file.
