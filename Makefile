@@ -1,7 +1,7 @@
 # The two commands of the README, and what keeps them honest.
 #
 #   make run    build dui and watch three nodes find each other; ^C ends it
-#   make check  formatting, lints, licences and tests without real nodes: for every edit
+#   make check  formatting, lints, licences and quick unit tests: for every edit
 #   make test   everything a change must pass; installs what it needs
 #   make deploy-test  more of what runs in containers, about ten minutes
 #   make fuzz   throw bytes at the codec, the peer, HTTP and the files with secrets, FUZZ_SECONDS each (60)
