@@ -29,7 +29,7 @@ use crate::refusal::Refusal;
 /// response has the same allowance.
 pub(crate) const FREE_BYTES: usize = 16 << 10;
 
-/// The fixed amount that an additional open request on an HTTP/2 connection takes from
+/// On an HTTP/2 connection, each open request after the first takes this many bytes from
 /// the budget. The body and the response are counted separately.
 pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 

@@ -25,7 +25,7 @@ pub struct ConsistentEntry {
     /// The revision that created the entry. If the entry is a lock, this is the
     /// fencing token.
     pub create_revision: u64,
-    /// 1 for a new entry, and one more with each change.
+    /// The version of the entry. It starts at 1, and increases by 1 with each change.
     pub version: u64,
     /// The lease of the entry. When it ends, the entry is deleted. `null`: the
     /// entry has no lease.

@@ -22,7 +22,7 @@ pub struct UserEvent {
     /// millisecond. This needs 64-bit integers. If your numbers are doubles, use
     /// `version`.
     pub timestamp: u64,
-    /// The time of `timestamp` in milliseconds: RFC 3339, UTC.
+    /// `timestamp` as an RFC 3339 string in UTC, with millisecond precision.
     #[cfg_attr(feature = "openapi", schema(format = DateTime))]
     pub at: String,
     /// The id of the node that published the event: 32 hexadecimal digits.

@@ -287,8 +287,7 @@ impl Shell {
         }
     }
 
-    /// Writes the last record. Returns the error after which the node cannot
-    /// continue, if there is one.
+    /// Finishes the pending writes to the data directory. Returns the fatal error, if any.
     pub(crate) async fn finish(mut self) -> Option<Fatal> {
         if let Some(dir) = self.data_dir.take() {
             dir.entries.finish().await;

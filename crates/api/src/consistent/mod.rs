@@ -77,8 +77,8 @@ pub(crate) struct WriteQuery {
     /// The answer contains the entry before the write.
     #[param(value_type = Option<bool>)]
     prev: Option<String>,
-    /// Write only if the client has this lock, or leads this election. The value is
-    /// the `key` of its place in the queue.
+    /// Write only if the client has this lock, or leads this election. Pass the `key`
+    /// from the response to the lock or election request.
     #[param(example = "nightly/694d81417acd4754")]
     lock: Option<String>,
     /// The `token` of the lock. Required with `lock`.

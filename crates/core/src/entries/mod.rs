@@ -11,7 +11,7 @@
 //!
 //! `writes` makes the writes of this node durable. `gossip` spreads them.
 //! `sync` finds and repairs differences between nodes. All three change the
-//! same [state](state).
+//! same [state].
 
 mod answer;
 mod budget;

@@ -181,9 +181,9 @@ impl FailureDetector {
                 late: true,
             });
         };
-        // If the sender of the ack is not the target, the ack counts only if the sender
-        // is a relay. Otherwise another node now uses the target's address, and the ack
-        // says nothing about the target.
+        // An ack counts only if it comes from the target or from a relay. Any other sender
+        // is a node that now uses the target's address, so its ack says nothing about the
+        // target.
         let relayed = probe.relays.contains(&from);
         let from = match probe.reason.target() {
             Some(target) if self.bugs.has(Bug::StrangersAck) => target,

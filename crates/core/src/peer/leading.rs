@@ -36,7 +36,8 @@ use crate::wire::{Greeting, Packet};
 
 /// Maximum number of open claims. Further claims are dropped, because peers will send them again.
 const CLAIMS_MAX: usize = 8;
-/// Maximum number of denied claims, which no manager has confirmed. The node does not ask
+/// Maximum number of denied claims that the node remembers. A claim is denied if the node
+/// has asked the managers, and no manager has confirmed the claim. The node does not ask
 /// about a denied claim again for [`DENIED_FOR`].
 const DENIED_MAX: usize = 16;
 const DENIED_FOR: Duration = Duration::from_secs(5);

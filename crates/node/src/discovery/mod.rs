@@ -65,8 +65,8 @@ impl Discovery {
                     continue;
                 }
             };
-            // Skip broadcast in two cases. On loopback, multicast already reaches all nodes. IPv6
-            // has no broadcast, so skip it if multicast was chosen as well, which is the default.
+            // Skip broadcast on loopback, because multicast reaches all nodes there. IPv6 has no
+            // broadcast. So also skip broadcast on IPv6 if multicast is enabled (the default).
             let multicast = choices.contains(&options::Provider::Multicast);
             if kind == Kind::Broadcast
                 && (here.ip().is_loopback() || here.ip().is_ipv6() && multicast)

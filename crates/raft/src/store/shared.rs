@@ -32,7 +32,7 @@ const CHANGE_BYTES_MAX: usize = BODY_BYTES_MAX - 1024;
 
 /// How many recent sync durations are stored.
 const RECENT_SYNCS: usize = 512;
-/// The next sync is predicted from the slowest of this many recent syncs.
+/// Number of recent syncs that predict the duration of the next sync. The longest one counts.
 const LAST_SYNCS: usize = 16;
 
 /// What the handles of a store and its writer share.

@@ -10,8 +10,8 @@ use crate::join::Observed;
 use crate::manager::{GroupFacts, NotDone};
 use crate::status::RaftStatus;
 
-/// How long a recovery waits for a majority to elect a leader. If `ELECTION_TIMEOUTS`
-/// election timeouts take longer than this, the recovery waits for that longer time.
+/// A recovery waits at least this long for a majority to elect a leader. It also waits for
+/// at least the election timeout multiplied by `ELECTION_TIMEOUTS`.
 const ELECTION_MAX: Duration = Duration::from_secs(3);
 const ELECTION_TIMEOUTS: u32 = 4;
 /// How long a manager remembers when an operator first requested a recovery.
