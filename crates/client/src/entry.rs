@@ -36,7 +36,7 @@ pub struct Entry {
     /// millisecond. This needs 64-bit integers. If your numbers are doubles, use
     /// `version` and `at`.
     pub timestamp: u64,
-    /// The time of `timestamp` in milliseconds: RFC 3339, UTC.
+    /// `timestamp` as an RFC 3339 string in UTC, with millisecond precision.
     #[cfg_attr(feature = "openapi", schema(format = DateTime))]
     pub at: String,
     /// The id of the node that made the write: 32 hexadecimal digits.
@@ -60,7 +60,7 @@ pub struct Written {
     pub version: String,
     /// The time of the write by the hybrid clock; see the field of the entry.
     pub timestamp: u64,
-    /// The time of `timestamp` in milliseconds: RFC 3339, UTC.
+    /// `timestamp` as an RFC 3339 string in UTC, with millisecond precision.
     #[cfg_attr(feature = "openapi", schema(format = DateTime))]
     pub at: String,
     /// The id of the asked node, which made the write.
