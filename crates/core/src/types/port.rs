@@ -183,8 +183,8 @@ pub enum Output {
     },
     /// Persist this record.
     Persist(Record),
-    /// Make entries durable, and then pass [`Input::Stored`]. Batches are numbered from
-    /// 1. The shell may store several batches at once, but must keep their order. The
+    /// Make entries durable, and then pass [`Input::Stored`]. The first batch has the
+    /// number 1. The shell may store several batches at once, but must keep their order. The
     /// shell may handle later outputs before the batch is durable.
     Store {
         /// The sequence number of the batch.
