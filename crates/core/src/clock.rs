@@ -18,7 +18,7 @@ pub type Mono = Duration;
 pub struct Now {
     /// Drives every timer.
     pub mono: Mono,
-    /// Milliseconds since the Unix epoch. This clock may jump, so do not use it alone to
+    /// Milliseconds since the Unix epoch. This clock may jump. Do not use it alone to
     /// order events.
     pub wall_ms: u64,
 }
