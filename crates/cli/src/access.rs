@@ -83,8 +83,10 @@ fn whole_or_none(path: &Path, written: io::Result<()>) -> io::Result<()> {
 
 /// Returns a message that explains why this process cannot read the file, and what to do.
 pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {
-    if error.kind() != io::ErrorKind::PermissionDenied {
-        return error.to_string();
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {}
+        io::ErrorKind::FileTooLarge => return format!("{error}: check that the path is right"),
+        _ => return error.to_string(),
     }
     let user = geteuid();
     let place = path.display();

@@ -17,6 +17,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dui_node::core::Keyring;
+use dui_node::limited;
 use nix::sys::prctl;
 use nix::unistd::Uid;
 use zeroize::Zeroizing;
@@ -64,7 +65,7 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     // Reserve enough capacity, so that the string is never reallocated. A reallocation would leave
     // a copy of the keys in memory.
     let mut text = Zeroizing::new(String::with_capacity(2 * FILE_BYTES_MAX));
-    file.take(FILE_BYTES_MAX as u64)
+    limited(file, FILE_BYTES_MAX as u64)
         .read_to_string(&mut text)
         .map_err(failed)?;
     let keys =
@@ -164,6 +165,15 @@ mod tests {
         assert!(read(&path).unwrap_err().contains("dui keys generate"));
         let missing = read(Path::new("/nonexistent/key")).unwrap_err();
         assert!(missing.contains("/nonexistent/key"), "{missing}");
+    }
+
+    #[test]
+    fn a_large_file_is_refused_and_not_read_without_its_last_key() {
+        let key = || generate(None).unwrap().unwrap();
+        let text = format!("{}#{}\n{}", *key(), "x".repeat(FILE_BYTES_MAX), *key());
+        let (_keep, path) = written(&text, 0o600);
+        let refusal = read(&path).unwrap_err();
+        assert!(refusal.contains("larger than 64 KiB"), "{refusal}");
     }
 
     #[test]

@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_api::{App, BadTls, Tls};
 use dui_client::rfc3339;
+use dui_node::limited;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
@@ -201,7 +202,7 @@ fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
     // would leave a copy of the key in memory.
     let bytes = usize::try_from(found.len().min(FILE_BYTES_MAX)).unwrap_or_default();
     let mut text = Zeroizing::new(Vec::with_capacity(bytes + 1));
-    file.take(FILE_BYTES_MAX)
+    limited(file, FILE_BYTES_MAX)
         .read_to_end(&mut text)
         .map_err(failed)?;
     Ok(text)

@@ -12,6 +12,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dui_api::{Role, Token};
+use dui_node::limited;
 use zeroize::Zeroizing;
 
 use crate::access::{create, unreadable};
@@ -63,7 +64,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<Secret>, Failure> {
     };
     let mut text = Secret::default();
     let file = File::open(path).map_err(failed)?;
-    file.take(FILE_BYTES_MAX)
+    limited(file, FILE_BYTES_MAX)
         .read_to_string(&mut text)
         .map_err(failed)?;
     Ok(token(&text).map(|token| Secret::new(token.to_owned())))

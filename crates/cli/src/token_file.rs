@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dui_api::{App, Tokens};
+use dui_node::limited;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -46,7 +47,8 @@ impl TokenFile {
             problem: None,
             was_valid: false,
         };
-        let tokens = file.changed().await;
+        // The start of the node must not wait, and usually no program writes the file at that time.
+        let tokens = file.changed(Duration::ZERO).await;
         (file, tokens)
     }
 
@@ -60,18 +62,19 @@ impl TokenFile {
                     self.problem = None;
                 }
             }
-            if let Some(tokens) = self.changed().await {
+            if let Some(tokens) = self.changed(SETTLED_AFTER).await {
                 app.require_tokens(Some(tokens));
             }
         }
     }
 
     /// Reads the file if it has changed. Returns its tokens, or `None` if the file is unchanged or
-    /// not valid.
-    async fn changed(&mut self) -> Option<Tokens> {
+    /// not valid. The file must stay unchanged for the time `settle`.
+    async fn changed(&mut self, settle: Duration) -> Option<Tokens> {
         let (path, seen) = (self.path.clone(), self.seen);
         // Read in a separate thread, so that a hanging file system does not block the node.
-        let read = spawn_blocking(move || read_if_changed(&path, seen)).await;
+        let wait = move || std::thread::sleep(settle);
+        let read = spawn_blocking(move || read_if_changed(&path, seen, wait)).await;
         // `spawn_blocking` fails only if the process is exiting.
         let (version, tokens) = read.ok().flatten()?;
         self.seen = version;
@@ -104,10 +107,11 @@ impl TokenFile {
 }
 
 /// Reads the tokens of the file. Also returns the file's version, if it is known.
-/// Returns `None` if the file still has the version `seen`, or if it is still changing.
+/// Returns `None` if the file still has the version `seen`, or if it changes during `wait`.
 fn read_if_changed(
     path: &Path,
     seen: Option<FileVersion>,
+    wait: impl FnOnce(),
 ) -> Option<(Option<FileVersion>, Result<Tokens, String>)> {
     let version = match fs::metadata(path) {
         Ok(found) => FileVersion::of(&found),
@@ -117,13 +121,9 @@ fn read_if_changed(
         return None;
     }
     let found = read(path);
-    // Check that the file does not change again within `SETTLED_AFTER`. Skip this check if no
-    // version is known, as at the first read: when the node starts, nobody is writing the file.
-    if seen.is_some() {
-        std::thread::sleep(SETTLED_AFTER);
-        let now = fs::metadata(path).map(|found| FileVersion::of(&found));
-        now.ok().filter(|now| *now == version)?;
-    }
+    wait();
+    let now = fs::metadata(path).map(|found| FileVersion::of(&found));
+    now.ok().filter(|now| *now == version)?;
     Some((Some(version), found))
 }
 
@@ -139,13 +139,8 @@ fn read(path: &Path) -> Result<Tokens, String> {
         ));
     }
     warn_of_owner(path, &found);
-    if found.len() > FILE_BYTES_MAX {
-        return Err(format!(
-            "{place} is larger than 1 MiB: this is no token file"
-        ));
-    }
     let mut text = String::new();
-    file.take(FILE_BYTES_MAX)
+    limited(file, FILE_BYTES_MAX)
         .read_to_string(&mut text)
         .map_err(failed)?;
     Tokens::parse(&text).map_err(|bad| format!("{place}:{}: {}", bad.line, bad.why))
@@ -182,7 +177,7 @@ mod tests {
     /// Reads the file. Returns the number of tokens, or what is wrong with the
     /// file.
     fn read_now(path: &Path, seen: &mut Option<FileVersion>) -> Option<Result<usize, String>> {
-        let (version, tokens) = read_if_changed(path, *seen)?;
+        let (version, tokens) = read_if_changed(path, *seen, || {})?;
         *seen = version;
         Some(tokens.map(|tokens| tokens.count()))
     }
@@ -208,6 +203,16 @@ mod tests {
 
         std::fs::remove_file(&path).unwrap();
         assert!(read_now(&path, &mut seen).unwrap().is_err());
+    }
+
+    #[test]
+    fn a_new_file_is_not_used_while_it_grows() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("tokens");
+        std::fs::write(&path, line("ann")).unwrap();
+        let grow = || std::fs::write(&path, format!("{}\n{}\n", line("ann"), line("bo"))).unwrap();
+        assert!(read_if_changed(&path, None, grow).is_none());
+        assert_eq!(read_now(&path, &mut None), Some(Ok(2)));
     }
 
     #[test]

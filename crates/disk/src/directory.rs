@@ -8,6 +8,8 @@
 use std::fmt;
 use std::io::{self, Read};
 
+use crate::limited::limited;
+
 /// An open file, for reading.
 pub type Reader = Box<dyn Read + Send>;
 
@@ -211,10 +213,10 @@ pub fn read_whole(disk: &dyn Disk, name: &str, bytes_max: u64) -> io::Result<Opt
         Err(error) => return Err(error),
     };
     let mut bytes = Vec::new();
-    reader.take(bytes_max + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > bytes_max {
-        let what = format!("it has more than {bytes_max} bytes");
-        return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+    match limited(reader, bytes_max).read_to_end(&mut bytes) {
+        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+            Err(io::Error::new(io::ErrorKind::InvalidData, error))
+        }
+        read => read.map(|_| Some(bytes)),
     }
-    Ok(Some(bytes))
 }

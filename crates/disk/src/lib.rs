@@ -16,6 +16,7 @@
 mod directory;
 mod frame;
 mod header;
+mod limited;
 #[cfg(any(test, feature = "memory"))]
 pub mod memory;
 mod missing;
@@ -31,6 +32,7 @@ pub use directory::{
 };
 pub use frame::{BODY_BYTES_MAX, FRAME_BYTES_MAX, frame};
 pub use header::{Format, HEADER_BYTES, Header, Wrong};
+pub use limited::limited;
 pub use missing::Missing;
 pub use reader::{Frames, ReadError, Rest};
 pub use real::{Directory, is_directory, is_own_directory, is_there, make_directory, open_own};

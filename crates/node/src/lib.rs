@@ -80,7 +80,7 @@ pub use descriptors::{Descriptors, raise_file_limit};
 pub use discovery::ProviderState;
 pub use doctor::examine_here;
 pub use dui_core as core;
-pub use dui_disk::{FILES_REMEDY, SPARE_BYTES, is_out_of_files};
+pub use dui_disk::{FILES_REMEDY, SPARE_BYTES, is_out_of_files, limited};
 pub use dui_managers as consensus;
 pub use error::StartError;
 pub use handle::{Handle, SharedEntry, SharedPage, Status};

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dui_client::{Client, Error, SelfInfo};
+use dui_node::limited;
 use zeroize::Zeroizing;
 
 use crate::access::unreadable;
@@ -198,11 +199,13 @@ fn pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
     /// The largest file that is read. A list of all public authorities has about
     /// 256 KiB.
     const BYTES_MAX: u64 = 4 << 20;
-    let file = File::open(path).map_err(|error| {
+    let mut bytes = Zeroizing::new(Vec::new());
+    let read = File::open(path).and_then(|file| limited(file, BYTES_MAX).read_to_end(&mut bytes));
+    read.map_err(|error| {
         let why = unreadable(path, &error);
         Failure::usage(format!("cannot read {}: {why}", path.display()))
     })?;
-    read_whole(file, BYTES_MAX, &path.display().to_string()).map(Zeroizing::new)
+    Ok(bytes)
 }
 
 fn bad_file(path: &Path, error: Error) -> Failure {
@@ -230,19 +233,6 @@ pub(super) fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure>
     let file = File::open(path);
     let file = file.map_err(|error| Failure::failed(format!("cannot open {name}: {error}")))?;
     read(file, bytes_max, &name)
-}
-
-/// Reads the whole input. Fails if the input has more than `bytes_max` bytes. The input is not
-/// truncated, because a truncated input could still be valid but have a different meaning.
-pub(super) fn read_whole(from: impl Read, bytes_max: u64, what: &str) -> Result<Vec<u8>, Failure> {
-    let bytes = read(from, bytes_max + 1, what)?;
-    if bytes.len() as u64 > bytes_max {
-        let mib = bytes_max >> 20;
-        return Err(Failure::usage(format!(
-            "{what} has more than {mib} MiB: make it smaller"
-        )));
-    }
-    Ok(bytes)
 }
 
 /// Reads at most `bytes_max` bytes. `what` describes the input in error messages.

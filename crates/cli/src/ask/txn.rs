@@ -1,8 +1,11 @@
 //! Txn: `dui txn` does several operations on consistent entries in one revision.
 
-use dui_client::{Txn, TxnResult};
+use std::io::{ErrorKind, Read};
 
-use super::client::{client, open_input, read_whole};
+use dui_client::{Txn, TxnResult};
+use dui_node::limited;
+
+use super::client::{client, open_input};
 use super::txn_text;
 use super::value::shown;
 use crate::args::TxnArgs;
@@ -15,7 +18,14 @@ const BYTES_MAX: u64 = 8 << 20;
 
 /// Carries out a transaction. The exit code is 1 if a condition is false.
 pub(crate) async fn txn(args: TxnArgs) -> Result<u8, Failure> {
-    let bytes = read_whole(open_input(&args.file)?, BYTES_MAX, "the transaction")?;
+    let mut bytes = Vec::new();
+    let read = limited(open_input(&args.file)?, BYTES_MAX).read_to_end(&mut bytes);
+    read.map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => Failure::usage(format!(
+            "cannot read the transaction: {error}: make it smaller"
+        )),
+        _ => Failure::failed(format!("cannot read the transaction: {error}")),
+    })?;
     let txn = parse(&bytes).map_err(|why| {
         Failure::usage(format!(
             "this is no transaction: {why}; \"dui txn --help\" describes the format"

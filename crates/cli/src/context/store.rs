@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use dui_node::limited;
 use serde::{Deserialize, Serialize};
 
 use crate::access::{others_write, permissions, unreadable};
@@ -92,7 +93,7 @@ impl Contexts {
             )));
         }
         let mut bytes = Vec::new();
-        let read = file.take(BYTES_MAX).read_to_end(&mut bytes);
+        let read = limited(file, BYTES_MAX).read_to_end(&mut bytes);
         read.map_err(failed)?;
         serde_json::from_slice(&bytes)
             .map_err(|error| Failure::usage(format!("{name} is not valid: {error}")))

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use dui_node::limited;
 use toml::de::{DeTable, DeValue};
 
 use super::table::Setting;
@@ -49,15 +50,9 @@ pub(super) fn read(path: &Path) -> Result<Vec<Line>, Vec<String>> {
 
 fn contents(path: &Path) -> Result<String, String> {
     let mut text = String::new();
-    let read = File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text))
+    File::open(path)
+        .and_then(|file| limited(file, FILE_BYTES_MAX).read_to_string(&mut text))
         .map_err(|error| unreadable(path, &error))?;
-    if read as u64 > FILE_BYTES_MAX {
-        return Err(format!(
-            "it is larger than {} KiB, so it is another file",
-            FILE_BYTES_MAX / 1024
-        ));
-    }
     Ok(text)
 }
 

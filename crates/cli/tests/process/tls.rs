@@ -91,6 +91,25 @@ fn the_files_of_a_first_try_serve_a_node_and_its_client() {
 }
 
 #[test]
+fn a_node_and_a_client_refuse_a_list_of_authorities_that_they_cannot_read_whole() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = Files::make(directory.path(), "files");
+    let flags = files.flags();
+    let flags: Vec<_> = flags.iter().map(String::as_str).collect();
+    let ann = Cluster::new("largetls").start("ann", &flags);
+    let mut large = std::fs::read(files.path("ca.pem")).unwrap();
+    large.resize((4 << 20) + 1, b'\n');
+    std::fs::write(files.path("ca.pem"), large).unwrap();
+
+    let is_named = |text: &str| text.contains("ca.pem: it is larger than 4 MiB");
+    ann.says("tls_not_read", |line| {
+        line["reason"].as_str().is_some_and(is_named)
+    });
+    let refused = stderr(&members(&ann, &files, &[]));
+    assert!(is_named(&refused), "{refused}");
+}
+
+#[test]
 fn new_files_count_without_a_restart_once_they_fit_each_other() {
     let directory = tempfile::tempdir().unwrap();
     let [files, new] = ["files", "new"].map(|name| Files::make(directory.path(), name));

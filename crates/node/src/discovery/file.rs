@@ -101,13 +101,8 @@ fn read_if_changed(path: &Path, last: Option<Look>) -> io::Result<Option<(Look, 
     if last == Some(look) {
         return Ok(None);
     }
-    if metadata.len() > FILE_BYTES_MAX {
-        return Err(io::Error::other("it is larger than 1 MiB"));
-    }
     let mut bytes = Vec::new();
-    fs::File::open(path)?
-        .take(FILE_BYTES_MAX)
-        .read_to_end(&mut bytes)?;
+    dui_disk::limited(fs::File::open(path)?, FILE_BYTES_MAX).read_to_end(&mut bytes)?;
     Ok(Some((look, String::from_utf8_lossy(&bytes).into_owned())))
 }
 

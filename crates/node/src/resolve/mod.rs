@@ -114,12 +114,33 @@ fn resolver(servers: &Servers, ipv4: bool) -> Result<TokioResolver, NetError> {
     builder.build()
 }
 
-/// Reads a whole file. If the file is a pipe, this does not wait for data.
+/// Reads the whole lines in the first [`FILE_BYTES_MAX`] bytes of a file. If the file is a pipe,
+/// this does not wait for data.
 fn read(path: &str) -> io::Result<Vec<u8>> {
     let mut options = OpenOptions::new();
     let nonblocking = OFlag::O_NONBLOCK.bits();
     let file = options.read(true).custom_flags(nonblocking).open(path)?;
     let mut bytes = Vec::new();
-    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+        // A part of a line can name another host: `db1` instead of `db12`.
+        bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
+    }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_line_that_crosses_the_limit_is_left_out() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("hosts");
+        let (first, cut) = ("10.0.0.1 db3\n#", "\n10.0.0.2 db1");
+        let comment = "x".repeat(FILE_BYTES_MAX as usize - first.len() - cut.len());
+        std::fs::write(&path, format!("{first}{comment}{cut}2\n")).unwrap();
+        let hosts = read(path.to_str().unwrap()).unwrap();
+        assert!(hosts.starts_with(first.as_bytes()) && hosts.ends_with(b"x"));
+    }
 }
