@@ -326,7 +326,7 @@ impl App {
     }
 }
 
-/// Counts as one open stream until this value is dropped.
+/// One slot in the limit for open event streams. Dropping this value frees the slot.
 #[derive(Debug)]
 pub(crate) struct StreamSlot {
     app: App,

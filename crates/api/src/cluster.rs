@@ -23,11 +23,11 @@ const TIME: Duration = Duration::from_secs(2);
 
 /// The status of each node that is alive, as that node reports it.
 ///
-/// This node asks all other nodes. So the answer shows if the nodes have different
-/// information.
+/// This node requests the status from all other nodes. So the response shows whether the
+/// nodes disagree with each other.
 #[utoipa::path(
     get, path = "/v1/cluster", operation_id = "getCluster", tag = "members",
-    responses((status = 200, body = ClusterStatus, description = "The nodes, and the members that did not answer"), Always)
+    responses((status = 200, body = ClusterStatus, description = "The status of each node that answered, and the members that did not answer"), Always)
 )]
 pub(crate) async fn cluster(State(app): State<App>) -> Result<Json<ClusterStatus>, Refusal> {
     let members = live(&app).await?;

@@ -26,21 +26,20 @@ const PLACES_MAX: usize = 64;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct DoctorQuery {
-    /// Other places to examine: `HOST[:PORT]`, separated by commas, at most 64.
+    /// Additional addresses to examine: `HOST[:PORT]`, separated by commas, at most 64.
     #[param(example = "10.0.0.8,seed.example:7781")]
     join: Option<String>,
 }
 
 /// Find out why nodes do not find one another.
 ///
-/// The node examines all peers that it knows, at most 64. It tests packets of
-/// several lengths, streams and beacons, each in both directions. If something is
-/// wrong, this takes about three seconds. A node runs only one examination at a
-/// time.
+/// The node examines up to 64 of its known peers. It tests UDP packets of several sizes,
+/// TCP streams and beacons, each in both directions. If a test fails, the examination takes
+/// about three seconds. A node runs only one examination at a time.
 #[utoipa::path(
     post, path = "/v1/doctor", operation_id = "runDoctor", tag = "members", params(DoctorQuery),
     responses(
-        (status = 200, body = Diagnosis, description = "What was found, with its remedies; and what was tried"),
+        (status = 200, body = Diagnosis, description = "The problems with their remedies, and the result of each check"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
         Always,
     )

@@ -27,7 +27,7 @@ pub(crate) const PAYLOAD_BYTES_MAX: usize = 8 * 1024;
     params(("name" = String, Path, description = "1 to 128 bytes without control characters")),
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The payload, at most 8 KiB"),
     responses(
-        (status = 201, body = UserEvent, description = "The event as every node will list it"),
+        (status = 201, body = UserEvent, description = "The published event, in the form in which every node will list it"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_event_name`, `bad_request`"),
         (status = 413, body = Problem, content_type = "application/problem+json", description = "`body_too_large`"),
         Always,
@@ -62,7 +62,7 @@ pub(crate) async fn all(State(app): State<App>) -> Result<Json<EventList>, Refus
     get, path = "/v1/events/{name}", operation_id = "listEventsByName", tag = "events",
     params(("name" = String, Path, description = "The name of the events")),
     responses(
-        (status = 200, body = EventList, description = "The events; none is no error"),
+        (status = 200, body = EventList, description = "The events. The list is empty if no event has this name"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_request`"),
         Always,
     )

@@ -195,8 +195,8 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
         Ok(client) => client,
         Err(refusal) => {
             app.failures().note(&refusal, peer(request));
-            // The rate limit also applies to requests with a wrong token. So a client on another
-            // host cannot try many tokens.
+            // The rate limit also applies to refused requests from other hosts. Such requests
+            // are counted by IP address.
             let stranger = peer(request).filter(|ip| !ip.is_loopback());
             check_limits(app, stranger.map(Consumer::at).as_ref(), request)?;
             return Err(refusal);

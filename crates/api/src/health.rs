@@ -24,7 +24,8 @@ use crate::guard::check_metrics;
 use crate::metrics;
 use crate::refusal::Refusal;
 
-/// If the main loop takes longer than this to answer, it counts as stalled.
+/// The longest time that a probe waits for the node's main loop. After this time, the probe
+/// reports that the node is stalled.
 const LIVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Answer = Result<Json<Health>, Refusal>;
@@ -50,7 +51,7 @@ pub(crate) async fn live(State(app): State<App>) -> Answer {
 
 /// Whether the node's sockets are bound (health port).
 ///
-/// If there is an answer, they are.
+/// This probe always succeeds, because the node can respond only after its sockets are bound.
 #[utoipa::path(
     get, path = "/startupz", operation_id = "getStartup", tag = "health",
     responses((status = 200, body = Health, description = "Started"))
@@ -61,9 +62,9 @@ pub(crate) async fn started() -> Json<Health> {
 
 /// Whether the node is ready (health port).
 ///
-/// A ready node is not leaving. It has found a peer, or has searched for long
-/// enough. If it bootstraps with other managers (`--expect`), it also knows a
-/// leader.
+/// A node becomes ready when it has found a peer, or has finished its first search for
+/// peers. If the node bootstraps with other managers (`--expect`), it must also know a
+/// leader. A node is not ready while it is leaving.
 #[utoipa::path(
     get, path = "/readyz", operation_id = "getReadiness", tag = "health",
     responses(
@@ -106,8 +107,8 @@ fn lacking(leadership: &LeaderStatus, others: bool) -> String {
     get, path = "/metrics", operation_id = "getMetrics", tag = "health",
     responses(
         (status = 200, body = String, content_type = "text/plain", description = "Metrics, text format 0.0.4"),
-        (status = 401, body = Problem, content_type = "application/problem+json", description = "`no_token`, `wrong_token`: with `--metrics-token`"),
-        (status = 403, body = Problem, content_type = "application/problem+json", description = "`forbidden_host`, `forbidden_origin`: of clients on the same host"),
+        (status = 401, body = Problem, content_type = "application/problem+json", description = "`no_token`, `wrong_token`: only if the node runs with `--metrics-token`"),
+        (status = 403, body = Problem, content_type = "application/problem+json", description = "`forbidden_host`, `forbidden_origin`: only for clients on the node's own host"),
         (status = 503, body = Problem, content_type = "application/problem+json", description = "`stalled`, `stopped`, `tokens_not_read`"),
     )
 )]

@@ -25,16 +25,17 @@ use tokio::time::timeout;
 
 use crate::socket::Stage;
 
-/// Up to this many connections, the node starts no more threads.
+/// The largest number of connections that the node serves without additional threads.
 const OWN_CONNECTIONS_MAX: usize = 8;
-/// While many connections are open, a connection moves from the node's own thread to an
-/// HTTP thread after this many requests. A quiet connection does not move, so it does
-/// not keep an HTTP thread alive.
+/// The number of requests after which a connection moves from the node's own thread to an
+/// HTTP thread. Requests are counted only while many connections are open. A quiet
+/// connection does not move, so it does not keep an HTTP thread alive.
 const BUSY_REQUESTS: u64 = 32;
 /// The maximum number of additional threads. More threads would not help, because all
 /// of them wait for the node's main loop.
 const THREADS_MAX: usize = 3;
-/// A thread without connections ends after this time.
+/// The time between two checks for idle HTTP threads. If no HTTP thread has a connection,
+/// all of them exit.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 /// The duration of a timer that is always running on each thread, to save system calls.
 /// Tokio makes a system call when a new timer is due earlier than all other timers of

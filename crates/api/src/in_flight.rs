@@ -25,12 +25,12 @@ use hyper::body::{Frame, SizeHint};
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 
-/// The free allowance: this many bytes of the request body are not counted. The
-/// response has the same allowance.
+/// The free allowance: the number of bytes of a request body that are not charged to the
+/// memory budget. The response has the same allowance.
 pub(crate) const FREE_BYTES: usize = 16 << 10;
 
-/// On an HTTP/2 connection, each open request after the first takes this many bytes from
-/// the budget. The body and the response are counted separately.
+/// The number of bytes that the memory budget is charged for each open request on an HTTP/2
+/// connection, except the first request. The body and the response are counted separately.
 pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 
 /// The free allowance of a request that is charged [`REQUEST_BYTES`]. Such a request

@@ -14,11 +14,11 @@ use crate::refusal::Refusal;
 
 /// The fingerprints of the cluster keys of all members.
 ///
-/// The answer also says which steps of a change of the cluster key are safe now.
-/// The keys themselves are never sent.
+/// The response also shows which steps of a key rotation are safe now. The keys themselves
+/// are never sent.
 #[utoipa::path(
     get, path = "/v1/keys", operation_id = "listClusterKeys", tag = "members",
-    responses((status = 200, body = KeyList, description = "Fingerprints, and the safe steps"), Always)
+    responses((status = 200, body = KeyList, description = "The fingerprints, and which steps of a key rotation are safe"), Always)
 )]
 pub(crate) async fn keys(State(app): State<App>) -> Result<Json<KeyList>, Refusal> {
     let members = ask(app.handle().members()).await?;

@@ -22,16 +22,16 @@ use crate::refusal::Refusal;
 /// The longest wait until another manager leads and this node has learned of the
 /// change.
 const MOVE_MAX: Duration = Duration::from_secs(5);
-/// Time between two checks.
+/// The time between two checks of whether the leadership has moved.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The leader, as far as this node knows.
 ///
-/// All nodes know the leader, workers too. `revision` is the fencing token: the
+/// Every node knows the leader, including workers. `revision` is the fencing token: the
 /// revision at which the leader was elected.
 #[utoipa::path(
     get, path = "/v1/leader", operation_id = "getLeader", tag = "leader",
-    responses((status = 200, body = Leader, description = "The leader; without one `name` is `null`, and `why` says why"), Always)
+    responses((status = 200, body = Leader, description = "The leader. If there is no leader, `name` is `null`, and `why` gives the reason"), Always)
 )]
 pub(crate) async fn leader(State(app): State<App>) -> Result<Json<Leader>, Refusal> {
     let leadership = ask(app.handle().leader()).await?;
@@ -42,15 +42,14 @@ pub(crate) async fn leader(State(app): State<App>) -> Result<Json<Leader>, Refus
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct MoveQuery {
-    /// The manager that has to lead: its id, its name, or the beginning of its id.
-    /// The beginning must have at least 4 of the 32 hexadecimal digits, and must
-    /// belong to only one id.
+    /// The id, the name or an id prefix of the manager that should become the leader. A
+    /// prefix needs at least 4 hexadecimal digits, and must match only one id.
     to: String,
 }
 
-/// Make another voter the leader. Waits for that at most 5 s.
+/// Make another voter the leader, and wait up to 5 s for the change.
 ///
-/// If several members have the name, this means the manager that is alive.
+/// If several members have the given name, the node chooses the manager that is alive.
 #[utoipa::path(
     post, path = "/v1/leader", operation_id = "moveLeader", tag = "leader", params(MoveQuery),
     responses(

@@ -11,11 +11,12 @@ use serde::de::DeserializeOwned;
 
 use crate::refusal::Refusal;
 
-/// The default for the highest number of entries on a page.
+/// The maximum number of entries on a page if the client sets no `limit`.
 const LIMIT: usize = 100;
 /// The highest number of entries on a page that a client can request.
 const LIMIT_MAX: usize = 1_000;
-/// A page ends before it reaches its entry limit if its entries add up to this many bytes.
+/// The size limit of a page in bytes. When the entries reach this size, the page ends, even
+/// if the client has requested more entries.
 pub(crate) const PAGE_BYTES: usize = 4 << 20;
 
 /// Reads how many entries a client wants on a page.

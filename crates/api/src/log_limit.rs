@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Time between two lines of one source.
+/// The minimum time between two log lines for the same source.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// How many sources have their own lines.
+/// The maximum number of sources that get their own log lines.
 const SOURCES_MAX: usize = 16;
 
 /// Counts events of one kind until the next line is logged.

@@ -23,15 +23,15 @@ const OPERATE_TIMEOUT: Duration = Duration::from_secs(11);
 /// The longest wait until the voters have changed and this node has learned of the
 /// change.
 const CHANGE_MAX: Duration = Duration::from_secs(3);
-/// Time between two checks.
+/// The time between two checks of whether the voters have changed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// All managers in every state, sorted by name.
 ///
-/// The list shows which managers lead, vote, learn or stand by. Any node can
-/// answer. Only voters and learners know which managers are learners, and which
-/// have a data directory. Only the leader knows which records of the log each
-/// manager has.
+/// The list shows whether each manager is the leader, a voter, a learner or a stand-by. Any
+/// node can answer, but some nodes report more details. Only voters and learners know which
+/// managers are learners, and which managers have a data directory. Only the leader knows
+/// how much of the Raft log the other managers have.
 #[utoipa::path(
     get, path = "/v1/managers", operation_id = "listManagers", tag = "leader",
     responses((status = 200, body = ManagerList, description = "The managers"), Always)
@@ -42,14 +42,14 @@ pub(crate) async fn managers(State(app): State<App>) -> Result<Json<ManagerList>
 
 /// Allow a demoted manager to vote again.
 ///
-/// The manager votes when it has all records and there are fewer voters than
-/// `--voters-max` allows. If a vote is free, the answer is sent when the manager
-/// votes, after at most 3 s. If several members have the name, the manager that is
-/// alive is meant.
+/// The manager can become a voter only if there are fewer voters than `--voters-max`
+/// allows. It must first receive all records of the Raft log. If there is room for another
+/// voter, the node waits up to 3 s for the change before it responds. If several members
+/// have the given name, the node chooses the manager that is alive.
 #[utoipa::path(
     post, path = "/v1/managers/{member}/promote", operation_id = "promoteManager", tag = "leader",
     params(("member" = String, Path, description = NAMED)),
-    responses((status = 200, body = Manager, description = "The manager as it is now"), Operated)
+    responses((status = 200, body = Manager, description = "The current state of the manager"), Operated)
 )]
 pub(crate) async fn promote(
     State(app): State<App>,
@@ -58,16 +58,16 @@ pub(crate) async fn promote(
     change(&app, &text, Operation::Promote, votes_or_waits).await
 }
 
-/// Take the vote of a manager away.
+/// Demote a manager, so that it no longer votes.
 ///
-/// If there is a stand-by, it votes in place of the manager. The answer is sent
-/// when the manager no longer votes, after at most 3 s. If several members have the
-/// name, the manager that is alive is meant. If none is alive, there must be only
-/// one manager with the name.
+/// If there is a stand-by manager, the stand-by replaces the demoted manager as a voter.
+/// The node waits up to 3 s for the change before it responds. If several members have the
+/// given name, the node chooses the manager that is alive. If no such manager is alive, the
+/// name must match only one manager.
 #[utoipa::path(
     post, path = "/v1/managers/{member}/demote", operation_id = "demoteManager", tag = "leader",
     params(("member" = String, Path, description = NAMED)),
-    responses((status = 200, body = Manager, description = "The manager as it is now"), Operated)
+    responses((status = 200, body = Manager, description = "The current state of the manager"), Operated)
 )]
 pub(crate) async fn demote(
     State(app): State<App>,

@@ -67,7 +67,8 @@ pub(crate) async fn members(
 
 /// One member.
 ///
-/// If several members have the name, this means the one that is alive or suspected.
+/// If several members have the given name, the node chooses the member that is alive or
+/// suspect.
 #[utoipa::path(
     get, path = "/v1/members/{member}", operation_id = "getMember", tag = "members",
     params(("member" = String, Path, description = resolve::NAMED)),
@@ -81,12 +82,12 @@ pub(crate) async fn member(State(app): State<App>, Segment(text): Segment) -> An
 
 /// Why a member is in its state, as far as this node knows.
 ///
-/// If several members have the name, this means the one that is alive or suspected.
-/// `namesakes` has the others.
+/// If several members have the given name, the node chooses the member that is alive or
+/// suspect. `namesakes` lists the other members with this name.
 #[utoipa::path(
     get, path = "/v1/members/{member}/why", operation_id = "explainMember", tag = "members",
     params(("member" = String, Path, description = resolve::NAMED)),
-    responses((status = 200, body = Why, description = "The member and its story"), NotOneMember, Always)
+    responses((status = 200, body = Why, description = "The member, and the recent events that explain its state"), NotOneMember, Always)
 )]
 pub(crate) async fn why(State(app): State<App>, Segment(text): Segment) -> Answer<Why> {
     let found = find(&app, &text, Preference::Live).await?;
@@ -100,7 +101,7 @@ pub(crate) async fn why(State(app): State<App>, Segment(text): Segment) -> Answe
 /// What each discovery provider has found, and which addresses no longer answer.
 #[utoipa::path(
     get, path = "/v1/discovery", operation_id = "getDiscovery", tag = "members",
-    responses((status = 200, body = Discovery, description = "What discovery knows"), Always)
+    responses((status = 200, body = Discovery, description = "The results of the providers, and the addresses that do not answer"), Always)
 )]
 pub(crate) async fn discovery(State(app): State<App>) -> Answer<Discovery> {
     let found = ask(app.handle().discovery()).await?;
@@ -109,11 +110,12 @@ pub(crate) async fn discovery(State(app): State<App>) -> Answer<Discovery> {
 
 /// Leave the cluster, and wait until the node has left.
 ///
-/// A signal to the process has the same effect. From now on the node is not ready.
-/// It still serves requests for its drain time (`--drain`). After that it tells the
-/// other nodes that it leaves, and waits for them at most for its leave timeout.
-/// This continues if the client disconnects. Further requests wait for the same
-/// result. The node then runs in the state `left` until it is stopped.
+/// A termination signal also makes the node leave. The node immediately reports that it is
+/// not ready, but still serves requests during its drain time (`--drain`). Then the node
+/// announces to the other nodes that it leaves. It waits for their acks until
+/// `--leave-timeout` has passed. The node continues to leave even if the client
+/// disconnects. Further leave requests wait for the same result. The node then runs in the
+/// state `left` until it is stopped.
 #[utoipa::path(
     post, path = "/v1/leave", operation_id = "leaveCluster", tag = "members",
     responses((status = 200, body = LeaveOutcome, description = "This node has left"), Always)
@@ -133,30 +135,31 @@ pub(crate) async fn leave(State(app): State<App>) -> Answer<LeaveOutcome> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ForgetQuery {
-    /// Remove the member even if it is alive or suspected. Its process learns that
-    /// it was removed, reports it, and stops. With this parameter, the id also need
-    /// not be in the member list.
+    /// Remove the member even if it is alive or suspect. When the member's process learns
+    /// of the removal, it reports the removal and stops. With this parameter, you can also
+    /// remove an id that is not in the member list.
     #[param(value_type = Option<bool>)]
     force: Option<String>,
 }
 
-/// Remove a member for good. All nodes refuse its id from now on.
+/// Remove a member permanently. All nodes refuse its id from now on.
 ///
-/// If several members have the name, this means the one that failed or left, even
-/// with `force`. A member that is alive is only meant if no other has its name.
+/// If several members have the given name, the node chooses the member that has failed or
+/// left, even with `force`. A name selects a live member only if no other member has this
+/// name.
 ///
-/// If you pass all 32 digits of an id, the member need not be in the list. In this
-/// case, you need `force`, unless the member is a voter. The answer then has an
-/// empty `name`, `address` and `version`. When the answer is sent, this node has
-/// stored the decision.
+/// To remove a node that is not in the member list, pass all 32 digits of its id. You also
+/// need `force`, unless that node is a voter. For such a node, `name`, `address` and
+/// `version` are empty in the response. The response is always sent after the responding
+/// node has stored the removal.
 #[utoipa::path(
     post, path = "/v1/members/{member}/forget", operation_id = "forgetMember", tag = "members",
     params(("member" = String, Path, description = resolve::NAMED), ForgetQuery),
     responses(
-        (status = 200, body = Member, description = "The member as it was last seen"),
+        (status = 200, body = Member, description = "The last known state of the member"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_request`"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_member`"),
-        (status = 409, body = Problem, content_type = "application/problem+json", description = "`member_alive` without force, `ambiguous_name` with the ids that fit, `forget_self`"),
+        (status = 409, body = Problem, content_type = "application/problem+json", description = "`member_alive` (only without `force`), `ambiguous_name` (with the matching ids), `forget_self`"),
         (status = 507, body = Problem, content_type = "application/problem+json", description = "`forgotten_full`"),
         Always,
         (status = 503, body = Problem, content_type = "application/problem+json", description = "`storage_failed`, `stalled`, `stopped`; see Retry-After"),

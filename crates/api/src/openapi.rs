@@ -27,20 +27,20 @@ use crate::refusal::PROBLEM_JSON;
     servers((url = "http://127.0.0.1:7777")),
     components(schemas(Problem, Forgotten, SharedChange, ConsistentChange, Revision, View)),
     tags(
-        (name = "members", description = "Who is in the cluster, as this node sees it"),
-        (name = "leader", description = "What the managers agree on: who leads, who votes, and numbered views of the members"),
-        (name = "shared", description = "Entries that every node holds and anyone may write: the last writer wins"),
+        (name = "members", description = "The members of the cluster, as this node sees them"),
+        (name = "leader", description = "The decisions of the managers: the leader, the voters, and numbered member lists (views)"),
+        (name = "shared", description = "Entries that every node stores. Any node accepts writes, and the latest write wins"),
         (name = "consistent", description = "Entries that a majority of the managers agrees on, with transactions, leases, locks and elections"),
-        (name = "events", description = "Small messages to every node"),
-        (name = "queries", description = "Questions to many members at the same time, and their answers"),
-        (name = "watch", description = "What happens, as it happens"),
-        (name = "health", description = "For orchestrators, at the health port"),
+        (name = "events", description = "Small messages that are sent to every node"),
+        (name = "queries", description = "Requests that are sent to many members at the same time, and the members' answers"),
+        (name = "watch", description = "A live stream of changes and events"),
+        (name = "health", description = "Health probes and metrics, at the health port"),
         (name = "meta", description = "About this API")
     )
 )]
 struct Frame;
 
-/// The document without its routes.
+/// The OpenAPI document without its routes.
 pub(crate) fn frame() -> utoipa::openapi::OpenApi {
     const NAME: &str = "token";
     const NO_SCOPES: [&str; 0] = [];
@@ -91,7 +91,7 @@ pub(crate) fn allow_empty_body(operation: &mut Operation) {
 
 const UNAUTHORIZED: (&str, &str) = (
     "401",
-    "`no_token`, `wrong_token`, `unknown_certificate`, from nodes with a token file",
+    "`no_token`, `wrong_token`, `unknown_certificate`: only if the node has a token file",
 );
 const FORBIDDEN: (&str, &str) = (
     "403",
@@ -100,7 +100,7 @@ const FORBIDDEN: (&str, &str) = (
 
 const TOO_MANY: (&str, &str) = (
     "429",
-    "`too_many_requests`, from nodes with `--requests-per-second`; see Retry-After",
+    "`too_many_requests`, if the node runs with `--requests-per-second`; see Retry-After",
 );
 
 /// Errors that every route of the client port can return.
@@ -131,7 +131,7 @@ impl IntoResponses for WriteRefusals {
             "`bad_key`, `bad_parameter`, `bad_content_type`, `bad_request`, `conditional_write`";
         let unavailable = "`clock_ahead`, `storage_failed`, `overloaded`, `too_many_writes`, `leaving`, \
                            `stalled`, `stopped`; see Retry-After";
-        let late = "`ack_timeout`, with how many hold the write";
+        let late = "`ack_timeout`; `acked` is the number of members that stored the write";
         [
             ("400", bad),
             ("503", unavailable),
@@ -182,7 +182,7 @@ pub(crate) struct NotOneMember;
 
 impl IntoResponses for NotOneMember {
     fn responses() -> BTreeMap<String, RefOr<Response>> {
-        let ambiguous = "`ambiguous_name`, with the ids that fit";
+        let ambiguous = "`ambiguous_name`, with the matching ids";
         [
             ("400", "`bad_parameter`, `bad_request`"),
             ("404", "`unknown_member`"),
@@ -198,7 +198,7 @@ pub(crate) struct Operated;
 
 impl IntoResponses for Operated {
     fn responses() -> BTreeMap<String, RefOr<Response>> {
-        let conflict = "`not_a_manager`, `not_a_voter`, `no_quorum`, `busy`; `ambiguous_name`, with the ids that fit";
+        let conflict = "`not_a_manager`, `not_a_voter`, `no_quorum`, `busy`; `ambiguous_name`, with the matching ids";
         let unavailable = "`no_leader`, `no_answer`, `not_leader`, `not_done`, `not_moved`, `other_cluster`, `log_stopped`, `overloaded`, `tokens_not_read`, `stalled`, `stopped`; see Retry-After";
         [
             ("400", "`bad_parameter`, `bad_request`"),

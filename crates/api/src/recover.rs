@@ -37,7 +37,7 @@ pub(crate) const BACKUP_BYTES_MAX: usize = 64 << 30;
 const SENDING_BYTES: usize = 2 << 20;
 /// How many chunks of an uploaded backup can be queued for the decoding thread.
 const PARTS_MAX: usize = 4;
-/// The node needs only this many bytes of a request body to see whether the body is a backup.
+/// The number of bytes at the start of a request body that are enough to recognize a backup.
 const BEGINNING_BYTES: u64 = 4 << 10;
 
 /// How long a restore waits for another restore to end.
@@ -52,24 +52,24 @@ const STORED_BYTES: u64 = 8 << 20;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct RecoverQuery {
-    /// What happens to the shared entries of two sides that were separated for too
-    /// long. `keep`: all entries of both sides stay. Send this to one node.
-    /// `discard`: this node deletes its entries, and gets those of the other side.
-    /// Send this to every node of one side.
+    /// Which shared entries to keep after two parts of the cluster had no contact for too
+    /// long. With `keep`, the entries of both parts are kept. Send `keep` to one node. With
+    /// `discard`, this node deletes its entries, and receives the entries of the other
+    /// part. Send `discard` to every node of one part.
     #[param(value_type = Option<SharedChoice>)]
     shared: Option<String>,
-    /// `true`: create a new cluster from this manager's data, after most voters
-    /// were lost for good. This manager does that alone.
+    /// If `true`, this manager alone creates a new cluster from its own data. Use this
+    /// parameter if a majority of the voters is permanently lost.
     #[param(value_type = Option<bool>)]
     quorum: Option<String>,
-    /// With `quorum`: create the new cluster even if a majority is alive.
+    /// Create the new cluster even if a majority of the voters is alive. Only with `quorum`.
     #[param(value_type = Option<bool>)]
     force: Option<String>,
-    /// `true`: this manager gives up all of its promises. After its next start, it
-    /// is a new node.
+    /// If `true`, this node gives up its id and its state as a manager. After its next
+    /// start, it is a new node.
     #[param(value_type = Option<bool>)]
     reset: Option<String>,
-    /// `true`: this manager gives up its proposal to bootstrap a cluster.
+    /// If `true`, this manager withdraws its proposal to bootstrap a cluster.
     // The alias is the former name of the parameter. The OpenAPI document does not mention
     // it.
     #[serde(alias = "abandon_founding")]
@@ -77,7 +77,7 @@ pub(crate) struct RecoverQuery {
     abandon_bootstrap: Option<String>,
 }
 
-/// The result. It depends on the parameter of the request.
+/// The result of a recovery request. Its form depends on the parameter of the request.
 #[derive(Serialize, ToSchema)]
 #[serde(untagged)]
 pub(crate) enum Outcome {
@@ -91,16 +91,18 @@ pub(crate) enum Outcome {
     Bootstrap(Abandoned),
 }
 
-/// Make a decision that no node can make by itself.
+/// Recover from a failure that needs the decision of an operator.
 ///
 /// Send exactly one of these parameters:
 ///
-/// - `shared`: if two sides were separated for longer than tombstones are kept (30
-///   days), they exchange no shared entries. Otherwise, entries that one side has
-///   deleted would come back from the other side. So you decide which entries stay.
-/// - `quorum`: without a majority, the managers can agree on nothing. They cannot
-///   continue by themselves, because two separated halves could both do so.
-/// - `reset` and `abandon_bootstrap`: these concern only this manager.
+/// - `shared`: decides which shared entries to keep after a long network partition. Nodes
+///   remember deletions for 30 days. After a longer partition, one part of the cluster
+///   could bring back entries that the other part has deleted. So the two parts exchange no
+///   shared entries until you decide.
+/// - `quorum`: creates a new cluster after a majority of the voters was lost. The remaining
+///   managers never do this automatically, because two separated parts could then each
+///   create a cluster.
+/// - `reset` and `abandon_bootstrap`: these parameters affect only this manager.
 #[utoipa::path(
     post, path = "/v1/recover", operation_id = "recoverCluster", tag = "leader", params(RecoverQuery),
     responses(
@@ -165,10 +167,10 @@ async fn shared(app: &App, choice: &str) -> Result<Recovered, Refusal> {
 
 /// A backup of everything that the managers have agreed on.
 ///
-/// Any node can create the backup. A majority of the managers confirms that it is
-/// up to date. To use it, send it with `PUT /v1/restore` to a manager that belongs
-/// to no cluster. The backup has no shared entries, because every node stores
-/// these.
+/// Any node can create the backup. A majority of the managers confirms that the backup is
+/// up to date. To restore the backup, send it with `PUT /v1/restore` to a manager that
+/// belongs to no cluster. The backup contains no shared entries, because every node stores
+/// a copy of them.
 #[utoipa::path(
     get, path = "/v1/backup", operation_id = "getBackup", tag = "leader",
     responses(
@@ -206,13 +208,14 @@ pub(crate) async fn backup(
 
 /// Create a cluster from a backup.
 ///
-/// The node must be a manager that belongs to no cluster. It creates the cluster
-/// alone, and other managers can join later. The first revision is at least 2^40
-/// higher than the last one in the backup. It is also higher than the clock, and so
-/// higher than the revisions of earlier restores. So fencing tokens never decrease.
+/// The node must be a manager that belongs to no cluster. It creates the cluster alone, and
+/// other managers can join later. The first revision of the new cluster is at least 2^40
+/// higher than the last revision in the backup. The first revision is also calculated from
+/// the current time. With a correct clock, it is higher than the revisions of earlier
+/// restores. So fencing tokens never decrease.
 #[utoipa::path(
     put, path = "/v1/restore", operation_id = "restoreBackup", tag = "leader",
-    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "What `GET /v1/backup` gave"),
+    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "A backup from `GET /v1/backup`"),
     responses(
         (status = 200, body = RecoveredCluster, description = "The new cluster"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_backup`, `bad_request`"),
@@ -239,9 +242,10 @@ pub(crate) async fn restore(
     while let Some(part) = body.next().await? {
         let is_beginning = bytes < BEGINNING_BYTES;
         bytes += part.len() as u64;
-        // If the manager refuses the restore, it decodes only the beginning, because it has no
-        // memory for a second state. It still reads the whole body, because many clients do not
-        // read a response before they have sent everything.
+        // If the manager refuses the restore, it decodes only the beginning of the backup.
+        // A whole decoded backup might not fit into memory next to the current state. The
+        // manager still reads the whole body, because many clients do not read a response
+        // before they have sent everything.
         if allowed.is_ok() || is_beginning {
             // Sending fails only if the runtime is shutting down, so the error is ignored.
             let _ = parts.send(part).await;

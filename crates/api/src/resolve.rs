@@ -22,11 +22,11 @@ use crate::convert;
 use crate::refusal::Refusal;
 
 /// The description of a parameter that identifies a member, for the OpenAPI document.
-pub(crate) const NAMED: &str = "Id, name, or the beginning of an id: at least 4 of its 32 hexadecimal digits, with which no other id begins";
+pub(crate) const NAMED: &str = "The id, the name or an id prefix of a member. A prefix needs at least 4 hexadecimal digits, and must match only one id";
 
 /// The number of hexadecimal digits of an id.
 const ID_DIGITS: usize = 32;
-/// A string with fewer digits does not count as an id prefix. It is probably a name.
+/// The minimum number of digits in an id prefix. A shorter string is probably a name.
 const PREFIX_DIGITS_MIN: usize = 4;
 /// The minimum number of digits with which an id is shown. With this many digits, it is
 /// very unlikely that a new member's id has the same prefix.

@@ -190,8 +190,8 @@ fn add(router: Router<App>, path: &str, methods: MethodRouter<App>) -> Router<Ap
 /// The routes that control the node: all paths that begin with `/v1`, and
 /// `/openapi.json`.
 ///
-/// Serve them with [`serve`](crate::serve()), which provides the address of the
-/// client. Without this address, a request counts as one from another host.
+/// Serve them with [`serve`](crate::serve()), which provides the address of the client.
+/// Without this address, the node treats every request as a request from another host.
 pub fn client_router(app: App) -> Router {
     let router = unguarded(app.clone());
     let app = Some(app);
@@ -235,13 +235,13 @@ pub fn health_router(app: App) -> Router {
 /// Where to find the documentation.
 #[utoipa::path(
     get, path = "/", operation_id = "getIndex", tag = "meta",
-    responses((status = 200, body = String, content_type = "text/plain", description = "A few words"), Always)
+    responses((status = 200, body = String, content_type = "text/plain", description = "A short text that points to the description of the API"), Always)
 )]
 async fn root() -> &'static str {
     "This is a dui node. /openapi.json describes its API, /v1/members lists its cluster.\n"
 }
 
-/// This document.
+/// This OpenAPI document.
 #[utoipa::path(
     get, path = "/openapi.json", operation_id = "getOpenapi", tag = "meta",
     responses((status = 200, description = "OpenAPI 3.1", content_type = "application/json"), Always)

@@ -27,7 +27,8 @@ use crate::{http1, http2};
 /// How long open requests and streams can continue after the shutdown has begun.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The kernel closes a connection if sent data stays unacknowledged for this long.
+/// The longest time that sent data may stay unacknowledged. After this time, the kernel
+/// closes the connection.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(120);
 
 /// The tasks of the connections. If a connection moves to another thread, its task

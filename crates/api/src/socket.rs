@@ -24,9 +24,9 @@ use crate::patience::Patience;
 use crate::refusal::Refusal;
 use crate::tls::{RECORD, Stream};
 
-/// The client must read each mebibyte of a response within this time. If less than a
-/// mebibyte is left, the client must read the rest within this time. Otherwise the
-/// client counts as gone or unresponsive. Event streams send something every 15 s.
+/// The longest time that a client may take to read each mebibyte of a response. If less
+/// than a mebibyte is left, the client must read the rest within this time. Otherwise the
+/// node closes the connection. Event streams send something every 15 s.
 pub(crate) const UNREAD_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How long the node keeps a connection open after the last response if the client is
@@ -38,8 +38,8 @@ const LINGER: Duration = Duration::from_secs(1);
 /// programs on this host.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
 
-/// If the head and the body of a response together have at most this size, they are
-/// copied into one buffer. The kernel sends one small buffer faster than two.
+/// The maximum size in bytes of a response whose head and body are copied into one buffer.
+/// The kernel sends one small buffer faster than two.
 const JOINED_BYTES_MAX: usize = 1024;
 
 /// What a connection is doing now.

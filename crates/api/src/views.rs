@@ -21,7 +21,7 @@ pub(crate) struct ViewsQuery {
     after: Option<u64>,
 }
 
-/// The numbered views of the members, on which the managers have agreed.
+/// The views: numbered member lists on which the managers have agreed.
 ///
 /// All nodes have the same views in the same order. A node keeps the last 1,024
 /// views that it has received. If a node has joined late, its first view lists all
@@ -29,7 +29,7 @@ pub(crate) struct ViewsQuery {
 #[utoipa::path(
     get, path = "/v1/views", operation_id = "listViews", tag = "leader", params(ViewsQuery),
     responses(
-        (status = 200, body = ViewList, description = "The views, oldest first, and the members of the newest"),
+        (status = 200, body = ViewList, description = "The views, oldest first, and all members of the newest view"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
         Always,
     )

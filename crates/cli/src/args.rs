@@ -120,19 +120,19 @@ pub(crate) enum Command {
     Events(EventsArgs),
     /// Asks all members, and shows their answers.
     ///
-    /// On each node, the command of "dui run --handler" or another program answers.
-    /// Exit code 1 means that there is no answer.
+    /// On each node, the answer comes from the command that "dui run --handler" sets, or from
+    /// another program. Exit code 1 means that no member answered.
     Query(QueryArgs),
     /// Writes a shared entry, which every node gets.
     ///
-    /// With --consistent, writes a consistent entry. A majority of the managers
-    /// agrees on it.
+    /// With --consistent, writes a consistent entry. A majority of the managers must confirm this
+    /// write.
     #[command(alias = "set")]
     Put(PutArgs),
     /// Prints the value of a shared entry, or of several.
     ///
-    /// A program gets the bytes unchanged. On a terminal, some characters would
-    /// have an effect. They are shown in a form such as `\u{1b}`.
+    /// If the output goes to a pipe or a file, the bytes are unchanged. On a terminal, control
+    /// characters are escaped, for example as `\u{1b}`.
     Get(GetArgs),
     /// Deletes a shared entry, or several, on every node.
     #[command(alias = "del")]
@@ -144,45 +144,45 @@ pub(crate) enum Command {
     Export(ExportArgs),
     /// Writes the shared entries from the output of `dui export`.
     Import(ImportArgs),
-    /// Does several operations on consistent entries at once.
+    /// Runs several operations on consistent entries atomically.
     ///
     /// All operations have the same revision. So other clients see either all of
     /// the changes, or none.
     ///
-    /// The transaction has three parts, and each ends with an empty line. The first
-    /// part has the conditions. The second part has the operations if all
-    /// conditions are true. The third part has the operations if a condition is
-    /// false. A condition compares the version, create revision, mod revision,
-    /// value or lease of a key, as in `mod("a") = "7"`. A key that does not exist
-    /// has version 0. Operations are `put KEY VALUE`, `get KEY` and `del KEY`, with
-    /// `--lease=ID` or `--prefix`. `etcdctl txn` reads the same format. The file
-    /// can also contain JSON, in the form of the HTTP API.
+    /// The transaction has three parts, and each ends with an empty line. The first part has the
+    /// conditions. The second part has the operations that run if all conditions are true. The
+    /// third part has the operations that run if a condition is false. A condition compares the
+    /// version, create revision, mod revision, value or lease of a key, as in `mod("a") = "7"`. A
+    /// key that does not exist has version 0. Operations are `put KEY VALUE`, `get KEY` and
+    /// `del KEY`, with `--lease=ID` or `--prefix`. `etcdctl txn` reads the same format. You can
+    /// also write the transaction as JSON, in the form of the HTTP API.
     ///
     /// Exit code 1 means that a condition was false.
     Txn(TxnArgs),
     /// Grants, renews and ends leases of consistent entries.
     ///
-    /// A lease ends when nobody renews it. Then its entries are deleted.
+    /// A lease expires if it is not renewed in time. All entries that are attached to the lease are
+    /// then deleted.
     Lease(LeaseArgs),
     /// Runs a command while no other process has the same lock.
     ///
-    /// Processes on all hosts get the lock in the order in which they asked for it.
-    /// The command gets a fencing token in DUI_TOKEN_REVISION. Each later process
-    /// that gets the lock has a higher token. The exit code is that of the command.
+    /// Processes on all hosts get the lock in the order in which they requested it. Your command
+    /// gets a fencing token in the variable DUI_TOKEN_REVISION. This number is higher for each new
+    /// holder of the lock. "dui lock" exits with the exit code of your command.
     ///
-    /// If no node can be reached for too long, another process may get the lock.
-    /// Before that, the command gets SIGTERM, and then SIGKILL. When the command
-    /// ends, its processes in the background are killed. The command cannot read
-    /// from a terminal.
+    /// If "dui lock" cannot reach any node for the time of --ttl, the lock expires, and another
+    /// process can get it. Before the lock expires, your command gets SIGTERM, and then SIGKILL.
+    /// When your command ends, its background processes are killed. Your command cannot read from a
+    /// terminal.
     ///
     /// "etcdctl lock" uses the same locks.
     Lock(LockArgs),
     /// Runs a command while this process leads an election.
     ///
-    /// It works like "dui lock". In addition, the leader announces its --value to
-    /// all others, for example an address.
+    /// "dui elect" works like "dui lock". In addition, the elected process publishes its --value,
+    /// such as its address, for other processes to read.
     Elect(ElectArgs),
-    /// Lists the locks, and the processes that have or want them.
+    /// Lists the locks, with their holders and waiting processes.
     Locks(LocksArgs),
     /// Lists the elections, with their leaders and candidates.
     Elections(LocksArgs),
@@ -190,25 +190,25 @@ pub(crate) enum Command {
     Migrate(MigrateArgs),
     /// Deletes old revisions of consistent entries.
     ///
-    /// The leader also does this by itself. It keeps the revisions of the last
-    /// hour, and at least 10,000.
+    /// By default, the leader also deletes old revisions automatically. The leader keeps the
+    /// revisions of the last hour, and at least the latest 10,000 revisions.
     Compact(CompactArgs),
     /// Makes a node leave its cluster.
     ///
     /// The process of the node continues to run until it is stopped.
     Leave(LeaveArgs),
-    /// Removes a member for good. Its id can never come back.
+    /// Removes a member permanently. Its id can never join again.
     Forget(ForgetArgs),
     /// Repairs a cluster after a large loss or a long separation.
     ///
-    /// Use it if most managers are lost, or if parts of the cluster were separated
-    /// for weeks.
+    /// Use this command if most managers are permanently lost, or if parts of the cluster had no
+    /// contact for weeks.
     Recover(RecoverArgs),
-    /// Saves what the managers have agreed on to a file.
+    /// Saves the replicated state of the managers to a file.
     Backup(BackupArgs),
     /// Creates a cluster from a backup.
     ///
-    /// Run it on a manager that belongs to no cluster yet.
+    /// Run this command on a manager that does not belong to a cluster yet.
     Restore(RestoreArgs),
     /// Checks whether a node is healthy. Exit code 1 if it is not.
     Health(HealthArgs),
@@ -216,34 +216,35 @@ pub(crate) enum Command {
     Sim(SimArgs),
     /// Measures how fast a running cluster answers under load.
     ///
-    /// All requests use the entries bench/key-0, bench/key-1 and so on. These
-    /// entries are deleted at the end, also after ^C.
+    /// All requests use the entries bench/key-0, bench/key-1 and so on. These entries are deleted
+    /// at the end, even after Ctrl-C.
     ///
-    /// Without --rate, each client sends its next request when it has an answer. If
-    /// the node is slow for a moment, the clients send fewer requests, so the slow
-    /// moment has little effect on the results. With --rate, requests are due at
-    /// fixed times, even if the node is slow. Latencies count from these times. Use
-    /// this to find out what other programs would see.
+    /// Without --rate, each client sends its next request when the previous request is answered. If
+    /// the node is slow for a moment, the clients send fewer requests, so the slow moment has
+    /// little effect on the results. With --rate, requests are scheduled at fixed times, even if
+    /// the node is slow. Each latency is measured from the scheduled time. Use --rate to measure
+    /// the latencies that other programs would see.
     Bench(BenchArgs),
     /// Finds out why nodes do not find one another, and what to do.
     ///
     /// Exit code 1 means that something is wrong.
     ///
-    /// If a node runs on this host, it tests its connections to its peers. If no
-    /// node runs here, this command examines the host itself. Then it uses the
-    /// settings that `dui run` would have, and does not join the cluster.
+    /// If a node runs on this host, that node tests its connections to its peers. If no node runs
+    /// here, this command examines the host itself. In that case, the command uses the settings
+    /// that `dui run` would use, but does not join the cluster.
     Doctor(DoctorArgs),
     /// Shows the cluster keys of the members, or makes a new one.
     ///
-    /// The command shows only the fingerprints of keys. A node reads its key file
-    /// again when the file changes. So you can change the key of a running cluster
-    /// in three steps. First, add the new key as the last line of every key file.
-    /// Then make it the first line everywhere. Then remove the old key everywhere.
-    /// This command shows which step is safe now.
+    /// The command shows only the fingerprints of keys. A node reads its key file again when the
+    /// file changes. So you can change the key of a running cluster in three steps. First, add the
+    /// new key as the last line of every key file. Second, move the new key to the first line of
+    /// every key file. Third, remove the old key from every key file. This command shows which step
+    /// is safe now.
     Keys(KeysArgs),
     /// Gives names to the addresses of clusters.
     ///
-    /// Commands use the nodes of the current context.
+    /// A context is a name for the addresses of a cluster. Commands send their requests to the
+    /// nodes of the current context.
     Context(ContextArgs),
     /// Makes tokens for the HTTP API.
     Token(TokenArgs),
@@ -273,14 +274,13 @@ pub(crate) struct RunArgs {
 /// Arguments of `dui run` that are not settings.
 #[derive(Debug, Args)]
 pub(crate) struct StartArgs {
-    /// TOML file with settings. Its keys are the names of the flags, without
-    /// dashes.
+    /// TOML file with settings. Its keys are the names of the flags, without the leading dashes.
     #[arg(long, env = "DUI_CONFIG", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Prints all settings and their sources, and does not start a node.
     #[arg(long)]
     pub(crate) print_config: bool,
-    /// Id of the parent process. When the parent ends, the node leaves.
+    /// Id of the parent process. When the parent exits, the node leaves its cluster.
     #[arg(long, hide = true, value_name = "PID")]
     pub(crate) parent: Option<i32>,
 }
@@ -332,8 +332,8 @@ pub(crate) enum LeaderCommand {
 pub(crate) struct MoveArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// The manager that must lead: its name, its id, or at least the first 4 digits
-    /// of its id. If several members have the name, the one that is alive is meant.
+    /// The new leader: its name, its id, or at least the first 4 digits of its id. If several
+    /// members have this name, the command selects the member that is alive.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) node: String,
     /// Prints JSON, in the form of the HTTP API.
@@ -345,11 +345,11 @@ pub(crate) struct MoveArgs {
 pub(crate) struct ViewsArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// Prints JSON, in the form of the HTTP API. With --watch, prints one version a
-    /// line.
+    /// Prints JSON, in the form of the HTTP API. With --watch, prints one line for each version of
+    /// the member list.
     #[arg(long)]
     pub(crate) json: bool,
-    /// Also shows each new version when the managers have agreed on it.
+    /// Keeps running, and shows each new version of the member list.
     #[arg(long)]
     pub(crate) watch: bool,
 }
@@ -368,10 +368,9 @@ pub(crate) struct ManagersArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ManagersCommand {
-    /// Allows a demoted manager to vote again, when there are fewer voters than
-    /// allowed.
+    /// Allows a demoted manager to vote again, as soon as the cluster needs another voter.
     Promote(VoterArgs),
-    /// Takes the vote of a manager away. Another manager votes in its place.
+    /// Makes a manager stop voting. Another manager votes in its place.
     Demote(VoterArgs),
 }
 
@@ -379,8 +378,8 @@ pub(crate) enum ManagersCommand {
 pub(crate) struct VoterArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// The manager: its name, its id, or at least the first 4 digits of its id. If
-    /// several members have the name, the one that is alive is meant.
+    /// The manager: its name, its id, or at least the first 4 digits of its id. If several members
+    /// have this name, the command selects the member that is alive.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) node: String,
     /// Prints JSON, in the form of the HTTP API.
@@ -392,8 +391,8 @@ pub(crate) struct VoterArgs {
 pub(crate) struct WhyArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// The member: its name, its id, or at least the first 4 digits of its id. If
-    /// several members have the name, the one that is alive is meant.
+    /// The member: its name, its id, or at least the first 4 digits of its id. If several members
+    /// have this name, the command selects the member that is alive.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) node: String,
     #[command(flatten)]
@@ -455,12 +454,13 @@ pub(crate) struct LeaveArgs {
 pub(crate) struct ForgetArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// The member: its name, its id, or at least the first 4 digits of its id. If
-    /// several members have the name, the one that failed or left is meant.
+    /// The member: its name, its id, or at least the first 4 digits of its id. If several members
+    /// have this name, the command selects the member that has failed or left.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) node: String,
-    /// Removes the member even if it is alive. Its process then stops with exit
-    /// code 78. Also removes an id that no member has, if you pass the whole id.
+    /// Removes the member even if it is alive. Its process then stops with exit code 78. With this
+    /// flag, you can also remove an id that is not in the member list. In that case, pass the whole
+    /// id.
     #[arg(long)]
     pub(crate) force: bool,
     /// Prints JSON, in the form of the HTTP API.
@@ -476,9 +476,9 @@ pub(crate) struct HealthArgs {
     /// Checks whether the main loop of the node runs. This is the default.
     #[arg(long, conflicts_with = "ready")]
     pub(crate) live: bool,
-    /// Checks whether the node is ready. A ready node is not leaving, and has found
-    /// another node or has searched for long enough. If it was started with
-    /// --expect, it also knows a leader.
+    /// Checks whether the node is ready. A node becomes ready when it has found another node, or
+    /// when its search has timed out. A node that was started with --expect must also know the
+    /// leader. A node that is leaving is not ready.
     #[arg(long)]
     pub(crate) ready: bool,
 }
@@ -490,30 +490,31 @@ pub(crate) struct HealthArgs {
 pub(crate) struct RecoverArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// For two sides that were separated for longer than --tombstone-life. keep:
-    /// the entries of both sides stay, and entries that one side has deleted may
-    /// come back. Use it on one node. discard: this node deletes its entries, and
-    /// gets the entries of the other side. Use it on every node of one side.
+    /// Decides which shared entries to keep after two parts of the cluster had no contact for
+    /// longer than --tombstone-life. "keep" merges the entries of both parts, so deleted entries
+    /// may come back. Use "keep" on one node. "discard" replaces the entries of this node with the
+    /// entries of the other part. Use "discard" on every node of one part.
     #[arg(
         long,
         value_name = "CHOICE",
         value_parser = one_of::<SharedChoice>(&["keep", "discard"]),
     )]
     pub(crate) shared: Option<SharedChoice>,
-    /// For a cluster that has lost most of its voting managers for good. This
-    /// manager creates a new cluster from its own data. Use it on only one manager:
-    /// the one that shows the highest MATCHED for itself in `dui managers`. The command
+    /// Creates a new cluster from the data of this manager. Use this flag if most voting managers
+    /// are permanently lost, and use it on only one manager. To choose that manager, run
+    /// `dui managers` on each remaining manager, and read the column MATCHED in that manager's own
+    /// row. Choose the manager with the highest number, because it has the longest log. The command
     /// asks you to confirm.
     #[arg(long)]
     pub(crate) quorum: bool,
     /// With --quorum: creates the cluster even if most voting managers are alive.
     #[arg(long, requires = "quorum", conflicts_with_all = ["shared", "reset", "abandon_bootstrap"])]
     pub(crate) force: bool,
-    /// This manager leaves its cluster for good. After that, start it again, and it
-    /// is a new node. The command asks you to confirm.
+    /// Removes this manager from its cluster permanently. Restart the manager afterwards. It then
+    /// has a new id. The command asks you to confirm.
     #[arg(long)]
     pub(crate) reset: bool,
-    /// This manager gives up its proposal to create a cluster, at once.
+    /// Cancels an unfinished attempt to create a cluster, so that the managers can try again.
     #[arg(long, alias = "abandon-founding")]
     pub(crate) abandon_bootstrap: bool,
     /// Does not ask you to confirm.
@@ -528,8 +529,8 @@ pub(crate) struct RecoverArgs {
 pub(crate) struct BackupArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// File for the backup. "-" writes to stdout. If the file exists, it is
-    /// replaced after the new one is complete.
+    /// File for the backup. "-" writes to stdout. An existing file is replaced only after the new
+    /// backup is complete.
     pub(crate) file: PathBuf,
 }
 
@@ -605,22 +606,22 @@ pub(crate) struct TokenArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Makes a new token, and the line for the token files of nodes.
+    /// Makes a new token, and a line to add to each node's token file.
     ///
-    /// The command prints two lines. The first line has only a hash of the token.
-    /// Add it to the file of `dui run --token-file` on every node. The second line
-    /// is the token: give it to the client. Commands read it from the file that
-    /// --token-file names.
+    /// The command prints two lines. The first line contains a hash of the token, but not the token
+    /// itself. On every node, add this line to the token file (`dui run --token-file`). The second
+    /// line is the token: give it to the client. To use the token with a dui command, store it in a
+    /// file, and pass that file with --token-file.
     Generate {
         /// What the client can do. read: read the state of the cluster. write: also
         /// change shared entries and publish events. admin: do everything.
         #[arg(long, value_parser = one_of::<Role>(&Role::ALL.map(Role::as_str)))]
         role: Role,
-        /// Name of the client. The log of the node shows it.
+        /// Name of the client. This name appears in the logs of the nodes.
         #[arg(long)]
         name: String,
-        /// Writes the token to a new file, which only its owner can read. Then only
-        /// the line for nodes is printed.
+        /// Writes the token to a new file, which only its owner can read. The command then prints
+        /// only the line for the token files of the nodes.
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
@@ -634,17 +635,16 @@ pub(crate) struct TlsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TlsCommand {
-    /// Makes an authority, a certificate for nodes and one for a client. They are
-    /// valid for a year.
+    /// Makes a certificate authority, a node certificate and a client certificate, valid for a
+    /// year.
     ///
-    /// The command writes them to new files, which only their owner can read. It
-    /// prints a command for a node and one for a client that use them. The key of
-    /// the authority is not stored, so nobody can sign more certificates with it.
-    /// For a longer time, use certificates of your own authority.
+    /// The command writes the certificates to new files, which only their owner can read. It also
+    /// prints two example commands that use these files: one for a node, and one for a client. The
+    /// key of the authority is not stored, so nobody can sign more certificates with it. For
+    /// long-term use, get certificates from your own certificate authority.
     SelfSigned {
-        /// Host name or IP address of the nodes, as clients use it. You can repeat
-        /// it, or separate several by commas. The names of this host are always
-        /// included.
+        /// Host name or IP address that clients use to reach the nodes. You can repeat the flag, or
+        /// separate several names by commas. localhost, 127.0.0.1 and ::1 are always included.
         #[arg(
             long = "name",
             value_name = "HOST",

@@ -15,7 +15,7 @@ pub(crate) struct Bar {
 }
 
 const SHOW_EVERY: Duration = Duration::from_millis(200);
-/// The length of the bar itself, if the terminal is wide enough.
+/// The width of the bar without its labels, in columns. On a narrow terminal, the bar is shorter.
 const COLUMNS: usize = 30;
 
 impl Bar {

@@ -85,7 +85,8 @@ fn members() -> Vec<CompletionCandidate> {
         .collect()
 }
 
-/// The keys that begin with `typed`. Each key is cut after the first slash that follows `typed`.
+/// The entry keys that begin with `typed`. Each key is cut after the first slash that follows
+/// `typed`.
 fn keys(typed: &OsStr) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy();
     let is_consistent = std::env::args_os().any(|word| word == "--consistent");

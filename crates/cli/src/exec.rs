@@ -1,9 +1,9 @@
 //! Exec: runs a command of the user, and stops it if it takes too long.
 //!
-//! The command and all processes that it starts form a process group. If the command
-//! takes too long, or if this process must exit, the whole group is terminated. If the
-//! command exits by itself, its background processes continue. If this process is
-//! killed, only the command itself is killed with it.
+//! The command and all processes that it starts form a process group. If the command takes too
+//! long, or if this process must exit, the whole group is terminated. If the command exits by
+//! itself, its background processes continue. If this process is killed, the command is killed too,
+//! but the processes that the command has started continue.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -158,8 +158,8 @@ impl Job {
     }
 }
 
-/// Writes `input` to the command's stdin. This future never resolves, so the result does not depend
-/// on it. The command is allowed to exit before it has read all of the input.
+/// Writes `input` to the command's stdin. This future never resolves, so it cannot affect the
+/// result of the command. The command is allowed to exit before it has read all of the input.
 async fn feed(stdin: Option<ChildStdin>, input: &[u8]) -> Infallible {
     if let Some(mut stdin) = stdin {
         let _ = stdin.write_all(input).await;
@@ -205,8 +205,9 @@ impl Group {
         Self { leader, lock: None }
     }
 
-    /// Extends this group to the processes that have left the process group. For example, `timeout`
-    /// leaves it. Such a process is recognized by the lock key `key` in its environment.
+    /// Also includes the command's processes that have moved to another process group. For example,
+    /// the program `timeout` creates its own group. Such a process is recognized by the lock key
+    /// `key` in its environment.
     pub(crate) fn with_lock(mut self, key: &str) -> Self {
         self.lock = Some(key.into());
         self

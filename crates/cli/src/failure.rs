@@ -49,8 +49,8 @@ impl Failure {
         Self { code: CONFIG, text }
     }
 
-    /// The result for a stdout that its reader has closed, as `head` closes it. This is not an
-    /// error, so the exit code is 0 and there is no message.
+    /// The result if the program that reads stdout, such as `head`, has closed the pipe. This is
+    /// not an error, so the exit code is 0 and there is no message.
     fn nobody_reads() -> Self {
         let text = String::new();
         Self { code: 0, text }

@@ -27,8 +27,8 @@ use crate::failure::Failure;
 /// How often `dui lock` sends the guard a new deadline.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// Starts the guard of a process group, and keeps sending it new deadlines. The guard kills the
-/// group before the lock can be lost. `before` is the safety margin.
+/// Starts the guard of a process group, and keeps sending it new deadlines. Each deadline is the
+/// earliest time at which the lock can be lost, minus the safety margin `before`.
 ///
 /// This function returns only if the guard cannot be started, and then returns the error.
 pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Error {

@@ -1,8 +1,8 @@
 //! Handler: runs the command of `dui run --handler` to answer queries.
 //!
-//! The command reads the payload of the query from stdin. Its stdout is the answer. Its
-//! stderr may repeat the payload, which comes from another node. So stderr is never
-//! copied directly to the log. It appears only as a field of a log event.
+//! The command reads the payload of the query from stdin. Its stdout is the answer. Its stderr may
+//! repeat the payload, which comes from another node. That payload could forge log lines, so stderr
+//! is never copied directly to the log. Stderr appears only as a field of a log event.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -25,8 +25,8 @@ use zeroize::Zeroizing;
 use crate::access::{create, foreign_owner, others_write, permissions, unreadable};
 
 const KEY_BYTES: usize = 32;
-/// The maximum number of bytes that are read from a key file. 16 keys with comments need much less.
-/// The limit exists because a wrong path may lead to a large file.
+/// The maximum number of bytes that are read from a key file. A file with 16 keys and comments is
+/// much smaller. The limit exists because a wrong path may lead to a large file.
 const FILE_BYTES_MAX: usize = 64 * 1024;
 
 /// The result of reading a key file. On success, it has the keys, and a warning if other users can
@@ -104,7 +104,8 @@ fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     let remedy = if us.is_root() || found.uid() == us.as_raw() {
         format!("chmod 600 {place}")
     } else {
-        // This user cannot `chmod` the file. The file is a secret that an orchestrator has mounted.
+        // This user cannot `chmod` the file. The file is probably a secret that an orchestrator has
+        // mounted.
         "give the secret the mode 0400 or 0440 where it is defined".into()
     };
     let open = format!("everybody on this machine can read {place}: {remedy}");

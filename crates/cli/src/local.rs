@@ -1,9 +1,9 @@
 //! Local: finds the nodes on this host, for commands that were given no address.
 //!
 //! The first node on a host uses the default client port, and further nodes use the following
-//! ports. So if no node listens on the default port, the command tries those following ports that
-//! are in use. The command finds them in the kernel's socket tables. A port that is also bound for
-//! UDP is skipped, because it is the peer port of a node and not a client port.
+//! ports. If no node listens on the default port, the command reads the kernel's socket tables to
+//! find which of the following ports are in use. A port that is also bound for UDP is skipped,
+//! because it is the peer port of a node and not a client port.
 
 use std::collections::BTreeSet;
 use std::fs::read_to_string;
@@ -44,8 +44,8 @@ pub(crate) fn any() -> String {
     address(usual)
 }
 
-/// The addresses of all nodes on this host. Some addresses may belong to other programs,
-/// because the kernel's socket tables do not always distinguish them from nodes.
+/// The addresses of all nodes on this host. Some addresses may belong to other programs, because
+/// the kernel's socket tables do not show whether a port belongs to a node.
 pub(crate) fn all() -> Vec<String> {
     let usual = client_port();
     let ports = [usual].into_iter().chain(others(usual));

@@ -37,7 +37,7 @@ pub(crate) fn name_node(name: &str) {
 #[derive(Clone)]
 pub(crate) struct Log {
     format: LogFormat,
-    /// The rank of the level: see [`rank`].
+    /// The least urgent level that is logged, as a number: see [`rank`].
     level: Arc<AtomicU8>,
 }
 

@@ -76,8 +76,8 @@ fn main() {
         end(Err(failure));
     }
     // Use one thread, because a node mostly waits and each further thread takes memory. Check for
-    // I/O after every 8 task polls, instead of about sixty. Under load, each task poll takes some
-    // time, and probes must not wait for that many polls.
+    // I/O after every 8 task polls. The default is about 60 polls, which would delay probes for too
+    // long under load.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .event_interval(8)
         .max_io_events_per_tick(256)
@@ -94,7 +94,7 @@ fn main() {
 /// The work of a command. Its result is the exit code.
 type Work = Pin<Box<dyn Future<Output = Result<u8, Failure>>>>;
 
-/// Creates the future of a command. `dui run` bypasses [`dispatch`], because the future of
+/// Creates the future of a command. `dui run` bypasses [`dispatch`] to save memory: the future of
 /// `dispatch` needs ten more pages of stack.
 fn start(command: Command) -> Work {
     match command {

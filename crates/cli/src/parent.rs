@@ -1,11 +1,11 @@
 //! Parent: starts commands that are killed when this process dies.
 //!
-//! Starting such a command takes two steps. First, this binary starts itself again as a child
-//! process, and the child prepares itself. It asks the kernel for SIGKILL when its parent dies, so
-//! that the command cannot continue without supervision. It unblocks all signals, because it has
-//! inherited the signal mask of this process. With that mask, SIGTERM would have no effect on the
-//! command. If this process has raised its limit of open files, the child restores the original
-//! limit. Second, the child calls `exec` to become the command.
+//! To start such a command, this binary starts itself again as a child process. The child asks the
+//! kernel to send it SIGKILL when its parent dies, so that the command cannot continue without
+//! supervision. The child also unblocks all signals, because it has inherited the signal mask of
+//! this process. With that mask, SIGTERM would have no effect on the command. If this process has
+//! raised its limit of open files, the child restores the original limit. Finally, the child calls
+//! `exec` to become the command.
 
 use std::ffi::{OsStr, OsString};
 use std::io;

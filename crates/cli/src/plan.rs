@@ -9,7 +9,7 @@ use crate::settings::{
 
 /// The options of a node with these settings.
 ///
-/// `pod_ip` is the address that Kubernetes provides in a variable, if there is one.
+/// `pod_ip` is the value of the variable `POD_IP`, which contains the pod's address in Kubernetes.
 ///
 /// # Errors
 /// If `pod_ip` is needed, but is not an address.

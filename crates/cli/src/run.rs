@@ -2,9 +2,9 @@
 //!
 //! The order of the steps matters. At startup, the process sets up the signals first, and then the
 //! settings, the sockets, the node, and the API. `ready` is logged after all ports accept
-//! connections. At shutdown, the node is first marked as not ready. Then it waits for its drain
-//! time. After that, it leaves the cluster while streams and requests finish. Finally, it closes
-//! its ports.
+//! connections. At shutdown, the node is first marked as not ready. Then the node waits for the
+//! time of `--drain`. After that, the node leaves the cluster while streams and requests finish.
+//! Finally, the node closes its ports.
 //!
 //! File I/O can hang: a file may be a pipe without a writer, or its disk might not respond. So
 //! files are read and written in separate threads, and each of these operations has a time limit.
@@ -105,10 +105,10 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     code
 }
 
-/// Periodically makes the allocator return unused memory to the system. For this, the function
-/// requests an impossible allocation, because the allocator returns memory when an allocation
-/// fails. Without a failure, the allocator returns memory only after 10,000 searches for a page,
-/// which takes hours on an idle node.
+/// Periodically makes the allocator return unused memory to the system. The allocator returns
+/// memory whenever an allocation fails, so this function requests an impossible allocation.
+/// Otherwise, the allocator would return memory only after it has searched for a free page 10,000
+/// times. On an idle node, that takes hours.
 async fn give_memory_back() {
     loop {
         tokio::time::sleep(UNUSED_MEMORY_KEPT).await;

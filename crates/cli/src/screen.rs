@@ -19,12 +19,12 @@ use crate::text::Text;
 pub(crate) struct Screen {
     pub(crate) colour: bool,
     pub(crate) terminal: bool,
-    /// The number of lines of the last picture. The next picture replaces these
+    /// The number of lines that the last call of `draw` has written. The next call replaces these
     /// lines.
     drawn: usize,
 }
 
-/// The number of columns if the terminal does not report it.
+/// The default width of the output, in columns. It applies if no terminal reports a width.
 pub(crate) const COLUMNS: usize = 80;
 
 impl Screen {
@@ -56,8 +56,8 @@ impl Screen {
         }
     }
 
-    /// The layout for a picture. Each row is one line, which is cut at the edge of
-    /// the terminal.
+    /// The layout for a picture (text that is redrawn in place). Each row is one line, which is cut
+    /// at the edge of the terminal.
     pub(crate) fn layout_of_picture(&self) -> Layout {
         Layout {
             folds: false,
@@ -92,8 +92,8 @@ impl Screen {
         stdout.flush()
     }
 
-    /// Shows a picture that consists of `body` and `foot`. On a terminal, the picture replaces the
-    /// previous picture. Otherwise, it is written after an empty line. If the terminal has too few
+    /// Shows `body`, followed by `foot`. On a terminal, this text replaces the text of the previous
+    /// call. Otherwise, the text is appended after an empty line. If the terminal has too few
     /// lines, the end of `body` is cut off, and `foot` is kept.
     pub(crate) fn draw(&mut self, body: &Text, foot: &Text) -> io::Result<()> {
         let text = self.redraw(body, foot);
@@ -151,7 +151,7 @@ fn closed(file: impl AsFd) -> bool {
 
 /// Joins `body` and `foot`, and cuts the result to at most `rows` lines. If lines of `body` are
 /// cut, a last line says how many are missing. The cursor cannot move above the first row of a
-/// terminal, so a longer picture could not be replaced.
+/// terminal, so a longer text could not be redrawn in place.
 fn fit(body: &str, foot: &str, rows: usize) -> String {
     let room = rows.saturating_sub(foot.lines().count());
     let mut lines: Vec<&str> = body.lines().collect();

@@ -23,9 +23,9 @@ use crate::stderr;
 /// reports the same code for a process that SIGQUIT killed.
 const QUIT: i32 = 131;
 
-/// A second signal is ignored if it arrives within this time after the first signal. One action of
-/// the user can cause two signals. For example, `timeout` signals its child, and then the whole
-/// process group.
+/// The time after the first termination signal during which further such signals are ignored. One
+/// action of the user can cause two signals. For example, the program `timeout` signals its child,
+/// and then the whole process group.
 const ECHO: Duration = Duration::from_millis(50);
 
 /// How long an immediate exit waits for the last log lines to be written.

@@ -26,25 +26,27 @@ use nix::fcntl::OFlag;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 
-/// The size of the queue, which is enough for a few thousand lines. The thread can hold
-/// the same amount of unwritten lines in its own buffer.
+/// The maximum size of the queue in bytes, which is enough for a few thousand lines. The writer
+/// thread can hold the same amount of unwritten lines in its own buffer.
 const QUEUE_BYTES_MAX: usize = 512 * 1024;
 /// The maximum size of one write, which is PIPE_BUF. A pipe write of at most this size is atomic,
 /// so the lines of several processes are never mixed.
 const WRITE_BYTES_MAX: usize = 4096;
 /// Time until a failed write is tried again.
 const RETRY: Duration = Duration::from_secs(1);
-/// How many writes can happen in quick succession before the thread begins to wait for more lines.
+/// How many writes can happen in quick succession before the writer thread begins to wait for more
+/// lines.
 const PROMPT_WRITES_MAX: u32 = 4;
-/// After several writes in quick succession, how long the thread waits for more lines before each
-/// further write.
+/// How long the writer thread waits to collect more lines before a write. The thread waits only
+/// after several writes in quick succession.
 const GATHER: Duration = Duration::from_millis(200);
-/// If the thread's buffer has grown beyond this size, it is freed after its lines are written.
+/// The largest buffer that the writer thread keeps for reuse, in bytes. A larger buffer is freed
+/// after its lines are written.
 const KEPT_BYTES_MAX: usize = 16 * 1024;
 
 static STDERR: OnceLock<Lines> = OnceLock::new();
 
-/// Starts the thread. From now on, log lines cannot block this process.
+/// Starts the thread that writes to stderr. From now on, log lines cannot block this process.
 ///
 /// # Errors
 /// If the system cannot start a thread.
@@ -53,8 +55,8 @@ pub(crate) fn start() -> io::Result<()> {
     STDERR.get().map_or(Ok(()), Lines::start)
 }
 
-/// Sets up the queue, but does not start the thread. From now on, log lines cannot block this
-/// process. They may stay in the queue until [`start`] is called.
+/// Sets up the queue, but does not start the writer thread. From now on, log lines cannot block
+/// this process. The lines may stay in the queue until [`start`] is called.
 ///
 /// # Errors
 /// If the process has no free file descriptor.
@@ -117,7 +119,8 @@ struct State {
     tell_dropped: fn(u64) -> String,
     /// Whether the thread is waiting for a line.
     idle: bool,
-    /// Whether the process is ending. Then the thread must write the rest soon.
+    /// Whether the process is exiting. The thread must then write the remaining lines without a
+    /// pause.
     ending: bool,
     ended: bool,
     /// Whether the thread failed to start. In that case, the process exits with that error.
@@ -144,8 +147,8 @@ impl Lines {
     fn new(file: File) -> Self {
         let lines = Self(Arc::default());
         let mut state = lines.0.state();
-        // Ignore the error. Without the pipe, the first lines wait in the queue until the thread
-        // starts.
+        // Ignore the error. Without a non-blocking descriptor, the first lines wait in the queue
+        // until the thread starts.
         state.pipe = own_pipe(&file).ok();
         state.file = Some(file);
         drop(state);

@@ -64,7 +64,7 @@ impl Cell {
         }
     }
 
-    /// The lowest number of columns that the cell needs.
+    /// The minimum width that the cell needs, in terminal columns.
     fn columns_min(&self) -> usize {
         let whole = width(&self.text);
         match self.fit {

@@ -25,11 +25,11 @@ use crate::guard;
 use crate::parent;
 use crate::signals::Signals;
 
-/// The command gets SIGTERM when 1 / `TERM` of the lease's TTL is left.
+/// A divisor of the lease's TTL: the command gets SIGTERM when TTL / `TERM` is left.
 const TERM: u32 = 3;
-/// The command gets SIGKILL when 1 / `KILL` of the lease's TTL is left.
+/// A divisor of the lease's TTL: the command gets SIGKILL when TTL / `KILL` is left.
 const KILL: u32 = 20;
-/// The guard sends SIGKILL when 1 / `GUARD` of the lease's TTL is left.
+/// A divisor of the lease's TTL: the guard process sends SIGKILL when TTL / `GUARD` is left.
 const GUARD: u32 = 40;
 
 /// The command of a user, and its limits.

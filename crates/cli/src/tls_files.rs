@@ -26,10 +26,10 @@ use crate::signals::Signals;
 
 /// Time between two checks whether the files have changed.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long before a certificate expires the node logs a warning.
+/// The warning period: the node logs a warning when its certificate expires within this time.
 const REMINDER: Duration = Duration::from_secs(7 * 86_400);
-/// The largest file that is read. A list of all public authorities has about 256
-/// KiB.
+/// The maximum number of bytes that are read from a TLS file. A bundle of all public certificate
+/// authorities has about 256 KiB.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// The TLS files of a node.

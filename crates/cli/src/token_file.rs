@@ -20,10 +20,10 @@ use crate::signals::Signals;
 
 /// Time between two checks whether the file has changed.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// A new version of the file is used only if the file stays unchanged for this long. Another
-/// program may be writing the file line by line.
+/// How long a changed file must stay unchanged before the node uses it. The wait is needed because
+/// another program may be writing the file line by line.
 const SETTLED_AFTER: Duration = Duration::from_millis(200);
-/// The largest file that is read. A file with the maximum number of tokens, and with
+/// The maximum size of the token file, in bytes. A file with the maximum number of tokens, and with
 /// comments, is much smaller.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 

@@ -48,8 +48,8 @@ const DOCTOR_TIMEOUT: Duration = Duration::from_secs(60);
 /// such a request, and reports the result when that timeout expires.
 pub(crate) const OPERATE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The node has its own timeouts for a write, for a query, and for finding a leader.
-/// The client adds this margin to them, to allow for network delay.
+/// The margin for network delay that the client adds to the node's own timeouts. The node
+/// has such timeouts for a write, for a query, and for finding a leader.
 pub(crate) const MARGIN: Duration = Duration::from_secs(4);
 
 /// Maximum size of a response. It is enough for 1,024 events of 8 KiB, even if JSON has

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-/// After a suspend, a timer may fire late by up to this time.
+/// The longest time between two readings of the clock during a sleep. After a suspend, a
+/// timer may fire late by up to this time.
 const TICK: Duration = Duration::from_millis(500);
 
 /// The time since an arbitrary moment.

@@ -25,7 +25,7 @@ use crate::upload::Upload;
 
 /// Longest wait for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A connection without requests is closed after this time.
+/// The longest time that the client keeps an idle connection open.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[cfg(feature = "tls")]

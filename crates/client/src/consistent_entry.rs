@@ -27,7 +27,7 @@ pub struct ConsistentEntry {
     pub create_revision: u64,
     /// The version of the entry. It starts at 1, and increases by 1 with each change.
     pub version: u64,
-    /// The lease of the entry. When it ends, the entry is deleted. `null`: the
+    /// The id of the entry's lease. When the lease ends, the entry is deleted. `null`: the
     /// entry has no lease.
     #[cfg_attr(feature = "openapi", schema(example = "694d81417acd4754"))]
     pub lease: Option<String>,
@@ -39,8 +39,8 @@ pub struct ConsistentEntry {
 pub struct ConsistentList {
     /// The entries, ordered by the bytes of their keys.
     pub entries: Vec<ConsistentEntry>,
-    /// The revision of this listing. All pages show the entries at this revision.
-    /// To miss no change, begin a watch with the next revision.
+    /// The revision of this listing. All pages show the entries at this revision. To
+    /// receive all later changes, start a watch at `revision` + 1.
     pub revision: u64,
     /// The cursor of the next page. `null`: this is the last page.
     pub cursor: Option<String>,

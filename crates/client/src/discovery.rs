@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The results of discovery on the asked node.
+/// The results of discovery on the responding node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Discovery {
     /// The providers in use.
     pub providers: Vec<ProviderInfo>,
-    /// Addresses at which a node should be, but at which no node answers now. The
-    /// node tries each one as long as a provider names it.
+    /// Addresses of known or discovered peers at which no node answers now. The responding
+    /// node retries each address as long as a provider reports that address.
     pub lost: Vec<String>,
 }
 
@@ -34,7 +34,7 @@ pub struct ProviderInfo {
     /// `multicast`, `static` and so on.
     #[cfg_attr(feature = "openapi", schema(example = "multicast"))]
     pub name: String,
-    /// Where the provider searches: a group, names or a path.
+    /// Where the provider searches, such as a multicast group, host names or a file path.
     #[cfg_attr(
         feature = "openapi",
         schema(example = "239.255.77.91, port 7791, at 10.0.0.7")

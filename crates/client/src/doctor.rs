@@ -10,8 +10,8 @@ pub struct Diagnosis {
     pub healthy: bool,
     /// The problems, the most important first.
     pub findings: Vec<Finding>,
-    /// Facts that may be useful, but are no problems. For example, there may be
-    /// another cluster on the same network.
+    /// Facts that may be useful, but are not problems. For example, there may be another
+    /// cluster on the same network.
     #[serde(default)]
     pub notes: Vec<Finding>,
     /// The checks, with their results.
@@ -22,15 +22,15 @@ pub struct Diagnosis {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Finding {
-    /// The stable word for this kind of problem; see docs/doctor.md.
+    /// The stable code for this kind of problem; see docs/doctor.md.
     #[cfg_attr(feature = "openapi", schema(example = "udp_blocked"))]
     pub code: String,
     /// What the problem is about: a peer, a port or a name.
     #[cfg_attr(feature = "openapi", schema(example = "n02 (10.0.0.2:7781)"))]
     pub subject: String,
-    /// The observation behind the problem.
+    /// What the check has observed.
     pub detail: String,
-    /// What to do about it.
+    /// How to fix the problem.
     pub remedy: String,
 }
 
@@ -57,7 +57,7 @@ pub struct Check {
 pub enum CheckState {
     /// No problem was found.
     Ok,
-    /// There is a finding.
+    /// The check has found a problem.
     Wrong,
     /// The check was not possible.
     Skipped,

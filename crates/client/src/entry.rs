@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::binary::{Binary, EntryValue, split};
 use crate::problem::Problem;
 
-/// A shared entry, as the asked node has stored it.
+/// A shared entry, as the responding node has stored it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Entry {
@@ -24,17 +24,17 @@ pub struct Entry {
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(example = "application/json"))]
     pub content_type: Option<String>,
-    /// Identifies this write. If a key has several writes, the one with the highest
-    /// version stays. Compare versions as text.
+    /// Identifies this write. If a key is written several times, nodes keep the write with
+    /// the highest version. Compare versions as text.
     #[cfg_attr(
         feature = "openapi",
         schema(example = "0001a2165ca61b70-7f3a9c0d5e6b41829d10c4a7e2f80b35")
     )]
     pub version: String,
-    /// The time of the write by the hybrid clock. The upper 48 bits are
-    /// milliseconds since the Unix epoch. The lower 16 bits count within one
-    /// millisecond. This needs 64-bit integers. If your numbers are doubles, use
-    /// `version` and `at`.
+    /// The time of the write, from the node's hybrid logical clock. The upper 48 bits are
+    /// milliseconds since the Unix epoch. The lower 16 bits are a counter within one
+    /// millisecond. To read this field exactly, you need 64-bit integers. If your JSON
+    /// parser uses doubles, use `version` and `at`.
     pub timestamp: u64,
     /// `timestamp` as an RFC 3339 string in UTC, with millisecond precision.
     #[cfg_attr(feature = "openapi", schema(format = DateTime))]
@@ -45,8 +45,8 @@ pub struct Entry {
     pub ttl_ms: Option<u64>,
 }
 
-/// A completed write. As many members as the request asked for have stored it. If
-/// the asked node has a data directory, the write is durable there.
+/// A completed write. The requested number of members has stored the write. If the
+/// responding node has a data directory, the write is durable there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Written {
@@ -58,15 +58,15 @@ pub struct Written {
         schema(example = "0001a2165ca61b70-7f3a9c0d5e6b41829d10c4a7e2f80b35")
     )]
     pub version: String,
-    /// The time of the write by the hybrid clock; see the field of the entry.
+    /// The time of the write, in the same format as the `timestamp` of an entry.
     pub timestamp: u64,
     /// `timestamp` as an RFC 3339 string in UTC, with millisecond precision.
     #[cfg_attr(feature = "openapi", schema(format = DateTime))]
     pub at: String,
-    /// The id of the asked node, which made the write.
+    /// The id of the responding node, which made the write.
     pub updated_by: String,
-    /// Number of members that have stored the write durably, including the asked
-    /// node. The node stops counting at the requested number.
+    /// Number of members that have stored the write durably, including the responding node.
+    /// The node stops counting at the requested number.
     pub acked: u64,
 }
 
@@ -156,9 +156,9 @@ impl Operation {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
-    /// 1 to 1,000 operations. All writes are done first, in their order, and become
-    /// durable together. The reads come after them, and see their results. One
-    /// operation can fail while the others succeed.
+    /// 1 to 1,000 operations. The node first executes all writes in the given order, and
+    /// stores them durably together. Then the node executes the reads, so the reads return
+    /// the new values. One operation can fail while the others succeed.
     #[cfg_attr(feature = "openapi", schema(min_items = 1, max_items = 1000))]
     pub operations: Vec<Operation>,
 }
@@ -181,7 +181,7 @@ pub struct BatchResult {
     /// For a get: the entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entry: Option<Entry>,
-    /// For a put or delete: the write.
+    /// For a put or delete: the result of the write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<Written>,
     /// If the operation has failed: the reason.

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The answer if there is no problem. Otherwise the answer is a problem with status
-/// 503.
+/// The response to a successful health probe. A failed probe gets an error response with
+/// status 503.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Health {

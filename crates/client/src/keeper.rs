@@ -18,11 +18,11 @@ use crate::problem::Code;
 
 /// How often the lease is renewed during one time to live.
 const RENEWALS: u32 = 3;
-/// The timeout of one renewal attempt is the renewal interval divided by this number.
-/// So this many attempts fit into one interval.
+/// The number of renewal attempts that fit into one renewal interval. The timeout of one
+/// attempt is the interval divided by this number.
 const TRIES: u32 = 2;
-/// If nodes refuse renewals immediately, the client makes at most this many attempts
-/// during one time to live.
+/// The maximum number of renewal attempts during one time to live. This limit matters if
+/// nodes refuse renewals immediately.
 const TRIES_MAX: u32 = 20;
 
 /// Renews a lease until this value is dropped. Then the lease is revoked at once.

@@ -10,9 +10,9 @@ use crate::member::MemberState;
 pub struct MemberKeys {
     /// The id of the node. It never changes.
     pub id: String,
-    /// The name of the node, for people.
+    /// The human-readable name of the node.
     pub name: String,
-    /// The state of the member, as the asked node sees it.
+    /// The state of the member, as the responding node sees it.
     pub state: MemberState,
     /// The fingerprints of the member's keys. The first key encrypts, and every key
     /// decrypts. Empty: the member does not encrypt. `null`: the keys are not
@@ -21,8 +21,9 @@ pub struct MemberKeys {
     pub keys: Option<Vec<String>>,
 }
 
-/// How the live members use one key. If the keys of a member are not known, it is
-/// in both lists, because any step might separate it from the others.
+/// How the live members use one key. A member whose keys are unknown is listed in both
+/// `first_on` and `missing_on`. The reason is that any key change might disconnect that
+/// member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyUse {
@@ -32,15 +33,15 @@ pub struct KeyUse {
     pub first_on: Vec<String>,
     /// The ids of the live members that do not have this key.
     pub missing_on: Vec<String>,
-    /// Whether a member can move this key to the first place now. It can if every
-    /// live member has the key.
+    /// Whether it is safe to make this key the first key, which encrypts. This is true if
+    /// every live member has the key.
     pub may_be_first: bool,
-    /// Whether a member can remove this key now. It can if no live member encrypts
-    /// with the key.
+    /// Whether it is safe to remove this key. This is true if no live member encrypts with
+    /// the key.
     pub may_be_removed: bool,
 }
 
-/// The cluster keys of all members, and which steps of a change of keys are safe.
+/// The cluster keys of all members, and which steps of a key rotation are safe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyList {

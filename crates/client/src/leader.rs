@@ -39,7 +39,7 @@ impl fmt::Display for LeaderState {
     }
 }
 
-/// The leader, as the asked node knows it.
+/// The leader, as the responding node knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Leader {
@@ -64,9 +64,9 @@ pub struct Leader {
         schema(example = "5e6b41829d10c4a7e2f80b357f3a9c0d")
     )]
     pub cluster_id: Option<String>,
-    /// The fencing token: the revision at which the latest leader was elected. It
-    /// never goes back, even if the cluster is recovered. (Terms can go back.)
-    /// `null`: there was no election yet.
+    /// The fencing token: the revision at which the latest leader was elected. The token
+    /// never decreases, even if the cluster is recovered. (The term can decrease.) `null`:
+    /// there was no election yet.
     pub revision: Option<u64>,
     /// Whether there is a leader.
     pub state: LeaderState,

@@ -10,7 +10,7 @@ use crate::consistent_entry::Revision;
 use crate::error::Error;
 use crate::path::{percent_encode, query};
 
-/// A lease. When it ends, the managers delete all entries that have it.
+/// A lease. When the lease ends, the managers delete all entries that are attached to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Lease {
@@ -25,7 +25,7 @@ pub struct Lease {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LeaseList {
-    /// The ids of all leases. The lease that ends first comes first.
+    /// The ids of all leases. They are sorted by expiry time, earliest first.
     pub leases: Vec<String>,
 }
 

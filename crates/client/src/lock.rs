@@ -77,8 +77,9 @@ impl LockOptions {
         self
     }
 
-    /// Sets a description of this client, which shows people who holds the lock. For an
-    /// election, pass the description as `value` to [`Client::campaign`] instead.
+    /// Sets a human-readable description of this client. Listings of the lock show this
+    /// description. For an election, pass the description as `value` to
+    /// [`Client::campaign`] instead.
     #[must_use]
     pub fn who(mut self, who: impl Into<Vec<u8>>) -> Self {
         self.who = who.into();

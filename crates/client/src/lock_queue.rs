@@ -18,8 +18,8 @@ pub struct HeldLock {
     /// lock.
     #[cfg_attr(feature = "openapi", schema(example = "nightly/694d81417acd4754"))]
     pub key: String,
-    /// The fencing token. It is the revision that created the entry, so each later
-    /// holder has a higher one.
+    /// The fencing token. It is the revision at which the lock's entry (`key`) was created.
+    /// So each later holder has a higher token.
     pub token: u64,
     /// The lease of the lock. When it ends, the client loses the lock.
     #[cfg_attr(feature = "openapi", schema(example = "694d81417acd4754"))]
@@ -36,7 +36,7 @@ pub struct LockQueue {
     /// The clients that have the lock. There are several only if the lock has
     /// several slots. For an election: the leader.
     pub holders: Vec<LockPlace>,
-    /// The first clients in the queue, in their order.
+    /// The first 100 waiting clients, in the order of the queue.
     pub waiting: Vec<LockPlace>,
     /// The number of all waiting clients.
     pub waiting_count: u64,
@@ -46,8 +46,8 @@ pub struct LockQueue {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockPlace {
-    /// The key of the consistent entry that exists as long as the client has this
-    /// place.
+    /// The key of the consistent entry that exists as long as the client holds the lock or
+    /// waits for it.
     #[cfg_attr(feature = "openapi", schema(example = "nightly/694d81417acd4754"))]
     pub key: String,
     /// The fencing token of the client. If the client is waiting, it will have this
@@ -55,11 +55,12 @@ pub struct LockPlace {
     pub token: u64,
     /// The revision of the last change of `value`.
     pub revision: u64,
-    /// The lease of the place. When it ends, the client loses the place.
+    /// The id of the client's lease. When the lease ends, the client loses the lock, or its
+    /// position in the queue.
     #[cfg_attr(feature = "openapi", schema(example = "694d81417acd4754"))]
     pub lease: String,
-    /// A text that identifies the client for people. For an election: the value
-    /// that the candidate announces.
+    /// A human-readable description of the client. For an election: the value that the
+    /// candidate announces.
     #[serde(flatten)]
     pub value: EntryValue,
     /// When the lease was granted. Most clients begin to wait at that time.
@@ -67,7 +68,7 @@ pub struct LockPlace {
     pub since: String,
 }
 
-/// The locks that clients have.
+/// All locks that are currently held.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockList {
@@ -75,7 +76,7 @@ pub struct LockList {
     pub locks: Vec<LockQueue>,
 }
 
-/// The elections with a candidate.
+/// All elections that have at least one candidate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ElectionList {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::MemberState;
 
-/// What a manager does in the managers' group.
+/// The role of a manager in the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
@@ -17,10 +17,10 @@ pub enum Part {
     Leader,
     /// The manager votes, and may lead.
     Voter,
-    /// The manager gets all records, and will vote when it has them. Only members
-    /// of the managers' group see it as a learner. Other nodes see a stand-by.
+    /// The manager receives the Raft log, and will vote when it has all records. Only
+    /// voters and learners report this role. Other nodes report the manager as a stand-by.
     Learner,
-    /// The manager waits until a vote is free.
+    /// The manager does not vote, but can replace a voter.
     Standby,
 }
 
@@ -42,25 +42,26 @@ impl fmt::Display for Part {
     }
 }
 
-/// A manager, as the asked node knows it.
+/// A manager, as the responding node knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Manager {
     /// The id of the node. It never changes.
     pub id: String,
-    /// The name of the node, for people.
+    /// The human-readable name of the node.
     pub name: String,
     /// The peer address of the node.
     pub address: String,
-    /// The state of the node, as the asked node sees it.
+    /// The state of the node, as the responding node sees it.
     pub state: MemberState,
-    /// The part of the node in the managers' group.
+    /// The role of the node in the Raft group.
     pub part: Part,
-    /// Whether the node stores the managers' log on a disk. `null`: the asked node
+    /// Whether the node stores the managers' log on a disk. `null`: the responding node
     /// does not know.
     pub durable: Option<bool>,
-    /// The node has the whole log up to this record. `null`: the asked node does
-    /// not know. A manager knows its own log. Only the leader knows the other logs.
+    /// The index up to which this manager has all records of the Raft log. `null`: the
+    /// responding node does not know the index. Each manager knows its own index. Only the
+    /// leader knows the indexes of the other managers.
     pub matched: Option<u64>,
 }
 
@@ -72,7 +73,7 @@ pub struct ManagerList {
     pub managers: Vec<Manager>,
     /// The id of the formed cluster. `null`: there is none yet.
     pub cluster_id: Option<String>,
-    /// Whether the set of voters is changing now, as far as the asked node knows.
+    /// Whether the set of voters is changing now, as far as the responding node knows.
     pub changing: bool,
 }
 

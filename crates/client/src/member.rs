@@ -38,7 +38,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// The state of a member, as the asked node sees it.
+/// The state of a member, as the responding node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
@@ -46,12 +46,12 @@ impl fmt::Display for Role {
 pub enum MemberState {
     /// The member answers.
     Alive,
-    /// The member did not answer a probe. If it does not refute soon, it becomes
-    /// failed.
+    /// The member did not answer a probe. Unless the member soon proves that it is alive,
+    /// it is declared failed.
     Suspect,
-    /// Others have observed that the member is gone.
+    /// The member has stopped answering, and was declared failed.
     Failed,
-    /// The member has left by choice.
+    /// The member has left the cluster voluntarily.
     Left,
 }
 
@@ -104,7 +104,7 @@ pub struct Member {
         schema(example = "7f3a9c0d5e6b41829d10c4a7e2f80b35")
     )]
     pub id: String,
-    /// The name of the node, for people. Several nodes may have the same one.
+    /// The human-readable name of the node. Several nodes may have the same name.
     #[cfg_attr(feature = "openapi", schema(example = "grace-hopper-7f3a"))]
     pub name: String,
     /// Manager or worker.
@@ -112,28 +112,29 @@ pub struct Member {
     /// The peer address of the node, `IP:PORT`, for UDP and TCP.
     #[cfg_attr(feature = "openapi", schema(example = "127.0.0.1:7781"))]
     pub address: String,
-    /// The state of the member, as the asked node sees it.
+    /// The state of the member, as the responding node sees it.
     pub state: MemberState,
-    /// A number that orders the claims about this id. The claim with the higher
-    /// incarnation is newer.
+    /// The version number of the member's state. If two nodes report different states for
+    /// this member, the state with the higher incarnation is newer.
     pub incarnation: u64,
-    /// The highest message counter that the asked node knows from the present run.
+    /// The highest message counter that the responding node has received from the member's
+    /// current process.
     pub messages: u64,
     /// The dui version of the node.
     pub version: String,
     /// The labels of the node (`dui run --tag`), by their keys. Empty if there are
     /// none.
     pub tags: BTreeMap<String, String>,
-    /// The smoothed round trip in milliseconds, as the asked node has measured it.
-    /// `null`: there is no measurement yet, or this is the asked node itself.
+    /// The smoothed round-trip time in milliseconds, as the responding node has measured
+    /// it. `null`: there is no measurement yet, or this is the responding node itself.
     pub rtt_ms: Option<f64>,
-    /// When the present state began, by the asked node's clock: RFC 3339, UTC,
+    /// When the present state began, by the responding node's clock: RFC 3339, UTC,
     /// milliseconds.
     #[cfg_attr(feature = "openapi", schema(format = DateTime, example = "2026-11-23T02:16:26.123Z"))]
     pub since: String,
 }
 
-/// Members in the requested states, sorted by name. The asked node is one of them.
+/// Members in the requested states, sorted by name. The responding node is one of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberList {
@@ -141,12 +142,11 @@ pub struct MemberList {
     pub members: Vec<Member>,
 }
 
-/// The asked node itself.
+/// The responding node itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SelfInfo {
-    /// The node as a member. In JSON, its fields and the others are in the same
-    /// object.
+    /// The node as a member. In JSON, the member's fields are not nested in a separate object.
     #[serde(flatten)]
     pub member: Member,
     /// The name of the node's cluster.
@@ -155,8 +155,8 @@ pub struct SelfInfo {
     /// The id of the present process: 32 hexadecimal digits. It is new at every
     /// start.
     pub run: String,
-    /// The number of rumors that this process has made. It is the same number as
-    /// `messages`.
+    /// The number of gossip messages (rumors) that this process has created. It is the same
+    /// number as `messages`.
     pub message_counter: u64,
     /// The newest known revision on which the managers have agreed. 0: there is
     /// none yet.
@@ -167,8 +167,8 @@ pub struct SelfInfo {
     pub key: Option<String>,
     /// The node's own health, called awareness. 0 is healthy, and 8 is the worst.
     pub awareness: u32,
-    /// The fingerprint of the node's member view, 16 hexadecimal digits. It is
-    /// equal on two nodes that see the same members alive.
+    /// The fingerprint of the node's member view, 16 hexadecimal digits. Two nodes have the
+    /// same fingerprint if they consider the same members alive.
     #[cfg_attr(feature = "openapi", schema(example = "00c0ffee00c0ffee"))]
     pub view: String,
     /// Whether the node has begun to leave.
@@ -188,19 +188,19 @@ pub struct SelfInfo {
     pub api_insecure: bool,
 }
 
-/// The reasons for the state of a member, as the asked node knows them.
+/// The reasons for the state of a member, as the responding node knows them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Why {
     /// The present state of the member.
     pub member: Member,
-    /// The asked node's own health. 0 is healthy, and 8 is the worst. A node that
-    /// is less healthy waits longer before it declares a suspect failed.
+    /// The responding node's own health. 0 is healthy, and 8 is the worst. A node that is
+    /// less healthy waits longer before it declares a suspect failed.
     pub awareness: u32,
     /// The last 16 events in the history of this member, the oldest first.
     pub story: Vec<WhyEntry>,
-    /// Other members with the same name, if the request has a name. To ask for one
-    /// of them, use its id.
+    /// The other members with the same name, if the request has identified the member by
+    /// name. To request one of these members, use its id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub namesakes: Vec<Member>,
 }
@@ -209,8 +209,7 @@ pub struct Why {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct WhyEntry {
-    /// The time of the event, by the asked node's clock: RFC 3339, UTC,
-    /// milliseconds.
+    /// The time of the event, by the responding node's clock: RFC 3339, UTC, milliseconds.
     #[cfg_attr(feature = "openapi", schema(format = DateTime))]
     pub at: String,
     /// The kind of the event, as a stable word: `probe_timeout`, `accused`,
@@ -218,8 +217,8 @@ pub struct WhyEntry {
     /// and others.
     #[cfg_attr(feature = "openapi", schema(example = "accused"))]
     pub what: String,
-    /// The id of the node that reported the event. `null`: the asked node has
-    /// observed it itself.
+    /// The id of the node that reported the event. `null`: the responding node has observed
+    /// it itself.
     pub by: Option<String>,
     /// Details, as text for people.
     pub detail: String,
@@ -234,8 +233,8 @@ pub struct LeaveOutcome {
     pub state: MemberState,
     /// Number of peers that have confirmed the leave.
     pub acked: u64,
-    /// Number of peers that should confirm the leave. If there are fewer, that is
-    /// no failure, because gossip spreads the news.
+    /// Number of peers that should confirm the leave. The leave succeeds even if fewer
+    /// peers confirm it, because the other nodes learn of it by gossip.
     pub wanted: u64,
 }
 
@@ -247,9 +246,9 @@ pub struct Forgotten {
     /// `reason`.
     #[serde(flatten)]
     pub member: Member,
-    /// The reason. `operator`: an operator has removed the member for good.
-    /// `superseded`: a new node has answered at its address. `reaped`: the member
-    /// left or failed long ago.
+    /// The reason. `operator`: an operator has removed the member permanently.
+    /// `superseded`: a new node has answered at its address. `reaped`: the member left or
+    /// failed long ago.
     #[cfg_attr(feature = "openapi", schema(example = "superseded"))]
     pub reason: String,
 }

@@ -26,10 +26,10 @@ pub struct Problem {
     pub status: u16,
     /// What is wrong with this request, and what to do.
     pub detail: String,
-    /// The stable word for this kind of error; see docs/errors.md.
+    /// The stable code for this kind of error; see docs/errors.md.
     #[cfg_attr(feature = "openapi", schema(example = "member_alive"))]
     pub code: String,
-    /// With `ambiguous_name`: the ids of the members with this name.
+    /// With `ambiguous_name`: the ids of the members that match the name or the id prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ids: Vec<String>,
     /// With `ack_timeout`: how many members have stored the write durably so far.

@@ -28,7 +28,7 @@ pub struct QueryResult {
 pub struct QueryAnswer {
     /// The id of the node.
     pub id: String,
-    /// The name of the node, for people.
+    /// The human-readable name of the node.
     pub name: String,
     /// The time until the answer came, in milliseconds.
     pub after_ms: f64,
@@ -44,7 +44,7 @@ pub struct QueryAnswer {
 pub struct SilentMember {
     /// The id of the node.
     pub id: String,
-    /// The name of the node, for people.
+    /// The human-readable name of the node.
     pub name: String,
     /// Why there is no answer, as text for people.
     pub why: String,
@@ -54,13 +54,13 @@ pub struct SilentMember {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AskedQuery {
-    /// The id of the query on the node that was asked.
+    /// The id of the query. It is valid only on the node from which the query was fetched.
     pub id: String,
     /// The name of the query.
     pub name: String,
-    /// The id of the node that asks.
+    /// The id of the node that sent the query.
     pub from: String,
-    /// How long that node still waits for the answer, in milliseconds.
+    /// How long the sender of the query still waits for the answer, in milliseconds.
     pub time_ms: u64,
     /// The question: up to 8 KiB of any bytes. In JSON it is `payload` or
     /// `payload_base64`.
@@ -72,7 +72,7 @@ pub struct AskedQuery {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NextQuery {
-    /// The query. `null`: none came in time.
+    /// The query. `null`: no query arrived before the timeout.
     pub query: Option<AskedQuery>,
 }
 

@@ -28,8 +28,9 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The assumed write speed of a slow disk, in bytes per second.
 const STORED_BYTES: u64 = 8 << 20;
 
-/// Which shared entries stay, if two sides had no contact for longer than
-/// tombstones are kept.
+/// Which shared entries to keep after a long network partition between two sides of a
+/// cluster. The choice is needed if the partition lasted longer than nodes remember
+/// deletions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
@@ -37,8 +38,8 @@ pub enum SharedChoice {
     /// The entries of both sides stay. An entry that only one side has deleted
     /// comes back. Request this on one node.
     Keep,
-    /// The entries of the other side stay, and the asked node drops its own.
-    /// Request this on every node of the side that drops its entries.
+    /// The entries of the other side stay, and the responding node drops its own. Request
+    /// this on every node of the side that drops its entries.
     Discard,
 }
 
@@ -73,7 +74,7 @@ impl FromStr for SharedChoice {
 #[error("use keep or discard")]
 pub struct UnknownChoice;
 
-/// The effect on the node's shared entries.
+/// The effect of a recovery on the node's shared entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Recovered {
@@ -92,12 +93,13 @@ pub struct RecoveredCluster {
     pub cluster_id: String,
     /// The id of the earlier cluster.
     pub recovered_from: String,
-    /// The revision of the earlier state.
+    /// The last revision of the earlier cluster.
     pub revision_before: u64,
-    /// The fencing token of the first leader. It is at least 2^40 higher.
+    /// The fencing token of the first leader. It is at least 2^40 higher than
+    /// `revision_before`.
     pub revision: u64,
-    /// Number of log records in the new cluster that were perhaps not committed
-    /// before. 0 for a backup.
+    /// The number of log records that the new cluster contains, although the earlier
+    /// cluster might not have committed them. It is 0 after a restore from a backup.
     #[serde(default)]
     pub records_unknown: u64,
 }
@@ -148,7 +150,7 @@ impl BackupPieces {
     }
 }
 
-/// Methods for decisions of an operator. They affect the asked node.
+/// Methods for decisions of an operator. They affect the responding node.
 ///
 /// # Errors
 /// See [`Error`]. The same is true for all methods.

@@ -29,8 +29,8 @@ const ROUNDS: usize = 4;
 const WAIT: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// A write can be retried for this long after its first attempt. The managers remember
-/// request ids for ten minutes.
+/// The longest time after the first attempt of a write during which the client retries the
+/// write. The managers remember request ids for ten minutes.
 const REPEAT_MAX: Duration = Duration::from_secs(300);
 
 /// The nodes of a client, and the one that the client uses now.

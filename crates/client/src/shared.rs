@@ -33,10 +33,10 @@ pub struct WriteOptions {
 /// How many members have to store a write durably before the node answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Ack {
-    /// Only the asked node.
+    /// Only the responding node.
     #[default]
     Node,
-    /// This number of members, including the asked node.
+    /// This number of members, including the responding node.
     Members(u64),
     /// All members that are alive.
     All,

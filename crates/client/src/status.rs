@@ -14,7 +14,7 @@ use crate::member::{MemberState, Role};
 pub struct NodeStatus {
     /// The id of the node: 32 hexadecimal digits.
     pub id: String,
-    /// The name of the node, for people.
+    /// The human-readable name of the node.
     #[cfg_attr(feature = "openapi", schema(example = "grace-hopper-7f3a"))]
     pub name: String,
     /// Manager or worker.
@@ -42,7 +42,7 @@ pub struct NodeStatus {
     /// no key.
     #[cfg_attr(feature = "openapi", schema(example = "9f2c41aa"))]
     pub key: Option<String>,
-    /// The providers of the node, with their results.
+    /// The discovery providers of the node, with their results.
     pub providers: Vec<ProviderInfo>,
     /// The memory for shared entries.
     pub shared: SharedUse,
@@ -58,9 +58,9 @@ pub struct MemberCounts {
     pub alive: u64,
     /// Members that did not answer a probe.
     pub suspect: u64,
-    /// Members that are gone, as others have observed.
+    /// Members that have stopped answering, and were declared failed.
     pub failed: u64,
-    /// Members that have left by choice.
+    /// Members that have left the cluster voluntarily.
     pub left: u64,
 }
 

@@ -6,8 +6,8 @@ use crate::binary::{Binary, split};
 use crate::consistent_entry::ConsistentEntry;
 use crate::entry::OperationKind;
 
-/// Operations that depend on conditions. Either all of them are done, or none of
-/// them.
+/// A transaction: conditions, and operations that depend on these conditions. The
+/// operations are executed atomically.
 ///
 /// ```
 /// use dui_client::{Compare, Txn, TxnOperation};
@@ -27,19 +27,19 @@ pub struct Txn {
     /// are done.
     #[serde(default)]
     pub compare: Vec<Compare>,
-    /// The operations if all conditions hold, at most 128. Each operation sees the
-    /// results of the earlier ones. A transaction must not write the same key
+    /// The operations to execute if all conditions are true, at most 128. Each operation
+    /// sees the results of the earlier ones. A transaction must not write the same key
     /// twice.
     #[serde(default)]
     pub success: Vec<TxnOperation>,
-    /// The operations if at least one condition does not hold.
+    /// The operations to execute if at least one condition is false.
     #[serde(default)]
     pub failure: Vec<TxnOperation>,
 }
 
-/// A condition about one key. It has exactly one number or value for the
-/// comparison. If the key does not exist, all of its numbers are 0, and no value is
-/// equal to its value.
+/// A condition about one key. Set exactly one of `revision`, `create_revision`, `version`,
+/// `lease`, `value` and `value_base64`. If the key does not exist, its revisions and its
+/// version are 0, and it is not equal to any value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -47,7 +47,8 @@ pub struct Compare {
     /// The key: 1 to 1,024 bytes of UTF-8.
     #[cfg_attr(feature = "openapi", schema(example = "config/limits"))]
     pub key: String,
-    /// How to compare the entry with the number or value below.
+    /// The comparison operator. The entry is on the left side, and the given number or
+    /// value is on the right side.
     #[serde(default)]
     pub is: Comparison,
     /// The revision of the last change of the key.
@@ -74,11 +75,11 @@ pub struct Compare {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum Comparison {
-    /// The two are equal.
+    /// The number or value of the entry is equal to the given one.
     #[default]
     #[serde(rename = "=")]
     Equal,
-    /// The two differ.
+    /// The number or value of the entry differs from the given one.
     #[serde(rename = "!=")]
     NotEqual,
     /// The number or value of the entry is greater.
@@ -225,7 +226,8 @@ impl TxnOperation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct TxnResult {
-    /// Whether all conditions held. If so, the operations in `success` were done.
+    /// Whether all conditions were true. If so, the operations in `success` were executed.
+    /// Otherwise the operations in `failure` were executed.
     pub succeeded: bool,
     /// The revision of the entries after the transaction.
     pub revision: u64,

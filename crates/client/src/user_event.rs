@@ -13,14 +13,14 @@ use crate::binary::Payload;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct UserEvent {
-    /// `timestamp` and `origin` as one text. It is different for each event, and
-    /// sorts in the order of the events. Empty if the node has an older version.
+    /// `timestamp` and `origin` as one string. The string is unique for each event, and
+    /// sorts in the order of the events. Empty if the node runs an older version of dui.
     #[serde(default)]
     pub version: String,
-    /// The time of the event by the hybrid clock. The upper 48 bits are
-    /// milliseconds since the Unix epoch. The lower 16 bits count within one
-    /// millisecond. This needs 64-bit integers. If your numbers are doubles, use
-    /// `version`.
+    /// The time of the event, from the publishing node's hybrid logical clock. The upper 48
+    /// bits are milliseconds since the Unix epoch. The lower 16 bits are a counter within
+    /// one millisecond. To read this field exactly, you need 64-bit integers. If your JSON
+    /// parser uses doubles, use `version`.
     pub timestamp: u64,
     /// `timestamp` as an RFC 3339 string in UTC, with millisecond precision.
     #[cfg_attr(feature = "openapi", schema(format = DateTime))]
@@ -30,9 +30,9 @@ pub struct UserEvent {
     /// The name of the event: 1 to 128 bytes.
     #[cfg_attr(feature = "openapi", schema(example = "deploy"))]
     pub name: String,
-    /// Whether the event was published before the reporting node started. A node
-    /// gets earlier events when it starts, and an earlier run may already have
-    /// reported them. So if this is `true`, your program may know the event
+    /// Whether the event was published before the reporting node started. A node receives
+    /// earlier events when it starts, and may have reported the same events before its
+    /// restart. So if this field is `true`, your program may have received the event
     /// already.
     #[serde(default)]
     pub replayed: bool,

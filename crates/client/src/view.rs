@@ -1,8 +1,8 @@
 //! Views: numbered member lists on which the managers have agreed.
 //!
-//! In `GET /v1/members`, each node lists the members as it sees them. Views are the
-//! same on all nodes, and in the same order. They come a little later, and only
-//! while there is a leader.
+//! In `GET /v1/members`, each node lists the members as it sees them. Views are the same on
+//! all nodes, and in the same order. A view shows a change a little later than the member
+//! list. New views are created only while there is a leader.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::member::Role;
 pub struct ViewMember {
     /// The id of the node. It never changes.
     pub id: String,
-    /// The name of the node, for people.
+    /// The human-readable name of the node.
     pub name: String,
     /// The peer address of the node.
     pub address: String,
@@ -35,7 +35,7 @@ pub struct View {
     /// New members, and members with a new name, address or role. In a node's
     /// first view: all members.
     pub joined: Vec<ViewMember>,
-    /// The ids of members that have left by choice.
+    /// The ids of members that have left the cluster voluntarily.
     pub left: Vec<String>,
     /// The ids of members that have failed or were forgotten.
     pub failed: Vec<String>,

@@ -21,7 +21,7 @@ pub enum WatchEvent {
     MemberSuspect(Member),
     /// A member has been declared failed.
     MemberFailed(Member),
-    /// A member has left by choice.
+    /// A member has left the cluster voluntarily.
     MemberLeft(Member),
     /// A member is no longer listed.
     MemberForgotten(Forgotten),

@@ -292,8 +292,8 @@ impl Driven {
                 Output::Send { to, bytes } => {
                     let plain = self.seal.open(Channel::Packet, &bytes).unwrap().plain;
                     // Decode only short packets, because only pings are needed here.
-                    // Decoding the other packets would add time to the measurement that
-                    // the peer itself does not spend.
+                    // Decoding the other packets is not work of the peer, and would distort
+                    // the measurement.
                     if plain.len() < 40 {
                         let packet = Packet::decode(&plain, &"bench".parse().unwrap()).unwrap();
                         self.pings.extend(packet.probe.ping.map(|seq| (to, seq)));

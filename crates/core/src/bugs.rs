@@ -16,8 +16,8 @@ pub enum Bug {
     StaleSuspicion,
     /// A reconciliation re-adds members that have left.
     AdoptedLeaver,
-    /// A node accepts the ack for a probe even if a different node at the same address
-    /// sent it.
+    /// A node accepts the ack for a probe even if the ack comes from a different node at
+    /// the target's address.
     StrangersAck,
     /// A node accepts news about a member even if the news has an older incarnation.
     OlderWins,
@@ -29,7 +29,8 @@ pub enum Bug {
     ClusterBlind,
     /// After a suspension, a node continues as if no time had passed.
     HastyWaking,
-    /// If a reconciliation delivers an event again, the node reports it a second time.
+    /// If a reconciliation delivers an event again, the node reports the event a second
+    /// time.
     ToldTwice,
     /// Nodes do not start a comparison when their digests differ.
     DeafDigest,
@@ -39,14 +40,14 @@ pub enum Bug {
     GullibleNews,
     /// A node stops if a single packet claims that an operator has removed this node.
     GullibleEnd,
-    /// A node accepts an ICMP refusal even if it quotes a packet that the node has not
-    /// sent.
+    /// A node accepts an ICMP refusal even if the refusal quotes a packet that the node has
+    /// not sent.
     AnyRefusal,
     /// A node accepts evidence that a member has crashed, even if that member has
     /// disproved such evidence before.
     Undamped,
-    /// On any network, an ICMP refusal counts even if no witness confirms it. The correct
-    /// code allows this only on loopback.
+    /// On any network, a node accepts an ICMP refusal as proof of a crash, even if no other
+    /// node confirms the crash. The correct code allows this only on loopback.
     LoneRefusal,
     /// Without a cluster key, a node sends packets to any address that is given in a
     /// received packet.

@@ -16,7 +16,7 @@ pub type Mono = Duration;
 /// One moment, read from the two clocks that the core needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Drives every timer.
+    /// The monotonic time. All timers use this time.
     pub mono: Mono,
     /// Milliseconds since the Unix epoch. This clock may jump. Do not use it alone to
     /// order events.

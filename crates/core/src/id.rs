@@ -187,8 +187,8 @@ enum Label {
     Long(Arc<str>),
 }
 
-/// The longest string that can be stored inline without making a label larger than a
-/// `String`.
+/// The maximum length in bytes of a string that is stored inline. With a higher limit, a
+/// `Label` would be larger than a `String`.
 const SHORT_BYTES: usize = 22;
 
 impl Label {
@@ -204,7 +204,7 @@ impl Label {
         }
     }
 
-    /// Returns the bytes of the label. Comparisons use them, because they sort in the
+    /// Returns the bytes of the label. Comparisons use the bytes, because bytes sort in the
     /// same order as the string and need no UTF-8 validation.
     fn as_bytes(&self) -> &[u8] {
         match self {

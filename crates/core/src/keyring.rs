@@ -58,8 +58,8 @@ pub enum KeyError {
     /// There are more keys than a keyring can hold.
     #[error("a keyring holds at most {KEYS_MAX} keys")]
     TooMany,
-    /// The change would give keys to a node that was started without keys, or would
-    /// remove all keys of a node. Both changes need a restart.
+    /// The change would turn encryption on or off: it adds the first key of a node, or
+    /// removes all keys. Such a change needs a restart.
     #[error("a node cannot begin or stop to encrypt while it runs: restart it")]
     Restart,
 }
@@ -89,8 +89,8 @@ impl Key {
             secret.copy_from_slice(bytes);
         }
         let hash = blake3::derive_key("dui v1 key fingerprint", &secret[..]);
-        // Keep the first byte away from 0 and 0xff. Fingerprints that begin with these
-        // bytes are reserved, see `KeyFingerprint::NONE` and `TURNED_AWAY`.
+        // Make sure that the first byte is neither 0 nor 0xff. Fingerprints that begin with
+        // these bytes are reserved, see `KeyFingerprint::NONE` and `TURNED_AWAY`.
         let [a, b, c, d] = [hash[0].clamp(1, 0xfe), hash[1], hash[2], hash[3]];
         let fingerprint = KeyFingerprint([a, b, c, d]);
         Ok(Self {

@@ -15,10 +15,10 @@ use crate::clock::Mono;
 
 /// Maximum number of addresses with a bucket.
 const ADDRESSES_MAX: usize = 4_096;
-/// Full buckets are dropped only after the table has reached this number of buckets.
+/// The smallest table size, in buckets, at which full buckets are dropped.
 const ADDRESSES_FEW: usize = 64;
-/// If the table has reached its maximum size, it is searched for full buckets at most
-/// once per this interval.
+/// The shortest time between two scans for full buckets, while the table has its maximum
+/// size.
 const TIDY_EVERY: Duration = Duration::from_secs(1);
 
 /// A rate limit: the average number of events per second, and the burst size.
@@ -66,7 +66,7 @@ impl Bucket {
 pub(crate) struct PerAddress {
     rate: Rate,
     buckets: BTreeMap<SocketAddr, Bucket>,
-    /// When the table reaches this number of buckets, the full buckets are dropped.
+    /// The table size, in buckets, at which the full buckets are dropped next.
     room: usize,
     tidied: Mono,
 }

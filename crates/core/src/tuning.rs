@@ -17,17 +17,17 @@ pub struct Tuning {
     /// Delay before the id of a rumor is sent on the first repair ring. The delays for
     /// the further repair rings grow by doubling.
     pub repair_first: Duration,
-    /// If many rumors come at once, they wait this long and are then sent
-    /// together.
+    /// The base delay for batching rumors. If many rumors arrive at once, a node collects
+    /// them for this time (or a multiple of it), and then sends them together.
     pub storm_batch: Duration,
     /// Time between the steps of a probe, if the round trip is short.
     pub probe_unit: Duration,
     /// Number of members to ask for an indirect probe. SWIM calls it k.
     pub relays: usize,
-    /// If a suspicion has several accusers, it lasts at least this long.
+    /// The shortest duration of a suspicion. It applies if enough nodes accuse the member.
     pub suspicion_min: Duration,
-    /// If a suspicion has only one accuser, it lasts `suspicion_min` multiplied by this
-    /// factor.
+    /// The longest duration of a suspicion, as a multiple of `suspicion_min`. It applies if
+    /// only one node accuses the member.
     pub suspicion_max_times: u32,
     /// Number of further accusers that shorten a suspicion to the minimum.
     pub accusers: usize,

@@ -1,4 +1,4 @@
-//! Two nodes: they run in one process, find each other, and one of them leaves.
+//! Two nodes: starts two nodes in one process. They find each other, and then one node leaves.
 //!
 //! Run it with `cargo run -p dui-node --example two_nodes`. Neither node is given the
 //! address of the other. They discover each other by beacons on loopback.

@@ -7,7 +7,7 @@
 //! connections that other clients need.
 //!
 //! A new connection from host A can replace a connection of host B only if B has more connections
-//! than A. So a host that opens many connections replaces only its own connections.
+//! than A. So the host with the most connections replaces only its own connections.
 //!
 //! After a client has authenticated, its connections count towards the limit for its name, and no
 //! longer towards the limit for its host. The limit for a name depends on the number of free
@@ -27,10 +27,9 @@ use tokio::time::Instant;
 
 use crate::shares::{Consumer, may_take};
 
-/// An authenticated client can have at most this many times as many connections as remain free.
-/// With 3, a single client gets three quarters of the port's connections. This is enough for its
-/// event streams: each event stream needs a connection, and one client may use five eighths of the
-/// port's connections for event streams.
+/// The largest ratio of an authenticated client's connections to the port's free connections. With
+/// a ratio of 3, a single client gets three quarters of the port's connections. This leaves room
+/// for the client's event streams, which may use five eighths of the port's connections.
 const SHARE: usize = 3;
 
 /// The value of `waits_since` while the node processes a request of the connection.
@@ -107,9 +106,9 @@ impl Admission {
         self.lock().total
     }
 
-    /// Accepts a connection from `ip`. The connection starts as waiting for its client.
-    /// Returns `None` if the connection must be closed: a limit is reached, and all
-    /// connections that it could replace are busy.
+    /// Accepts a connection from `ip`. The connection starts as waiting for its client. Returns
+    /// `None` if the connection must be closed: a limit is reached, and all connections that the
+    /// new connection could replace are busy.
     pub fn admit(&self, ip: IpAddr) -> Option<Admitted> {
         let bounds = self.0.bounds;
         let own_max = if ip.to_canonical().is_loopback() {
@@ -228,9 +227,9 @@ impl Admitted {
         }
     }
 
-    /// Moves the connection to the limit of the client that has authenticated as `name`. Returns
-    /// `false` if this client has reached its limit, and all connections that could be replaced are
-    /// busy.
+    /// Counts this connection towards the limit of the client that has authenticated as `name`.
+    /// Returns `false` if this client has reached its limit, and all connections that could be
+    /// replaced are busy.
     pub fn belongs_to(&self, name: &Arc<str>) -> bool {
         let consumer = self.consumer.lock();
         let mut consumer = consumer.unwrap_or_else(PoisonError::into_inner);
@@ -366,8 +365,8 @@ mod tests {
             .collect();
         assert_eq!(admission.count(), 5);
         assert_eq!(greedy.iter().filter(|one| is_evicted(one)).count(), 596);
-        // These connections fill the port. After that, the address with the most
-        // connections loses one for each new connection.
+        // These connections fill the port. After that, each new connection replaces a connection of
+        // the address that has the most connections.
         let others: Vec<_> = (3..9)
             .map(|last| admission.admit(host(last)).unwrap())
             .collect();

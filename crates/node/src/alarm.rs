@@ -1,10 +1,10 @@
 //! Alarm: the timer that wakes the driver at the core's next deadline, with a single
 //! wake-up.
 //!
-//! A timer of tokio often wakes the thread twice: first at the beginning of its slot of 64
-//! ms in the timer wheel, and then at its deadline. A node has little work after most
-//! wake-ups, so the wake-up itself takes most of the CPU time. So this module uses a kernel
-//! timer (`timerfd_create(2)`) with the same clock as the core.
+//! A tokio timer often wakes the thread twice: first at the beginning of its slot of 64 ms in the
+//! timer wheel, and then at its deadline. A node has little work after most wake-ups, so the
+//! wake-up itself takes most of the CPU time. So this module uses a kernel timer
+//! (`timerfd_create(2)`) with the same clock as the core.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};

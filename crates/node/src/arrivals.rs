@@ -16,8 +16,8 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::coop::cooperative;
 use tokio::task::yield_now;
 
-/// When this many requests wait, the driver is woken at once. So the driver can handle these
-/// requests while further requests arrive.
+/// The number of waiting requests at which the driver is woken at once. So the driver can handle
+/// these requests while further requests arrive.
 const TOGETHER_MAX: usize = 32;
 
 /// Decides when to wake the driver after requests have arrived.
@@ -27,12 +27,12 @@ pub(crate) struct Arrivals {
     /// a system call.
     driver: Option<Id>,
     arrived: Notify,
-    /// The runtimes that have planned to wake the driver soon.
+    /// The tokio runtimes on which a task has been spawned that will wake the driver soon.
     planned: Mutex<Vec<Id>>,
 }
 
 impl Arrivals {
-    /// Creates the value for a driver on the current runtime.
+    /// Creates the `Arrivals` for a driver that runs on the current tokio runtime.
     pub(crate) fn new() -> Self {
         Self {
             driver: Handle::try_current().ok().map(|here| here.id()),

@@ -12,7 +12,7 @@ use std::net::IpAddr;
 
 use crate::error::StartError;
 
-/// Checks the bound address and the advertised one.
+/// Checks whether a node can use these addresses as its bound and its advertised address.
 ///
 /// - `for_all`: whether an address is the broadcast address of a network of this
 ///   machine.

@@ -38,10 +38,11 @@ pub struct Account(Arc<Holding>);
 #[derive(Debug)]
 struct Holding {
     budget: Arc<Shared>,
-    /// The part of the budget that this kind of account can use.
+    /// The limit for this account, in bytes. The account gets more bytes only if the total of all
+    /// accounts stays within this limit, or if no other account holds bytes.
     limit: usize,
-    /// The client that this account belongs to. Clients share their part of the
-    /// budget.
+    /// The client that this account belongs to. The account's bytes count towards the limit of this
+    /// client.
     consumer: Option<Consumer>,
     /// The bytes of this account. Changed only under the lock of the budget.
     held: AtomicUsize,
@@ -148,8 +149,8 @@ impl Account {
         Ok(())
     }
 
-    /// Creates a new, empty account for the same client. Use it for a message that can still be in
-    /// memory after the request has ended.
+    /// Creates a new, empty account for the same client. Use the new account for a message that can
+    /// still be in memory after the request has ended.
     pub fn another(&self) -> Self {
         let Holding {
             budget,

@@ -12,10 +12,11 @@ use std::ops::Deref;
 
 use memmap2::{Advice, MmapMut, MmapOptions};
 
-/// Data up to this size is stored on the heap, because the allocator is faster than a mapping.
+/// The largest size of a buffer on the heap, in bytes. Larger buffers use a memory mapping. For
+/// small buffers, the allocator is faster than a mapping.
 const HEAP_BYTES_MAX: usize = 64 << 10;
 
-/// The length of the first mapping. Each further mapping is twice as long.
+/// The length of a buffer's first memory mapping, in bytes. Each further mapping is twice as long.
 const MAPPING_BYTES: usize = 64 << 20;
 
 /// A growable byte buffer.
@@ -83,12 +84,12 @@ impl Buffer {
 }
 
 impl Mapping {
-    /// Creates a mapping with these bytes, and with space for `length` bytes.
+    /// Creates a mapping with space for at least `length` bytes, and copies `bytes` into it.
     fn of(bytes: &[u8], length: usize) -> Option<Self> {
         let mut options = MmapOptions::new();
         let options = options.len(length.max(MAPPING_BYTES)).no_reserve_swap();
         let memory = options.map_anon().ok()?;
-        // Switch huge pages off, because with them the first written byte would take 2 MiB. Ignore
+        // Switch huge pages off, because with huge pages, writing one byte would use 2 MiB. Ignore
         // errors: an error means that the system has no huge pages, or cannot switch them off.
         let _ = memory.advise(Advice::NoHugePage);
         let mut mapping = Self { memory, length: 0 };

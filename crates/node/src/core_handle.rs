@@ -17,7 +17,7 @@ use crate::leave::LeaveOutcome;
 use crate::replies::{Reply, ReplyTo};
 use crate::shared::WriteRequest;
 
-/// How many requests can wait for the driver. Further requests wait in the handles.
+/// How many requests can wait for the driver. If the queue is full, the sending task waits.
 const REQUESTS_MAX: usize = 256;
 
 /// Why a request to a node failed.
@@ -88,8 +88,8 @@ pub(crate) struct Requests {
 }
 
 impl CoreHandle {
-    /// Creates a handle and the matching requests, for a driver on the current
-    /// runtime.
+    /// Creates a handle, and the receiver for its requests. The driver that uses the receiver must
+    /// run on the current tokio runtime.
     pub(crate) fn new() -> (Self, Requests) {
         let (requests, received) = mpsc::channel(REQUESTS_MAX);
         let arrivals = Arc::new(Arrivals::new());

@@ -9,8 +9,8 @@ use std::io;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// The highest number of descriptors that are reserved for the node itself. The node needs fewer
-/// than this.
+/// The highest number of descriptors that are reserved for the node itself. A node never needs so
+/// many descriptors.
 const OWN_MAX: usize = 1_024;
 const PEERS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 256;
@@ -20,11 +20,11 @@ const CLIENTS_MAX: usize = 16_384;
 /// How many connections each port may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Descriptors {
-    /// Connections of the client port.
+    /// The largest number of connections at the client port.
     pub clients: usize,
-    /// Connections of the health port.
+    /// The largest number of connections at the health port.
     pub probes: usize,
-    /// Streams that the peer port accepts.
+    /// The largest number of accepted streams at the peer port.
     pub peers: usize,
 }
 

@@ -1,7 +1,7 @@
 //! Doctor: finds out why nodes do not find one another.
 //!
-//! The core examines the connections and explains the results. This module adds what only the shell
-//! can see: ports, interfaces and names. The examination needs a node. If no node runs on this
+//! The core examines the connections and explains the results. This module adds the facts that need
+//! I/O: ports, interfaces and DNS names. The examination needs a node. If no node runs on this
 //! host, this module starts an *examiner*: a node that joins nothing. If a peer differs only in its
 //! cluster name, a second examiner repeats the examination with the peer's cluster name. If no peer
 //! is known, this module searches the network.
@@ -45,8 +45,8 @@ const KNOCK: Duration = Duration::from_millis(400);
 /// The shortest prefix length of a network that is searched for peers. Such a network has at most
 /// 254 hosts.
 const PREFIX_MIN: u32 = 24;
-/// Peers can have other cluster names. The examination is repeated for at most this many of these
-/// names.
+/// The largest number of other cluster names with which the examination is repeated. These names
+/// come from peers whose cluster name differs from ours.
 const CLUSTERS_MAX: usize = 4;
 
 impl Handle {
@@ -180,9 +180,9 @@ fn note(local: &mut Local, what: &'static str, error: StartError) {
     }
 }
 
-/// Waits for beacons, and for the lookup of names. The examiner sends only one beacon.
-/// Other nodes answer it with a *hello* message. They would not answer if the examiner sent
-/// more beacons.
+/// Waits for beacons, and for the lookup of names. The examiner sends only one beacon. Other nodes
+/// answer it with a *hello* message. The other nodes would not answer if the examiner sent more
+/// beacons.
 async fn listen(handle: &Handle) -> Result<(), HandleError> {
     handle.core.ask(|peer, now| peer.call_out(now)).await?;
     sleep(LISTEN).await;
@@ -191,8 +191,8 @@ async fn listen(handle: &Handle) -> Result<(), HandleError> {
             sleep(LOOK).await;
         }
     };
-    // Ignore the timeout. If some lookups are still running after it, the states of their providers
-    // show this.
+    // Ignore the timeout. If a lookup is still running after the timeout, the state of its provider
+    // shows this.
     let _ = timeout(NAMES, tried).await;
     Ok(())
 }
@@ -220,8 +220,8 @@ async fn look_closely(
     let mut seen = examine(handle, also.clone()).await?;
     seen.drop_explained();
     if seen.has_late_stranger() {
-        // Repeat the examination, so that the core also examines the nodes with another key
-        // whose first packet arrived during the first examination.
+        // Repeat the examination, because the first packet of a node with another key has arrived
+        // during the first examination. The core must examine that node as well.
         seen = examine(handle, also).await?;
         seen.drop_explained();
     }
@@ -282,8 +282,8 @@ fn other_clusters(seen: &Examination) -> Vec<(String, Vec<SocketAddr>)> {
     clusters.into_iter().take(CLUSTERS_MAX).collect()
 }
 
-/// Replaces the results in `peers` with those of the second examiner in `closer`. Keeps the reasons
-/// why these peers refused this node.
+/// Replaces the results in `peers` with the results in `closer`, which come from a second
+/// examination with another cluster name. Keeps the reasons why these peers refused this node.
 fn merge(peers: &mut [PeerSeen], closer: Vec<PeerSeen>) {
     for seen in closer {
         if let Some(peer) = peers.iter_mut().find(|peer| peer.address == seen.address) {
@@ -336,7 +336,7 @@ fn tried(line: ProviderState) -> Tried {
     }
 }
 
-/// Looks up peers that were given only for this examination.
+/// Looks up the addresses of the additional peers that the caller wants to examine.
 async fn look_all_up(places: &[PeerPlace], here: HostIp, local: &mut Local) -> Vec<SocketAddr> {
     let (reach, mut found) = (Reach::of(here), Vec::new());
     for place in places {

@@ -27,11 +27,13 @@ use crate::shell::{DataDir, Shell};
 use crate::streams::StreamEvent;
 use crate::udp::{self, Look, PeerSocket};
 
-/// How many packets are handled before other inputs.
+/// The largest number of packets, or of other inputs of one kind, that the driver handles in one
+/// batch.
 const BATCH_MAX: usize = 64;
 
-/// How many writes of clients are handled before other inputs. Together they take a few
-/// hundred microseconds. So a busy client cannot make this node miss a probe.
+/// The number of client writes after which the driver ends a batch and handles other inputs. So
+/// many writes take a few hundred microseconds. So a busy client cannot make this node miss a
+/// probe.
 const WRITES_MAX: usize = 128;
 
 /// A running node, with everything that its driver needs.
@@ -66,8 +68,9 @@ enum Wake {
 impl Driver {
     /// Starts the driver's task.
     ///
-    /// This function is not async. So this crate compiles the driver, and optimizes it
-    /// for speed. Otherwise, the calling crate would compile it with its own settings.
+    /// This function is not async, so the driver is compiled as a part of this crate, which is
+    /// optimized for speed. An async function would be compiled with the settings of the calling
+    /// crate.
     #[inline(never)]
     pub(crate) fn spawn(self: Box<Self>) -> JoinHandle<Option<Fatal>> {
         tokio::spawn(self.run())
@@ -92,9 +95,9 @@ impl Driver {
 
         shell.carry_out().await;
         while shell.fatal.is_none() {
-            // During a pause, the driver does not read the socket. So it also delays the core's
-            // timers until the pause ends: a timer might wait for an answer that is already in the
-            // socket.
+            // The core can allow a pause, in which the driver does not read the socket. The driver
+            // also delays the core's timers until the pause ends. Otherwise, the core could time
+            // out on an answer that is already in the socket.
             if !home.udp.is_due() {
                 let next = home.udp.pause_end().or(shell.next_timer());
                 alarm.set(next.unwrap_or(Mono::MAX));
@@ -154,8 +157,9 @@ impl Driver {
                     if let Some(location) = news.location {
                         moving.want(location);
                     }
-                    // After a move, the providers are told about the new address. So they
-                    // need no separate notice that the network has changed.
+                    // If the node moves to a new address, `go` passes this address to the
+                    // providers. In that case, the providers need no separate notice of the network
+                    // change.
                     let moved = moving.go(&mut home, &mut shell, &mut buffer).await;
                     if news.network && !moved {
                         shell.discovery.network_changed();
@@ -171,7 +175,7 @@ impl Driver {
                 continue;
             }
             // Before a due timer is handled, first handle the beacons and addresses that discovery
-            // has found. They may make the timer unnecessary.
+            // has found. These inputs may make the timer unnecessary.
             if shell.next_timer().is_some_and(|at| at <= clock::mono())
                 && let Some(find) = shell.discovery.try_next(&mut buffer)
             {
@@ -192,8 +196,7 @@ async fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-/// Waits for the next result of the disk. Without a data directory, this waits for
-/// ever.
+/// Waits for the result of the next disk write. Without a data directory, this waits for ever.
 async fn next_outcome(data_dir: &mut Option<DataDir>) -> Outcome {
     if let Some(dir) = data_dir
         && let Some(outcome) = dir.entries.outcome().await

@@ -1,7 +1,7 @@
 //! Errors: why a node did not start, the value that caused it, and what to do.
 //!
-//! All of these errors concern the configuration, and an operator can fix them. The node
-//! has not joined a cluster. It has changed nothing that could disturb another start.
+//! All of these errors concern the configuration, and an operator can fix them. The node has not
+//! joined a cluster. The failed start has changed nothing that could disturb a later start.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -48,7 +48,7 @@ pub enum StartError {
     /// The tags are not allowed.
     #[error("{0}: mend them, or leave them out")]
     Tags(TagError),
-    /// None of the rules could select an address for the node.
+    /// The node could not decide which address of this host to use.
     #[error(
         "bound to {bind}, this node does not know which address to use: {why}; name one with \
          --bind, or with --advertise where others reach it at another"

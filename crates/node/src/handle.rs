@@ -78,7 +78,8 @@ pub struct Handle {
     /// Lets only one examination run at a time.
     pub(crate) examining: Arc<Mutex<()>>,
     pub(crate) managers: Arc<ManagersState>,
-    /// Calls managers. The value is `None` if the node is only an examiner.
+    /// The RPC client for calls to other nodes. The value is `None` if the node only diagnoses the
+    /// network (`dui doctor`).
     pub(crate) rpc: Option<RpcClient>,
     pub(crate) tunnels: Arc<Tunnels>,
     pub(crate) desk: Arc<Desk>,
@@ -122,8 +123,8 @@ impl Handle {
         self.core.ask(move |peer, _| peer.why(id)).await
     }
 
-    /// Returns the results of each provider, and the known peer addresses at which no
-    /// live member is now.
+    /// Returns the results of each provider, and the known peer addresses that do not belong to a
+    /// live member now.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -250,9 +251,9 @@ impl Handle {
         self.core.ask(|peer, now| peer.shared(now)).await
     }
 
-    /// Writes shared entries in their order. The accepted ones become durable together.
-    /// Returns a result for each write. The call returns when enough members have stored
-    /// the entries, or after `timeout`. `acks` sets how many members are needed.
+    /// Writes shared entries in their order. The accepted writes become durable together. Returns a
+    /// result for each write. The call returns when enough members have stored the entries, or
+    /// after `timeout`. `acks` sets how many members are needed.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -278,8 +279,8 @@ impl Handle {
     /// Removes a member permanently. Returns its last known state, or `None` if the member
     /// is not in the list. With a data directory, the removal is durable on return.
     ///
-    /// `force` is needed if the member is alive. It is also needed if the id is not in the
-    /// member list, unless the id belongs to a voter.
+    /// `force` is needed if the member is alive. `force` is also needed for an id that belongs
+    /// neither to a listed member nor to a voter.
     ///
     /// # Errors
     /// [`HandleError::Forget`], [`HandleError::NotKept`], [`HandleError::Stopped`].
@@ -333,7 +334,7 @@ impl Handle {
         Ok(self.history.subscribe(after))
     }
 
-    /// Limits the memory for requests and answers in progress. See
+    /// The budget that limits the memory for requests and answers in progress. See
     /// [`Options::request_bytes_max`](crate::Options::request_bytes_max).
     pub fn budget(&self) -> &Budget {
         &self.budget

@@ -36,7 +36,7 @@ pub struct Sequenced {
     pub event: NodeEvent,
 }
 
-/// An event of a stream.
+/// An event that a node reports to its subscribers.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum NodeEvent {
@@ -51,12 +51,13 @@ pub enum NodeEvent {
     Reset,
 }
 
-/// How many events are kept. A busy writer causes this many events in a few seconds. Readers need
-/// the kept events to continue after a broken connection.
+/// The largest number of events that the history keeps. A client that writes many entries causes
+/// this many events in a few seconds. Readers need the kept events to continue after a broken
+/// connection.
 const EVENTS_MAX: usize = 16_384;
 
-/// How many bytes of user events and entries are kept. A user event has up to 8
-/// KiB, and an entry up to 1 MiB.
+/// The largest total size of the user events and entries that the history keeps, in bytes. A user
+/// event has up to 8 KiB, and an entry up to 1 MiB.
 const PAYLOAD_BYTES_MAX: usize = 8 << 20;
 
 /// Whether a reader needs an event.

@@ -1,5 +1,4 @@
-//! Journal: writes the events of the core to the log, with the fields that tools
-//! rely on.
+//! Journal: writes the events of the core to the log, as fields that other programs can parse.
 //!
 //! Each log line consists of structured fields, and has no message text. A program that shows the
 //! events to people makes sentences from the fields.

@@ -11,8 +11,8 @@ pub(crate) struct Kit {
     pub(crate) options: Options,
     /// The peer port that other nodes probably use. 0 if it is unknown.
     pub(crate) usual_port: u16,
-    /// The data directory of the node. The examiner does not use it, because it
-    /// must not change anything.
+    /// The data directory of the node. The examiner (the temporary node of `dui doctor`) does not
+    /// use this directory, because a diagnosis must not change anything.
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) free_space: FreeSpace,
 }
@@ -29,8 +29,8 @@ impl Kit {
         }
     }
 
-    /// Whether the examiner may search the network for unknown peers. This is allowed if multicast
-    /// or broadcast is among the providers.
+    /// Whether a diagnosis may scan the network for unknown peers. This is allowed if multicast or
+    /// broadcast is among the providers.
     pub(crate) fn looks_around(&self) -> bool {
         let link =
             |provider: &Provider| matches!(provider, Provider::Multicast | Provider::Broadcast);

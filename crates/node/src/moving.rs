@@ -27,7 +27,8 @@ use crate::udp::{Look, PeerSocket};
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
-/// How many packets are read from an old socket before it is closed.
+/// The largest number of packets that the node reads from its old socket before it closes that
+/// socket.
 const LAST_PACKETS_MAX: usize = 1_024;
 
 /// The address of a node, and its sockets there.
@@ -120,7 +121,7 @@ fn sockets(at: &Location, port: Port) -> Result<(Readiness, Listener, SocketAddr
     Ok((udp, listener, bound))
 }
 
-/// A move that is not complete yet.
+/// A pending change of the node's address.
 #[derive(Debug, Default)]
 pub(crate) struct Moving {
     open: Option<Open>,

@@ -1,8 +1,8 @@
 //! Names: chooses the default name of a node.
 //!
-//! The name consists of the name of a computer pioneer and the first four hex digits of the
-//! node's id. It is easy to pronounce, and two nodes of one cluster rarely have the same
-//! one. Equal names do no harm, because nodes are identified by their ids.
+//! The name consists of the name of a computer pioneer and the first four hex digits of the node's
+//! id. Such a name is easy to pronounce, and two nodes of one cluster rarely have the same name.
+//! Equal names do no harm, because nodes are identified by their ids.
 
 use dui_core::{NodeId, NodeName};
 

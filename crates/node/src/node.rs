@@ -47,7 +47,7 @@ pub struct Node {
     bound: watch::Receiver<SocketAddr>,
     stop: oneshot::Sender<()>,
     driver: JoinHandle<Option<Fatal>>,
-    /// The task of the manager. The data directory stays locked until it has ended.
+    /// The task of the manager. The data directory stays locked until this task has ended.
     managers: Option<JoinHandle<()>>,
     /// The result of the driver; `None` while it runs.
     outcome: Option<Option<Fatal>>,
@@ -305,8 +305,8 @@ impl Node {
         self.outcome.clone().flatten()
     }
 
-    /// Stops the node at once, without leaving the cluster, and unlocks the data
-    /// directory. Other nodes notice that it has failed.
+    /// Stops the node at once, without leaving the cluster, and unlocks the data directory. Other
+    /// nodes then detect this node as failed.
     pub async fn stop(self) {
         let Self {
             stop,
@@ -338,8 +338,8 @@ fn watch_network() -> Option<Watch> {
     watch.ok()
 }
 
-/// Reads the id of this node from the data directory, or creates a new id. Each start gets
-/// a higher incarnation. The incarnation is durable before any other node learns of it.
+/// Reads the id of this node from the data directory, or creates a new id. Each start gets a higher
+/// incarnation. The incarnation is written to disk before it is sent to any other node.
 fn remember(
     dir: Option<&Path>,
     manager: bool,
@@ -404,8 +404,9 @@ fn fresh_id() -> Result<NodeId, StartError> {
     Ok(NodeId(clock::fresh_u128().map_err(StartError::Entropy)?))
 }
 
-/// Reads what this manager has promised in the bootstrap. If a part of the directory is missing or
-/// belongs to another node, the promises are unknown. Then the node gets a new id.
+/// Reads the promises that this manager has made to other managers during the bootstrap. If a part
+/// of the directory is missing or belongs to another node, the promises are unknown. Then the node
+/// gets a new id.
 fn promises(store: &Store, state: &mut State) -> Result<Written, StartError> {
     let dir = store.dir();
     let failed = |source| StorageError::of(dir, source);

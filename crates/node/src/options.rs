@@ -177,12 +177,11 @@ pub struct Options {
     pub name: Option<NodeName>,
     /// The role of the node. Default manager.
     pub role: Role,
-    /// Further data about the node. There may be at most 64 tags. A key has 1 to
-    /// 128 bytes, a value at most 1 KiB, and neither has control characters.
-    /// Default: no tags.
+    /// Further data about the node. There may be at most 64 tags. A key has 1 to 128 bytes, and a
+    /// value has at most 1 KiB. Control characters are not allowed. Default: no tags.
     pub tags: Tags,
-    /// The address of all sockets. Default 127.0.0.1. With an interface or `Auto`,
-    /// the node follows changes of the address. With a fixed address, it does not.
+    /// The address of all sockets. Default 127.0.0.1. With an interface or `Auto`, the node follows
+    /// changes of the address. With a fixed address, the node never changes its address.
     pub bind: Place,
     /// The address that is advertised to other nodes, in place of the bound one. The node
     /// follows changes of this address in the same way as for `bind`.
@@ -217,8 +216,8 @@ pub struct Options {
     /// which are kept for `tombstone_life`. Writes above this limit are refused.
     /// Use the same value on all nodes.
     pub tombstone_bytes_max: u64,
-    /// How long tombstones are kept. Default 30 days. After a longer partition, two
-    /// nodes exchange no entries until an operator decides which ones stay.
+    /// How long tombstones are kept. Default 30 days. After a longer partition, two nodes exchange
+    /// no entries until an operator decides which entries to keep.
     pub tombstone_life: Duration,
     /// How far this node's clock may be ahead of the median of its peers' clocks. Above
     /// this limit, the node refuses to write shared entries and to publish events. A wrong
@@ -236,7 +235,8 @@ pub struct Options {
     /// Allows managers without a data directory to create a cluster together on non-loopback
     /// addresses. If all these managers fail at once, everything that they have agreed on is lost.
     pub ephemeral: bool,
-    /// The highest number of managers that vote. The others stand by. Default 5.
+    /// The highest number of managers that vote. The other managers are stand-bys: they can replace
+    /// a voter. Default 5.
     pub voters_max: usize,
     /// The memory limit for the consistent entries with their history, in bytes. Default 2
     /// GiB. Above this limit, only deletions and compactions are accepted. For this option

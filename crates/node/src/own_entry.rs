@@ -15,21 +15,22 @@ use crate::handle::Handle;
 use crate::shared::{SharedWrite, WriteFailure};
 
 const LIFE: Duration = Duration::from_secs(24 * 3_600);
-/// The entry is renewed when it has less than this time left. If a machine was suspended for longer
-/// than this time, the node writes the entry again soon after it wakes up.
+/// The remaining lifetime below which the node renews its entry. If the entry has expired while the
+/// machine was suspended, the node writes the entry again soon after the machine wakes up.
 const RENEW_BELOW: Duration = Duration::from_secs(16 * 3_600);
 /// Time between two checks whether the entry must be renewed.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(60);
 /// Time until a refused write is repeated.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// A kind of data that nodes publish in such entries.
+/// A kind of data that each node publishes about itself in a shared entry, such as its tags.
 pub(crate) struct Kind {
     /// The beginning of the key. The node's id follows.
     pub(crate) prefix: &'static str,
     /// The name of the event that is logged if the entry cannot be written.
     pub(crate) not_stored: &'static str,
-    /// The text for that log event. It explains the consequence of the failure, and what to do.
+    /// The remedy text for the log event `not_stored`. It explains the consequence of the failure,
+    /// and what to do.
     pub(crate) remedy: &'static str,
 }
 

@@ -27,8 +27,8 @@ const KEYS: Kind = Kind {
     remedy: "\"dui keys\" shows no keys of this node until its shared entries can be written; it keeps trying",
 };
 
-/// After one node has published the fingerprints of its keys, the other nodes publish theirs within
-/// this time.
+/// The time between two checks whether this node must publish the fingerprints of its keys. After
+/// one node has published its fingerprints, each other node notices this at its next check.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// The value of the entry.
@@ -44,10 +44,9 @@ impl Handle {
     }
 
     /// Replaces the cluster keys. The first key encrypts, and all keys decrypt. If a key is
-    /// removed, the streams that were opened with it are closed. Returns the live members
-    /// that lose contact with this node, as far as this node knows their keys. Contact is
-    /// lost if one of the two nodes does not have the key with which the other one
-    /// encrypts.
+    /// removed, the streams that were opened with it are closed. Returns the live members that lose
+    /// contact with this node. Members with unknown keys are not returned. Two nodes lose contact
+    /// if one node does not have the key with which the other node encrypts.
     ///
     /// # Errors
     /// [`HandleError::Keys`] if the node would get its first key, or lose its last
@@ -102,7 +101,7 @@ impl Handle {
         Ok(told.collect())
     }
 
-    /// Whether a member has published its keys.
+    /// Whether any member has published the fingerprints of its keys.
     async fn keys_are_told(&self) -> Result<bool, HandleError> {
         let page = self.page(KEYS.prefix.into(), None, 1).await?;
         Ok(!page.entries.is_empty())

@@ -17,12 +17,12 @@ use crate::options::Port;
 /// How many ports are tried before the node gives up.
 const MOVES_MAX: u16 = 2_000;
 
-/// If the kernel chooses the port, how many ports are tried until one is free for
-/// both UDP and TCP.
+/// The largest number of attempts to get a port from the kernel that is free for both UDP and TCP.
+/// This limit applies if the configured port is 0.
 const DRAWS_MAX: usize = 64;
 
-/// How many new connections can wait. Many nodes may start at once and connect to
-/// the same address.
+/// The largest number of new connections that can wait to be accepted. Many nodes may start at once
+/// and connect to the same address.
 const BACKLOG: i32 = 1_024;
 
 /// The size of the receive buffer, for packets that arrive while the node is busy:

@@ -17,7 +17,8 @@ use crate::clock;
 use crate::udp::{self, PeerSocket};
 
 const QUEUES: Interest = Interest::READABLE.add(Interest::ERROR);
-/// If the runtime cannot watch the socket, the node reads it after this time.
+/// The delay until the node reads the socket again, if the socket could not be registered with the
+/// tokio runtime.
 const RETRY: Duration = Duration::from_millis(10);
 
 /// The peer socket, and the event that the node waits for before it reads the socket again.
@@ -33,7 +34,8 @@ pub(crate) struct Readiness {
 #[derive(Debug)]
 enum Wakes {
     Packet(AsyncFd<Arc<PeerSocket>>),
-    /// The end of a pause.
+    /// The node wakes at this time, when a pause ends. During the pause, packets do not wake the
+    /// node.
     Time(Mono),
 }
 

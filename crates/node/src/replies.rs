@@ -4,9 +4,9 @@
 //! time. So all results for one runtime are sent to a single task on that runtime. This task
 //! delivers the results to the waiting tasks without further system calls.
 //!
-//! It is slow to free memory that another thread has allocated, or to update a reference
-//! count that another thread also updates. So the task that waits allocates a slot for its
-//! result, and its own thread frees the slot.
+//! It is slow to free memory that another thread has allocated, or to update a reference count that
+//! another thread also updates. So the task that waits allocates a slot for its result, and the
+//! thread of this task frees the slot.
 
 use std::fmt;
 
@@ -28,7 +28,7 @@ struct Slot<T> {
 /// A result that [`Replies`] will send.
 pub(crate) type Reply = Box<dyn Deliver>;
 
-/// A slot that has its result.
+/// A result that is ready, together with the channel to the task that waits for it.
 pub(crate) trait Deliver: Send {
     /// The runtime of the task that waits.
     fn runtime(&self) -> Option<&Handle>;

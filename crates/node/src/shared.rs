@@ -117,8 +117,8 @@ struct Waiting {
 
 impl Writes {
     /// Passes the writes of several requests to the core together, in their order. This takes
-    /// little more time than the writes of one request. Returns the replies for those requests in
-    /// which the core has accepted no write.
+    /// little more time than the writes of one request. If the core accepts no write of a request,
+    /// the reply for this request is ready at once. Returns these replies.
     pub(crate) fn begin(
         &mut self,
         peer: &mut Peer,
@@ -155,8 +155,9 @@ impl Writes {
             }
             if acks != Acks::Here {
                 // Free the writes now, and do not keep them for the reply. The acks of other
-                // members may take a minute, and the caller may stop waiting before that. Then no
-                // budget would count the memory of the writes.
+                // members may take a minute, and the caller may stop waiting before that. After the
+                // caller has stopped waiting, the memory of the writes would no longer count
+                // towards the node's memory limit for requests.
                 writes = Vec::new();
             }
             let waiting = Waiting {

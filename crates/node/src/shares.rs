@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
-/// How much a client can use, as a multiple of what remains free.
+/// The largest ratio of the amount that one client uses to the amount that remains free.
 const SHARE: usize = 15;
 
 /// A client or a host that has its own share.

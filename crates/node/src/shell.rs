@@ -26,7 +26,7 @@ use crate::streams::Streams;
 use crate::udp::PeerSocket;
 use crate::{clock, journal};
 
-/// How many known peers are used to find the node's own address.
+/// The largest number of known peers whose addresses help to select the node's own address.
 const KNOWN_MAX: usize = 8;
 
 /// The writers of a data directory.
@@ -68,8 +68,9 @@ pub(crate) struct Shell {
     /// Streams that have ended while an output was carried out. `carry_out` reports them to the
     /// core after the remaining outputs.
     ended: Vec<(StreamId, EndOfStream)>,
-    /// Without a data directory, each batch of entries counts as stored at once. This is the last
-    /// such batch. `carry_out` reports it to the core after the remaining outputs.
+    /// The number of the last batch of entries that `carry_out` still has to report to the core as
+    /// stored. Only a node without a data directory uses this field: on such a node, each batch
+    /// counts as stored at once.
     stored: Option<u64>,
     /// Addresses to which the firewall of this host has blocked a packet. `carry_out` reports them
     /// to the core after the remaining outputs.
@@ -189,8 +190,8 @@ impl Shell {
         }
     }
 
-    /// Removes a member permanently. The removal is written to disk first. If that fails,
-    /// nothing is changed, and no other node learns of it.
+    /// Removes a member permanently. The removal is written to disk first. If that fails, nothing
+    /// is changed, and the removal is not sent to other nodes.
     async fn forget(&mut self, id: NodeId, force: bool) -> Result<Option<Member>, HandleError> {
         let record = self.peer.may_forget(id, force)?;
         if let Some(dir) = &mut self.data_dir

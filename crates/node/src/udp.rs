@@ -23,11 +23,11 @@ use tokio::io::unix::AsyncFd;
 
 use crate::host_ip::{HostIp, without_zone};
 
-/// The longest packet that is read. Nodes never send longer ones.
+/// The largest size of a packet that is read, in bytes. Nodes never send larger packets.
 pub(crate) const PACKET_BYTES_MAX: usize = 1_500;
 
-/// How many bytes of a quoted packet are read. Only the header is needed, which has at most
-/// 24 bytes.
+/// The largest number of bytes that are read from the copy of our packet in an ICMP error. Only the
+/// packet's header is needed, which has at most 24 bytes.
 const QUOTED_BYTES_MAX: usize = 64;
 
 /// The maximum number of attempts to send a packet. Several attempts can be needed, because a send
@@ -57,8 +57,8 @@ pub(crate) fn watched<T: AsRawFd>(socket: T, interest: Interest) -> io::Result<A
 #[derive(Debug)]
 pub(crate) enum Look<T> {
     Found(T),
-    /// A useless item was removed from the queue. The caller must count it toward its batch
-    /// limit. Otherwise, it might read useless items for ever.
+    /// A useless item was removed from the queue. The caller must count it toward its batch limit.
+    /// Otherwise, the caller might read useless items for ever.
     Useless,
     Empty,
 }
@@ -141,8 +141,8 @@ impl PeerSocket {
         }
     }
 
-    /// Returns the next ICMP *port unreachable* report. Returns `Useless` for a report that is no
-    /// evidence that the port is closed.
+    /// Returns the next ICMP *port unreachable* report. Returns `Useless` for a report that does
+    /// not show that the port is closed.
     pub(crate) fn refusal(&self) -> Look<PortUnreachable> {
         match self.next_error() {
             Ok(Some(refusal)) => Look::Found(refusal),
@@ -151,8 +151,8 @@ impl PeerSocket {
         }
     }
 
-    /// Reads one report from the error queue. Returns `None` unless the report is a *port
-    /// unreachable* error from the host to which the packet was sent.
+    /// Reads one report from the error queue. Returns the report only if it is a *port unreachable*
+    /// error from the host to which the packet was sent. Otherwise, returns `None`.
     fn next_error(&self) -> nix::Result<Option<PortUnreachable>> {
         let mut quoted = [0; QUOTED_BYTES_MAX];
         let mut iov = [IoSliceMut::new(&mut quoted)];

@@ -13,7 +13,7 @@ use dui_core::{Entry, Incarnation, Record};
 use crate::queue::Ns;
 
 const LAZY_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a sync of shared entries takes.
+/// The time that the simulated disk needs to make a batch of shared entries durable.
 pub(crate) const SYNC: Duration = Duration::from_millis(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 

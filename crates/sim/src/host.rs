@@ -23,7 +23,8 @@ pub type Place = usize;
 
 /// The largest number of bytes that wait in a socket (Linux: rmem_default).
 const SOCKET_BYTES_MAX: usize = 212_992;
-/// The kernel counts this many bytes for each packet, in addition to the packet's own bytes.
+/// The number of bytes that each packet occupies in a socket buffer, in addition to its own
+/// length.
 const PACKET_OVERHEAD: usize = 768;
 
 /// Whether a process runs, is stopped, or sleeps.
@@ -176,7 +177,7 @@ pub(crate) struct Process {
     /// The true time of the valid `Wake` event in the event queue. The queue can also hold
     /// outdated `Wake` events, which are ignored.
     pub(crate) armed: Option<Ns>,
-    /// The process is busy until this time.
+    /// The true time until which the process is busy and reads no input.
     pub(crate) busy_until: Ns,
     /// CPU time that the process has used, but that is not yet charged to a shared CPU core.
     pub(crate) computed: Ns,

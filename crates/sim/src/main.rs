@@ -15,7 +15,7 @@ use dui_sim::Trace;
 use dui_sim::chaos::{Case, Stage, Tally, shrink};
 use dui_sim::trials::{Minute, Outcome, Trial};
 
-/// The real node uses the same allocator.
+/// The memory allocator. A real node uses the same allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

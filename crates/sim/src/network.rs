@@ -22,18 +22,18 @@ const RETRANSMITS_MAX: u32 = 8;
 /// How the one-way delay of a packet is chosen.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Latency {
-    /// Always the same.
+    /// Every packet has the same delay.
     Constant(Duration),
     /// Any value between `min` and `max`. All values are equally likely.
     Uniform {
-        /// Shortest.
+        /// The shortest delay.
         min: Duration,
-        /// Longest.
+        /// The longest delay.
         max: Duration,
     },
     /// Half of the packets are faster than the median. A few are much slower.
     LogNormal {
-        /// Median.
+        /// The median of the delays.
         median: Duration,
         /// The spread of the delays. If `sigma` is 0.5, one packet in 40 takes at least 2.7
         /// times the median.
@@ -83,15 +83,15 @@ pub struct Link {
 /// Settings of one host's network interface.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Nic {
-    /// Hosts in different groups cannot reach each other.
+    /// The partition group of the host. Hosts in different groups cannot reach each other.
     pub group: u32,
-    /// A beacon only reaches hosts of the same domain.
+    /// The multicast domain of the host. A beacon reaches only hosts of the same domain.
     pub domain: u32,
     /// Incoming packets that are lost, per million.
     pub loss_in_ppm: u32,
     /// Outgoing packets that are lost, per million.
     pub loss_out_ppm: u32,
-    /// Added to the delay of each packet, in both directions.
+    /// Additional delay for each packet to or from this host.
     pub delay: Duration,
     /// No packet arrives. Streams still work.
     pub udp_in_cut: bool,

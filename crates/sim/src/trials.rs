@@ -36,8 +36,8 @@ pub struct Minute {
     pub suspected: u64,
     /// Number of reports that a member failed.
     pub failed: u64,
-    /// Like `failed`, but does not count reports that the first host made, or reports about
-    /// the first host. (The fault affects the first host.)
+    /// Number of failure reports in which the first host is neither the reporter nor the
+    /// failed member. (The fault affects the first host.)
     pub wronged: u64,
     /// Number of reports that a member is alive.
     pub alive: u64,

@@ -18,12 +18,13 @@ use crate::queue::Ns;
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time until a handshake fails if the acceptor does not answer.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
-/// If the acceptor gets no frame within this time, it closes the stream.
+/// The longest time that the accepting side waits for the first frame. After this time, it
+/// closes the stream.
 pub(crate) const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);
 /// The wait before the first retransmission, and the longest wait before a later one.
 const RETRY_FIRST: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(120);
-/// Time until the kernel gives up (Linux: tcp_retries2 = 15).
+/// The longest time for which the kernel retransmits a segment (Linux: tcp_retries2 = 15).
 const RETRY_FOR: Duration = Duration::from_secs(924);
 /// The maximum number of frames that can wait for retransmission. If the process sends one
 /// more frame, the stream breaks.

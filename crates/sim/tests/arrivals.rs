@@ -24,8 +24,8 @@ fn an_arrival_costs_each_node_the_same_at_every_size() {
     }
 }
 
-/// While so many nodes join, the views always differ. Reconciliations cannot make the views
-/// equal during this time, so they would only add packets.
+/// While 400 nodes join one after another, the views always differ. Reconciliations cannot
+/// make the views equal during this time, so they would only add packets.
 #[test]
 fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     let (packets, complete) = arrive(World::new(1), 400, ms(20), QUICK);
@@ -69,8 +69,8 @@ fn nodes_pause_only_while_many_nodes_start() {
         world.run(secs(2));
         let before = world.traffic().pauses;
         assert_eq!(before > 0, pauses, "{gap} ms between two starts");
-        // A single late node also causes a burst of packets, like each earlier node. But no
-        // other node starts at the same time, so no node pauses.
+        // One more node starts later, and causes a burst of packets. But no other node
+        // starts at the same time, so no node pauses its reading.
         world.build(Habitat::named("late"));
         world.start(30);
         world.run(secs(5));

@@ -12,7 +12,8 @@ use std::sync::{Arc, Mutex};
 use dui_sim::Trace;
 use dui_sim::chaos::{Case, Stage};
 
-/// The seeds are divided among this many tests, so that the seeds run in parallel.
+/// The number of tests among which the seeds are divided, so that the seeds run in
+/// parallel.
 const SHARES: u64 = 4;
 const SEEDS: std::ops::Range<u64> = 0..48;
 

@@ -110,9 +110,10 @@ fn named_by(town: &Town, on: &str, whom: NodeId) -> usize {
 
 // --- which clocks count ---
 
-/// Unknown nodes, which have never answered a probe, send a wrong time to the members. They
-/// send it in an otherwise empty packet, in an ack and in a hello. They also send it with
-/// the ids of real members, but from their own addresses.
+/// Unknown nodes, which have never answered a probe, send a wrong time to the members. The
+/// wrong time comes in an otherwise empty packet, in an ack, and with an `Alive` rumor. The
+/// unknown nodes also send the wrong time under the ids of real members, but from their own
+/// addresses.
 #[test]
 fn the_clocks_of_strangers_do_not_count() {
     for (seed, told_ms) in [

@@ -333,8 +333,8 @@ fn behind_a_wrong_key_of_ones_own_every_other_trouble_shows() {
     );
 }
 
-/// The diagnosis uses the clocks of nodes with a different key only if no member has
-/// reported its time.
+/// Nodes with a different key also report their clocks. The diagnosis must ignore these
+/// clocks if a member has reported its own clock.
 #[test]
 fn a_strangers_wrong_clock_makes_nobody_elses_wrong() {
     let mut town = town(24, &["ann", "bo"], &key(7));

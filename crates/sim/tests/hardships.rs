@@ -122,7 +122,7 @@ fn nobody_spins_while_it_holds_its_judgement_after_a_sleep() {
     town.until(secs(5), |town| {
         town.belief("ann", "bo") == Some(MemberState::Suspect)
     });
-    // "ann" sleeps just before its suspicion of "bo" times out.
+    // Suspend "ann" just before its suspicion of "bo" times out.
     town.run(ms(3_100)).stop("ann").run(secs(10));
     let (mut peer, mut now) = town.take_out("ann");
     peer.handle(now, Input::Thawed { seed: [7; 32] });
@@ -206,7 +206,8 @@ fn in_a_keyed_cluster_both_neighbours_know_a_crash_by_their_streams() {
     );
 }
 
-/// A host that loses its power sends neither FIN nor RST.
+/// A host that loses its power sends neither FIN nor RST. So the other nodes must close
+/// their streams to this host when they declare the member failed.
 #[test]
 fn streams_of_a_member_that_vanished_are_closed_when_it_is_failed() {
     let mut town = Town::of(13, ["ann", "bo", "cy"]);

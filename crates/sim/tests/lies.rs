@@ -242,9 +242,9 @@ fn a_flood_of_lies_takes_no_room_and_keeps_no_truth_away() {
 fn a_rumor_in_anothers_name_with_a_counter_out_of_reach_silences_nobody() {
     let mut town = Town::of_size(10, 6);
     let (origin, run) = (town.id("n1"), town.peer("n1").record().info.run);
-    // The first two counters are so high that no real origin ever reaches them, so nodes
-    // drop these rumors. The third counter is only a little too high. In this case, the
-    // real origin ("n1") raises its own counter above the forged counter.
+    // Forge rumors of "n1" with three counters. No real node ever reaches the first two
+    // counters, so nodes drop these rumors. The third counter is only a little too high, so
+    // "n1" raises its own counter above the forged counter.
     for counter in [u64::MAX, 1 << 62, 1 << 20] {
         let mut packet = Packet::new(town.id("n4"));
         let counter = MessageCounter(counter);

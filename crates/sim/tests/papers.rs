@@ -132,7 +132,8 @@ fn swim_incarnations_decide_which_news_win() {
     ];
     for (case, (held, heard, then)) in table.into_iter().enumerate() {
         let mut town = Town::of(1, ["ann", "bo", "cy"]);
-        // Without the partition, "cy" would refute the news.
+        // Cut "ann" off. Otherwise "cy" would refute the forged rumors that "ann" gets
+        // below.
         town.partition(&["ann"]);
         let told = town.peer("ann").member(town.id("cy")).unwrap();
         let base = told.incarnation.0;

@@ -49,9 +49,9 @@ fn with_a_wrong_address(seed: u64, names: &[&str], refuses: bool, keys: &Keyring
     town
 }
 
-/// Checks that all other nodes agree that the last node is alive, and that they report few
-/// events until then. Returns how many of these nodes learned that the address of the last
-/// node is wrong.
+/// Checks that the last node in `names` stays alive in the views of all other nodes, and
+/// that these nodes report few events. Returns how many of these nodes learned that the
+/// address of the last node is wrong.
 fn settles(mut town: Town, names: &[&str], label: &str) -> usize {
     let (wrong, right) = names.split_last().unwrap();
     let count =

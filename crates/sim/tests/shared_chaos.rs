@@ -14,7 +14,8 @@ use dui_core::{Acks, Change, Event, Keyring, Kind, Mono, Ticket, Version, Write,
 use dui_sim::{Dice, Place, Town, ms, secs};
 use shelf::{equal, host, key};
 
-/// After all faults, the nodes must have the same entries within this number of seconds.
+/// The longest time, in seconds, from the end of all faults until all nodes have the same
+/// entries.
 const EQUAL_WITHIN: u64 = 60;
 
 /// A write that a node tried.

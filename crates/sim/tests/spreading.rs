@@ -361,8 +361,8 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
     assert!(spent / 10 < 1_000, "{spent} bytes");
 }
 
-/// Regression test. With seed 2, the new node has the lowest id. Because of a bug, this
-/// node treated every complete answer as a concurrent request from its peer. So the node
+/// Regression test. With seed 2, the new node has the lowest id. An earlier bug made such a
+/// node treat every complete answer as a concurrent request from its peer. So the node
 /// waited forever for the entries.
 #[test]
 fn a_newcomer_that_heard_a_few_rumors_gets_the_rest() {

@@ -86,7 +86,7 @@ fn a_recorded_cluster_replayed_changes_nothing() {
     town.with("bo", |peer, now| peer.publish(now, "once", b"1"))
         .unwrap();
     town.run(secs(1));
-    // "bo" restarts, so it does not know any more which packets it has received.
+    // "bo" restarts, and so loses its replay windows.
     town.kill("bo").run(secs(1)).start("bo").run(secs(3));
     let recorded = town.world.recorded.take().unwrap();
     assert!(recorded.len() > 100);
@@ -198,7 +198,8 @@ fn the_longest_names_there_may_be_fit_their_packets() {
     assert_eq!(town.alive(&name(40)).len(), 41);
 }
 
-/// Beacons and broadcast news use the same link, but each kind has a counter of its own.
+/// Beacons and multicast rumors use the same link, but have separate counters. So a node
+/// must not mistake a multicast rumor for a replayed beacon.
 #[test]
 fn news_to_all_are_no_replay_of_the_beacons_before_them() {
     let mut town = Town::new(28);

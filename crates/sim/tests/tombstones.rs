@@ -11,8 +11,8 @@ use dui_core::{Acks, EntryKey, Event, Keyring, SharedInfo, Write, WriteError};
 use dui_sim::{Dice, Town, ms, secs};
 use shelf::{delete, equal, get, host, key, put, shared};
 
-/// The memory for a tombstone with a key of four bytes. In addition, a node needs `ORIGIN`
-/// bytes for each node that has written tombstones.
+/// The memory in bytes for one tombstone whose key has four bytes. In addition, a node
+/// needs `ORIGIN` bytes for each node that has written tombstones.
 const TOMBSTONE: u64 = 84;
 const ORIGIN: u64 = 96;
 

@@ -93,10 +93,10 @@ impl<S: Send + Sync> FromRequestParts<S> for Once {
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "it describes a header")]
 pub(crate) struct OnceHeader {
-    /// An id, which allows the client to send this request again: 16 random
-    /// hexadecimal digits, a dash, and a number. A write is done only once for each
-    /// id. For the next request, a client can use the same digits with a higher
-    /// number, but only after it has received this answer.
+    /// An id that makes it safe to retry this request. The managers execute a write only
+    /// once for each id. The id consists of 16 random hexadecimal digits, a dash, and a
+    /// number. After you have received the response, you can use the same digits with a
+    /// higher number for your next request.
     #[param(rename = "Dui-Request-Id", example = "7f3a9c0d5e6b4182-1")]
     dui_request_id: Option<String>,
 }

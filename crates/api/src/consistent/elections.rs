@@ -31,21 +31,22 @@ pub(crate) struct CampaignQuery {
     /// A lease from `POST /v1/leases`. When the lease ends, the leadership ends.
     #[param(example = "694d81417acd4754")]
     lease: String,
-    /// The longest wait until the client leads, at most `60s`. Default: no wait.
+    /// The longest time to wait until the client is the leader, at most `60s`. Default: no
+    /// wait.
     #[param(example = "30s")]
     wait: Option<String>,
 }
 
-/// Wait until the client leads.
+/// Become a candidate in an election, and wait until this client is the leader.
 ///
 /// The candidates lead in the order in which they arrived. The wait and the lease
 /// work in the same way as for `POST /v1/locks/{name}/acquire`.
 #[utoipa::path(
     post, path = "/v1/elections/{name}/campaign", operation_id = "campaignInElection", tag = "consistent",
     params(("name" = String, Path, description = "1 to 1,000 bytes of UTF-8, percent-encoded"), CampaignQuery),
-    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "What the leader announces, such as its address: 1 byte to 8 KiB"),
+    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The value that this client announces as the leader, such as its address: 1 byte to 8 KiB"),
     responses(
-        (status = 200, body = HeldLock, description = "The client leads"),
+        (status = 200, body = HeldLock, description = "The client is the leader"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_lease`"),
         (status = 409, body = Problem, content_type = "application/problem+json", description = "`lock_held`: another candidate leads"),
         Always,
@@ -70,17 +71,17 @@ pub(crate) async fn campaign(
     queue::take(&app, client, name, wanted).await
 }
 
-/// Announce another value.
+/// Change the value that this client announces in an election.
 #[utoipa::path(
     post, path = "/v1/elections/{name}/proclaim", operation_id = "proclaimInElection", tag = "consistent",
     params(
-        ("name" = String, Path, description = "As in `/v1/elections/{name}/campaign`"),
+        ("name" = String, Path, description = "The same as for `/v1/elections/{name}/campaign`"),
         LeaseQuery,
         OnceHeader,
     ),
-    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "As in `/v1/elections/{name}/campaign`"),
+    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The same as for `/v1/elections/{name}/campaign`"),
     responses(
-        (status = 200, body = Revision, description = "It is announced"),
+        (status = 200, body = Revision, description = "The new value was stored"),
         Always,
         AgreedWrites,
     )
@@ -109,16 +110,16 @@ pub(crate) async fn proclaim(
     })
 }
 
-/// Give up the leadership, or the place in the queue.
+/// Give up the leadership of an election, or stop waiting for the leadership.
 #[utoipa::path(
     post, path = "/v1/elections/{name}/resign", operation_id = "resignFromElection", tag = "consistent",
     params(
-        ("name" = String, Path, description = "As in `/v1/elections/{name}/campaign`"),
+        ("name" = String, Path, description = "The same as for `/v1/elections/{name}/campaign`"),
         LeaseQuery,
         OnceHeader,
     ),
     responses(
-        (status = 200, body = Revision, description = "The client is no candidate"),
+        (status = 200, body = Revision, description = "The client is no longer a candidate"),
         Always,
         AgreedWrites,
     )
@@ -135,7 +136,7 @@ pub(crate) async fn resign(
 /// The leaders of all elections, and the other candidates.
 #[utoipa::path(
     get, path = "/v1/elections", operation_id = "listElections", tag = "consistent",
-    responses((status = 200, body = ElectionList, description = "The elections with a candidate"), Always, AgreedReads)
+    responses((status = 200, body = ElectionList, description = "All elections that have at least one candidate"), Always, AgreedReads)
 )]
 pub(crate) async fn list(
     State(app): State<App>,
@@ -147,13 +148,13 @@ pub(crate) async fn list(
 
 /// The leader of an election, and the other candidates.
 ///
-/// With `after` and `wait`, the answer is sent when there is another leader, or
-/// when the leader announces another value.
+/// If you set `after` and `wait`, the node delays the response until the leader or its
+/// announced value changes, or until `wait` has passed.
 #[utoipa::path(
     get, path = "/v1/elections/{name}", operation_id = "getElection", tag = "consistent",
-    params(("name" = String, Path, description = "As in `/v1/elections/{name}/campaign`"), LookQuery),
+    params(("name" = String, Path, description = "The same as for `/v1/elections/{name}/campaign`"), LookQuery),
     responses(
-        (status = 200, body = LockQueue, description = "The candidates; without holders, nobody leads"),
+        (status = 200, body = LockQueue, description = "The candidates. If `holders` is empty, the election has no leader"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_key`, `bad_parameter`"),
         Always,
         AgreedReads,

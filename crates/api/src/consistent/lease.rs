@@ -21,16 +21,16 @@ use crate::refusal::Refusal;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct GrantQuery {
-    /// How long the lease exists after each renewal, with a unit: `10s`, `1m`. It
-    /// must be at least 2 s, and is rounded up to whole seconds.
+    /// The time to live of the lease after each renewal, with a unit: `10s`, `1m`. The
+    /// minimum is 2 s. The time is rounded up to whole seconds.
     #[param(value_type = String, example = "10s")]
     ttl: Option<String>,
 }
 
 /// Create a lease.
 ///
-/// The client must renew the lease in time. When the lease ends, its entries are
-/// deleted.
+/// The client must renew the lease before `ttl` has passed. When the lease expires, all
+/// entries that are attached to the lease are deleted.
 #[utoipa::path(
     post, path = "/v1/leases", operation_id = "grantLease", tag = "consistent",
     params(GrantQuery, OnceHeader),
@@ -48,14 +48,14 @@ pub(crate) async fn grant(
     })?;
     let request = LeaseGrantRequest {
         ttl: seconds(ttl),
-        // With 0, the managers choose a random id.
+        // The id 0 makes the managers choose a random id.
         id: 0,
     };
     let granted: LeaseTtl = write(&app, GRANT, &request, once).await?;
     Ok(Json(shown(granted.id, granted.ttl)))
 }
 
-/// Renew a lease, so that its whole time begins again.
+/// Renew a lease, so that its time to live starts again.
 #[utoipa::path(
     put, path = "/v1/leases/{id}", operation_id = "keepLeaseAlive", tag = "consistent",
     params(("id" = String, Path, description = "The id of the lease")),
@@ -83,7 +83,7 @@ pub(crate) async fn keep_alive(
     Ok(Json(shown(kept.id, kept.ttl)))
 }
 
-/// End a lease, and delete its entries.
+/// Revoke a lease, and delete the entries that are attached to it.
 #[utoipa::path(
     delete, path = "/v1/leases/{id}", operation_id = "revokeLease", tag = "consistent",
     params(
@@ -91,7 +91,7 @@ pub(crate) async fn keep_alive(
         OnceHeader,
     ),
     responses(
-        (status = 200, body = Revision, description = "The revision without its entries"),
+        (status = 200, body = Revision, description = "The revision after the entries of the lease were deleted"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_lease`"),
         Always,
         AgreedWrites,
@@ -111,7 +111,7 @@ pub(crate) async fn revoke(
 /// All leases.
 #[utoipa::path(
     get, path = "/v1/leases", operation_id = "listLeases", tag = "consistent",
-    responses((status = 200, body = LeaseList, description = "Their ids"), Always, AgreedReads)
+    responses((status = 200, body = LeaseList, description = "The ids of all leases"), Always, AgreedReads)
 )]
 pub(crate) async fn list(State(app): State<App>) -> Result<Json<LeaseList>, Refusal> {
     let list: Leases = read(&app, LEASES, &()).await?;

@@ -25,10 +25,10 @@ use crate::refusal::Refusal;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct AcquireQuery {
-    /// A lease from `POST /v1/leases`. When the lease ends, the lock ends.
+    /// A lease from `POST /v1/leases`. When the lease ends, the lock is released.
     #[param(example = "694d81417acd4754")]
     lease: String,
-    /// The longest wait for the lock, at most `60s`. Default: no wait.
+    /// The longest time to wait for the lock, at most `60s`. Default: no wait.
     #[param(example = "30s")]
     wait: Option<String>,
     /// How many clients can have the lock at the same time, 1 to 100. Default 1.
@@ -47,18 +47,18 @@ pub(crate) struct LeaseQuery {
     pub(super) lease: String,
 }
 
-/// Wait for a lock.
+/// Acquire a lock, and wait if another client holds it.
 ///
-/// Clients get the lock in the order in which they arrived. If the client does not
-/// get the lock in time, it keeps its place in the queue. It can send the same
-/// request again, to any node, and continues to wait. The lock ends with the lease.
-/// So the client must renew the lease (`PUT /v1/leases/{id}`).
+/// Clients get the lock in the order in which they arrived. If a client does not get the
+/// lock within `wait`, the client keeps its position in the queue. To continue waiting,
+/// send the same request again, to any node. The lock is released when the lease ends, so
+/// you must renew the lease (`PUT /v1/leases/{id}`).
 #[utoipa::path(
     post, path = "/v1/locks/{name}/acquire", operation_id = "acquireLock", tag = "consistent",
     params(("name" = String, Path, description = "1 to 1,000 bytes of UTF-8, percent-encoded"), AcquireQuery),
-    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "Who the client is: a text for people that look at the lock, at most 8 KiB"),
+    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "A human-readable description of the client, at most 8 KiB. Listings of the lock show this text"),
     responses(
-        (status = 200, body = HeldLock, description = "The client has the lock"),
+        (status = 200, body = HeldLock, description = "The client holds the lock"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_lease`"),
         (status = 409, body = Problem, content_type = "application/problem+json", description = "`lock_held`"),
         Always,
@@ -89,16 +89,16 @@ pub(crate) async fn acquire(
     queue::take(&app, client, name, wanted).await
 }
 
-/// Give up a lock, or the place in its queue.
+/// Release a lock, or stop waiting for it.
 #[utoipa::path(
     post, path = "/v1/locks/{name}/release", operation_id = "releaseLock", tag = "consistent",
     params(
-        ("name" = String, Path, description = "As in `/v1/locks/{name}/acquire`"),
+        ("name" = String, Path, description = "The same as for `/v1/locks/{name}/acquire`"),
         LeaseQuery,
         OnceHeader,
     ),
     responses(
-        (status = 200, body = Revision, description = "The client has neither the lock nor a place in its queue"),
+        (status = 200, body = Revision, description = "The client no longer holds the lock or waits for it"),
         Always,
         AgreedWrites,
     )
@@ -112,10 +112,10 @@ pub(crate) async fn release(
     queue::leave(&app, name, lease(&query.lease)?, once).await
 }
 
-/// All locks, with the clients that have them, and the clients that wait for them.
+/// All locks, each with its holders and its waiting clients.
 #[utoipa::path(
     get, path = "/v1/locks", operation_id = "listLocks", tag = "consistent",
-    responses((status = 200, body = LockList, description = "The locks that clients have"), Always, AgreedReads)
+    responses((status = 200, body = LockList, description = "All locks that are currently held"), Always, AgreedReads)
 )]
 pub(crate) async fn list(
     State(app): State<App>,
@@ -125,12 +125,12 @@ pub(crate) async fn list(
     Ok(Json(LockList { locks }))
 }
 
-/// One lock, with the clients that have it, and the clients that wait for it.
+/// One lock, with its holders and its waiting clients.
 #[utoipa::path(
     get, path = "/v1/locks/{name}", operation_id = "getLock", tag = "consistent",
-    params(("name" = String, Path, description = "As in `/v1/locks/{name}/acquire`"), LookQuery),
+    params(("name" = String, Path, description = "The same as for `/v1/locks/{name}/acquire`"), LookQuery),
     responses(
-        (status = 200, body = LockQueue, description = "The clients; without holders, the lock is free"),
+        (status = 200, body = LockQueue, description = "The holders and the waiting clients. If `holders` is empty, the lock is free"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_key`, `bad_parameter`"),
         Always,
         AgreedReads,

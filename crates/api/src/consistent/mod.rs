@@ -53,8 +53,8 @@ type Answer = Result<Response, Refusal>;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ReadQuery {
-    /// Any manager can answer from its own copy, which may be old. This also works
-    /// without a leader.
+    /// If `true`, any manager can answer from its local copy, which may be out of date.
+    /// Such a read also works without a leader.
     #[param(value_type = Option<bool>)]
     stale: Option<String>,
     /// Read the state at this revision. Default: the newest state.
@@ -71,13 +71,13 @@ pub(crate) struct ReadQuery {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct WriteQuery {
-    /// The entry is deleted when this lease ends. Only for puts.
+    /// The id of a lease. The entry is deleted when this lease ends. Only for puts.
     #[param(example = "694d81417acd4754")]
     lease: Option<String>,
-    /// The answer contains the entry before the write.
+    /// If `true`, the response also contains the entry as it was before the write.
     #[param(value_type = Option<bool>)]
     prev: Option<String>,
-    /// Write only if the client has this lock, or leads this election. Pass the `key`
+    /// Write only if the client holds this lock, or leads this election. Pass the `key`
     /// from the response to the lock or election request.
     #[param(example = "nightly/694d81417acd4754")]
     lock: Option<String>,
@@ -90,12 +90,12 @@ pub(crate) struct WriteQuery {
     _key: Option<String>,
 }
 
-/// The consistent entry under a key.
+/// The consistent entry with this key.
 ///
-/// The answer includes every write that was complete before the request. With
-/// `Accept: application/octet-stream`, the answer is only the value. A path cannot
-/// contain some keys: those with a segment `.` or `..`, and those that end with a
-/// slash. Use `?key=` for them.
+/// By default, the response reflects every write that was complete before the request. With
+/// `Accept: application/octet-stream`, the response contains only the value. If a key has a
+/// segment `.` or `..`, or ends with a slash, you cannot put the key in the path. Use
+/// `?key=` instead.
 #[utoipa::path(
     get, path = "/v1/consistent/{key}", operation_id = "getConsistent", tag = "consistent",
     params(("key" = String, Path, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), ReadQuery),
@@ -103,7 +103,7 @@ pub(crate) struct WriteQuery {
         (status = 200, description = "The entry, or its value",
             headers(("etag" = String, description = "The revision in quotes")),
             content((ConsistentEntry = "application/json"), (inline(Octets) = "application/octet-stream"))),
-        (status = 304, description = "`If-None-Match` names this revision"),
+        (status = 304, description = "The entry still has the revision in `If-None-Match`"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_key`, `bad_parameter`"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_key`"),
         Always,
@@ -128,9 +128,9 @@ pub(crate) async fn read(
 #[utoipa::path(
     put, path = "/v1/consistent/{key}", operation_id = "putConsistent", tag = "consistent",
     params(("key" = String, Path, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), WriteQuery, Conditions, OnceHeader),
-    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The value, at most 1.5 MiB with its key"),
+    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The value. Key and value together can have at most 1.5 MiB"),
     responses(
-        (status = 200, body = ConsistentWritten, description = "It is written"),
+        (status = 200, body = ConsistentWritten, description = "The value was written"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_lease`"),
         Always,
         AgreedWrites,
@@ -165,7 +165,7 @@ pub(crate) async fn put(
     delete, path = "/v1/consistent/{key}", operation_id = "deleteConsistent", tag = "consistent",
     params(("key" = String, Path, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), WriteQuery, Conditions, OnceHeader),
     responses(
-        (status = 200, body = ConsistentWritten, description = "It is deleted"),
+        (status = 200, body = ConsistentWritten, description = "The entry was deleted"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_key`"),
         Always,
         AgreedWrites,
@@ -203,11 +203,11 @@ pub(crate) struct ListQuery {
     /// List only keys that begin with this text.
     #[param(example = "config/")]
     prefix: Option<String>,
-    /// The highest number of entries on the page, 1 to 1,000. The default is 100. A
-    /// page ends earlier if its entries exceed 4 MiB.
+    /// The maximum number of entries on the page, 1 to 1,000. The default is 100. A page
+    /// ends earlier if its entries exceed 4 MiB.
     #[param(value_type = Option<u16>, minimum = 1, maximum = 1000)]
     limit: Option<String>,
-    /// The `cursor` of the previous page. The prefix must be the same.
+    /// The `cursor` of the previous page. Use the same `prefix` as for that page.
     cursor: Option<String>,
     /// The same as for `/v1/consistent/{key}`.
     #[param(value_type = Option<bool>)]
@@ -231,18 +231,17 @@ enum ConsistentPageOrEntry {
     Entry(ConsistentEntry),
 }
 
-/// A page of consistent entries, sorted by key. With `key`, a single entry.
+/// A page of consistent entries, sorted by key, or a single entry if you set `key`.
 ///
-/// All pages show the entries at the `revision` of the first page. To miss no
-/// changes, begin a watch with the next revision
-/// (`/v1/watch?consistent=PREFIX&rev=N`).
+/// All pages show the entries at the `revision` of the first page. To receive all later
+/// changes, start a watch at `revision` + 1 (`/v1/watch?consistent=PREFIX&rev=N`).
 #[utoipa::path(
     get, path = "/v1/consistent", operation_id = "listConsistent", tag = "consistent", params(ListQuery),
     responses(
-        (status = 200, description = "A page; with `key` the entry, or its value",
-            headers(("etag" = String, description = "With `key`: the revision in quotes")),
+        (status = 200, description = "A page of entries. If `key` is set: one entry, or only its value",
+            headers(("etag" = String, description = "The revision in quotes. Only if `key` is set")),
             content((ConsistentPageOrEntry = "application/json"), (inline(Octets) = "application/octet-stream"))),
-        (status = 304, description = "With `key`: `If-None-Match` names its revision"),
+        (status = 304, description = "The entry still has the revision in `If-None-Match`. Only if `key` is set"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`, `bad_key`"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_key`"),
         Always,
@@ -277,13 +276,13 @@ pub(crate) async fn list(
     Ok(Json(page).into_response())
 }
 
-/// Set the value of a key. The key is in the query.
+/// Set the value of a key. Pass the key as `?key=`.
 #[utoipa::path(
     put, path = "/v1/consistent", operation_id = "putConsistentByQuery", tag = "consistent",
     params(("key" = String, Query, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), WriteQuery, Conditions, OnceHeader),
-    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The value, at most 1.5 MiB with its key"),
+    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The value. Key and value together can have at most 1.5 MiB"),
     responses(
-        (status = 200, body = ConsistentWritten, description = "It is written"),
+        (status = 200, body = ConsistentWritten, description = "The value was written"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_lease`"),
         Always,
         AgreedWrites,
@@ -300,12 +299,12 @@ pub(crate) async fn put_by_query(
     put(app, target, query, once, headers, body).await
 }
 
-/// Delete a key. The key is in the query.
+/// Delete a key. Pass the key as `?key=`.
 #[utoipa::path(
     delete, path = "/v1/consistent", operation_id = "deleteConsistentByQuery", tag = "consistent",
     params(("key" = String, Query, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), WriteQuery, Conditions, OnceHeader),
     responses(
-        (status = 200, body = ConsistentWritten, description = "It is deleted"),
+        (status = 200, body = ConsistentWritten, description = "The entry was deleted"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_key`"),
         Always,
         AgreedWrites,
@@ -326,11 +325,11 @@ pub(crate) async fn delete_by_query(
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "it describes headers")]
 struct Conditions {
-    /// Write only if the entry still has this revision, in quotes. `*`: write only
-    /// if the entry exists.
+    /// Write only if the entry still has this revision. Put the revision in quotes. If the
+    /// header is `*`, write only if the entry exists.
     #[param(rename = "If-Match", example = "\"7\"")]
     if_match: Option<String>,
-    /// `*`: write only if the entry does not exist.
+    /// If the header is `*`, write only if the entry does not exist.
     #[param(rename = "If-None-Match", example = "*")]
     if_none_match: Option<String>,
 }

@@ -27,7 +27,7 @@ use crate::refusal::{Refusal, short};
 
 /// The longest wait of one request. To wait longer, a client sends another request.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// A request times out after the wait that the client asked for, plus this margin. The
+/// The margin that is added to the client's `wait` to get the timeout of a request. The
 /// timeout is needed because a new leader restarts the wait. A node needs 5 s to report
 /// that it has found no leader, so the margin must be longer than 5 s.
 const GRACE: Duration = Duration::from_secs(6);
@@ -45,11 +45,12 @@ const PLACE_BYTES: usize = 512;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct LookQuery {
-    /// The `revision` of the first client in the queue, as far as this client
-    /// knows. 0: there was none. The answer is sent when the revision has changed.
+    /// The `revision` of the first holder in your previous response, or 0 if there was no
+    /// holder. The node delays the response until this revision changes, or until `wait`
+    /// has passed.
     #[param(value_type = Option<u64>)]
     after: Option<String>,
-    /// With `after`: the longest wait for a change, at most `60s`.
+    /// The longest time to wait for a change, at most `60s`. Used only with `after`.
     #[param(example = "30s")]
     wait: Option<String>,
 }

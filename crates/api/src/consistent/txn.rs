@@ -49,16 +49,18 @@ struct Sent {
     failure: Vec<TxnOperation>,
 }
 
-/// Do several operations in one revision, if certain conditions are true.
+/// Run a transaction: check conditions, and execute several operations in one revision.
 ///
-/// All conditions are about the state before the transaction. Either all operations
-/// of a list are done, or none.
+/// The conditions are checked against the state before the transaction. If all conditions
+/// are true, the operations in `success` are executed. Otherwise the operations in
+/// `failure` are executed. The operations are atomic: other clients never see only a part
+/// of the changes.
 #[utoipa::path(
     post, path = "/v1/consistent:txn", operation_id = "runTxn", tag = "consistent",
     params(OnceHeader),
     request_body(content = Txn, description = "At most 1.5 MiB of keys and values"),
     responses(
-        (status = 200, body = TxnResult, description = "What was done"),
+        (status = 200, body = TxnResult, description = "Whether the conditions were true, and the result of each executed operation"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_lease`"),
         (status = 410, body = Problem, content_type = "application/problem+json", description = "`compacted`"),
         Always,
@@ -100,8 +102,8 @@ pub(crate) struct CompactQuery {
 
 /// Remove the history before a revision, to free its memory.
 ///
-/// The leader also does this by itself. It keeps the revisions of the last hour,
-/// and at least 10,000.
+/// The leader also removes old history automatically. The leader keeps all revisions of the
+/// last hour, and at least the last 10,000 revisions.
 #[utoipa::path(
     post, path = "/v1/consistent:compact", operation_id = "compactConsistent", tag = "consistent",
     params(CompactQuery, OnceHeader),

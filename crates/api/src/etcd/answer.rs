@@ -63,9 +63,9 @@ pub(super) struct Client {
 /// The slots that a response occupies in the node's limits until it is finished.
 #[derive(Default)]
 pub(super) struct Slots {
-    /// Counts as one of the node's open streams.
+    /// The slot in the node's limit for open streams.
     pub(super) stream: Option<StreamSlot>,
-    /// Counts as one of the open requests at the JSON gateway.
+    /// The slot in the limit for open requests at the JSON gateway.
     pub(super) request: Option<OwnedSemaphorePermit>,
 }
 

@@ -21,9 +21,9 @@ use crate::tls::Stream;
 /// The length of the preface that each client sends first (RFC 9113, section 3.4).
 const PREFACE_BYTES: usize = 24;
 
-/// The socket pauses each time it has read this many bytes, until the guard has
-/// accepted a request on this connection. The reason is that hyper buffers all requests
-/// that it can read before it passes on the first one, and one megabyte can contain
+/// The number of bytes that the socket reads between two pauses. The pauses end when the
+/// guard has accepted a request on this connection. They are needed because hyper buffers
+/// all readable requests before it passes on the first request. One megabyte can contain
 /// 80,000 requests.
 const STRANGER_READ_BYTES: usize = 16 << 10;
 const STRANGER_PAUSE: Duration = Duration::from_millis(1);

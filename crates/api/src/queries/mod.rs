@@ -38,7 +38,8 @@ const ANSWER_BYTES: usize = 256;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct AskQuery {
-    /// Ask only members with these tags: `KEY=VALUE`, separated by commas.
+    /// Send the query only to members that have all of these tags: `KEY=VALUE`, separated
+    /// by commas.
     #[param(example = "rack=a1")]
     tag: Option<String>,
     /// The longest wait for answers, with a unit: `500ms`, `5s`. The default is
@@ -59,15 +60,15 @@ pub(crate) struct NextOptions {
 
 /// Send a query to all members that are alive, and wait for their answers.
 ///
-/// The body is the payload, and its bytes are sent unchanged. On each node, a
-/// program answers: see `dui run --handler` and `/v1/queries/{name}/next`. The
-/// response is sent when all members have answered, or when the time is over.
+/// The body is the payload, and its bytes are sent unchanged. On each node, a program
+/// answers: see `dui run --handler` and `/v1/queries/{name}/next`. The response is sent
+/// when all members have answered, or when `timeout` has passed.
 #[utoipa::path(
     post, path = "/v1/queries/{name}", operation_id = "askMembers", tag = "queries",
     params(("name" = String, Path, description = "1 to 128 bytes without control characters"), AskQuery),
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The payload, at most 8 KiB"),
     responses(
-        (status = 200, body = QueryResult, description = "The answers, and the members that gave none"),
+        (status = 200, body = QueryResult, description = "The answers, and the members that did not answer"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_request`"),
         (status = 413, body = Problem, content_type = "application/problem+json", description = "`body_too_large`"),
         Always,
@@ -96,18 +97,18 @@ pub(crate) async fn query(
     Ok(Json(result(answers, &members)))
 }
 
-/// Get the next query of this name to this node, to answer it.
+/// Fetch the next query with this name that this node has received.
 ///
-/// Send this request again soon, even while the program works on an answer. The
-/// node keeps queries for a program only for half a minute after its last request.
-/// If several programs ask for queries of one name, each query goes to one of them.
-/// The node keeps queries for at most 1,024 names. It refuses a further name with
-/// `overloaded`.
+/// Send your answer with `POST /v1/answers/{id}`. Request the next query soon, even while
+/// your program still works on an answer. The node queues queries with this name only for
+/// 30 s after the last request for them. If several programs fetch queries with the same
+/// name, only one program gets each query. The node queues queries for at most 1,024 names,
+/// and refuses further names with `overloaded`.
 #[utoipa::path(
     post, path = "/v1/queries/{name}/next", operation_id = "takeQuery", tag = "queries",
-    params(("name" = String, Path, description = "As in `/v1/queries/{name}`"), NextOptions),
+    params(("name" = String, Path, description = "The same as for `/v1/queries/{name}`"), NextOptions),
     responses(
-        (status = 200, body = NextQuery, description = "The query; `null` if none came in time"),
+        (status = 200, body = NextQuery, description = "The next query. `query` is `null` if no query arrived within `timeout`"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_request`"),
         Always,
     )
@@ -125,7 +126,7 @@ pub(crate) async fn next(
     Ok(Json(NextQuery { query }))
 }
 
-/// Answer a query that a program has got from this node.
+/// Answer a query that your program has fetched from this node.
 ///
 /// The body is the answer, and its bytes are sent unchanged.
 #[utoipa::path(
@@ -133,7 +134,7 @@ pub(crate) async fn next(
     params(("id" = String, Path, description = "The id of the query")),
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The answer, at most 8 KiB"),
     responses(
-        (status = 204, description = "It is on its way"),
+        (status = 204, description = "The node has accepted the answer, and forwards it to the sender of the query"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_request`"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_query`"),
         (status = 413, body = Problem, content_type = "application/problem+json", description = "`body_too_large`"),

@@ -71,9 +71,9 @@ fn entry_json<S: Serializer>(
 
 /// Do many reads and writes in one request.
 ///
-/// The writes are done first, in their order, and become durable together. So the
-/// reads return the new values. Some operations may fail while others succeed. So
-/// check the `status` of each result.
+/// The node first executes all writes in the given order, and stores them durably together.
+/// Then the node executes the reads, so the reads return the new values. Check the `status`
+/// of each result, because some operations may fail while others succeed.
 #[utoipa::path(
     post, path = "/v1/batch", operation_id = "runBatch", tag = "shared", params(WriteQuery),
     request_body(content = Batch, description = "At most 8 MiB"),

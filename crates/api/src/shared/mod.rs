@@ -40,12 +40,11 @@ pub(crate) const VALUE_BYTES_MAX: usize = dui_node::core::entry::VALUE_BYTES_MAX
 
 type Answer = Result<Response, Refusal>;
 
-/// The entry under a key.
+/// The shared entry with this key.
 ///
-/// With `Accept: application/octet-stream`, the answer is only the value, with the
-/// content type that was stored. Keys can contain `/`. A path cannot contain some
-/// keys: those with a segment `.` or `..`, and those that end with a slash. Use
-/// `?key=` for them.
+/// With `Accept: application/octet-stream`, the response contains only the value, and has
+/// the stored content type. Keys can contain `/`. If a key has a segment `.` or `..`, or
+/// ends with a slash, you cannot put the key in the path. Use `?key=` instead.
 #[utoipa::path(
     get, path = "/v1/shared/{key}", operation_id = "getShared", tag = "shared",
     params(("key" = String, Path, description = "1 to 1,024 bytes of UTF-8, percent-encoded")),
@@ -53,7 +52,7 @@ type Answer = Result<Response, Refusal>;
         (status = 200, description = "The entry, or its value",
             headers(("etag" = String, description = "The version in quotes")),
             content((Entry = "application/json"), (inline(Octets) = "application/octet-stream"))),
-        (status = 304, description = "`If-None-Match` names this version"),
+        (status = 304, description = "The entry still has the version in `If-None-Match`"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_key`, `bad_parameter`"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_key`"),
         Always,
@@ -77,15 +76,15 @@ pub(crate) struct ReadQuery {}
 
 /// Set the value of a key.
 ///
-/// The body is the value. Its bytes and its content type are stored unchanged. If
-/// several clients write the same key, the latest write counts, on every node.
+/// The body is the value. Its bytes and its content type are stored unchanged. If several
+/// clients write the same key, every node keeps the latest write.
 #[utoipa::path(
     put, path = "/v1/shared/{key}", operation_id = "putShared", tag = "shared",
     params(("key" = String, Path, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), WriteQuery),
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The value, at most 1 MiB"),
     responses(
-        (status = 200, body = Written, description = "It replaced a value"),
-        (status = 201, body = Written, description = "There was no value before"),
+        (status = 200, body = Written, description = "The new value has replaced an existing value"),
+        (status = 201, body = Written, description = "The entry was created"),
         (status = 413, body = Problem, content_type = "application/problem+json", description = "`body_too_large`"),
         WriteRefusals,
         Always,
@@ -114,7 +113,7 @@ pub(crate) async fn put(
     delete, path = "/v1/shared/{key}", operation_id = "deleteShared", tag = "shared",
     params(("key" = String, Path, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), WriteQuery),
     responses(
-        (status = 200, body = Written, description = "It is deleted"),
+        (status = 200, body = Written, description = "The entry was deleted"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_key`"),
         WriteRefusals,
         Always,
@@ -142,11 +141,11 @@ pub(crate) struct ListQuery {
     /// List only keys that begin with this text.
     #[param(example = "config/")]
     prefix: Option<String>,
-    /// The highest number of entries on the page, 1 to 1,000. The default is 100. A
-    /// page ends earlier if its values exceed 4 MiB.
+    /// The maximum number of entries on the page, 1 to 1,000. The default is 100. A page
+    /// ends earlier if its values exceed 4 MiB.
     #[param(value_type = Option<u16>, minimum = 1, maximum = 1000)]
     limit: Option<String>,
-    /// The `cursor` of the previous page. The prefix must be the same.
+    /// The `cursor` of the previous page. Use the same `prefix` as for that page.
     cursor: Option<String>,
     /// Return only the entry of this key, as `/v1/shared/{key}` does.
     #[expect(dead_code, reason = "decoded by `target`, byte for byte")]
@@ -164,17 +163,17 @@ enum PageOrEntry {
     Entry(Entry),
 }
 
-/// A page of entries, sorted by key. With `key`, a single entry.
+/// A page of shared entries, sorted by key, or a single entry if you set `key`.
 ///
 /// If an entry is written while you read the pages, it may be missing. All entries
 /// that do not change appear exactly once.
 #[utoipa::path(
     get, path = "/v1/shared", operation_id = "listShared", tag = "shared", params(ListQuery),
     responses(
-        (status = 200, description = "A page; with `key` the entry, or its value",
-            headers(("etag" = String, description = "With `key`: the version in quotes")),
+        (status = 200, description = "A page of entries. If `key` is set: one entry, or only its value",
+            headers(("etag" = String, description = "The version in quotes. Only if `key` is set")),
             content((PageOrEntry = "application/json"), (inline(Octets) = "application/octet-stream"))),
-        (status = 304, description = "With `key`: `If-None-Match` names its version"),
+        (status = 304, description = "The entry still has the version in `If-None-Match`. Only if `key` is set"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`, `bad_key`"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_key`"),
         Always,
@@ -200,14 +199,14 @@ pub(crate) async fn list(
     page::page(&app, wanted, &in_flight).await
 }
 
-/// Set the value of a key. The key is in the query.
+/// Set the value of a key. Pass the key as `?key=`.
 #[utoipa::path(
     put, path = "/v1/shared", operation_id = "putSharedByQuery", tag = "shared",
     params(("key" = String, Query, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), WriteQuery),
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The value, at most 1 MiB"),
     responses(
-        (status = 200, body = Written, description = "It replaced a value"),
-        (status = 201, body = Written, description = "There was no value before"),
+        (status = 200, body = Written, description = "The new value has replaced an existing value"),
+        (status = 201, body = Written, description = "The entry was created"),
         (status = 413, body = Problem, content_type = "application/problem+json", description = "`body_too_large`"),
         WriteRefusals,
         Always,
@@ -224,12 +223,12 @@ pub(crate) async fn put_by_query(
     put(app, target, client, options, content_type, body).await
 }
 
-/// Delete a key. The key is in the query.
+/// Delete a key. Pass the key as `?key=`.
 #[utoipa::path(
     delete, path = "/v1/shared", operation_id = "deleteSharedByQuery", tag = "shared",
     params(("key" = String, Query, description = "1 to 1,024 bytes of UTF-8, percent-encoded"), WriteQuery),
     responses(
-        (status = 200, body = Written, description = "It is deleted"),
+        (status = 200, body = Written, description = "The entry was deleted"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_key`"),
         WriteRefusals,
         Always,

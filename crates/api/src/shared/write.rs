@@ -18,12 +18,12 @@ use crate::ask::ask_within;
 use crate::extract::Query;
 use crate::refusal::Refusal;
 
-/// The default for how long to wait for other members.
+/// The default time to wait until other members have stored a write.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait that a request can ask for.
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
-/// The API waits for the node for the timeout of the request plus this margin. A node
-/// that takes longer counts as stalled.
+/// The margin that the API adds to the timeout of a write when it waits for the node. If
+/// the node takes longer, the API reports that the node is stalled.
 const MARGIN: Duration = Duration::from_secs(3);
 /// The longest time to live of a shared entry: 100 years.
 pub const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
@@ -33,12 +33,12 @@ pub const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct WriteQuery {
-    /// How many members must store the write durably before the answer is sent.
-    /// This node counts as well. `all` means all members that are alive.
+    /// How many members must store the write durably before the answer is sent. The number
+    /// includes this node. `all` means all members that are alive.
     #[param(example = "2")]
     ack: Option<String>,
-    /// The longest wait for other members, with a unit: `500ms`, `5s`. The default
-    /// is `5s`, the maximum `60s`.
+    /// The longest time to wait until other members have stored the write, with a unit:
+    /// `500ms`, `5s`. The default is `5s`, the maximum `60s`.
     #[param(example = "5s")]
     timeout: Option<String>,
     /// How long the entry exists, with a unit: `30s`, `1h`. Default: until it is

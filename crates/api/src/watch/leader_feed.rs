@@ -16,7 +16,7 @@ use crate::app::App;
 use crate::ask::ask;
 use crate::convert;
 
-/// Time between two checks if there is no event.
+/// The time between two checks for a leader change, if no event triggers a check earlier.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sends the leader to one client after each change.

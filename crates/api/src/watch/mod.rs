@@ -47,19 +47,20 @@ use consistent_feed::{ConsistentFeed, News, Place, change};
 use leader_feed::LeaderFeed;
 use present::Present;
 
-/// After this time without an event, the node sends an SSE comment. So both sides
-/// notice a broken connection, and no proxy closes an idle connection.
+/// The longest time that a stream stays silent. After this time, the node sends an SSE
+/// comment. So both sides notice a broken connection, and no proxy closes an idle
+/// connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// The approximate size of a member in a `reset`.
+/// The approximate JSON size of one member in a `reset` event, in bytes.
 const MEMBER_BYTES: usize = 512;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct WatchQuery {
-    /// Send changes of members. Without any parameter, the stream has changes of
-    /// members and of the leader, and user events.
+    /// Send changes of members. If the request has no parameters at all, the stream
+    /// contains member changes, leader changes and user events.
     #[param(value_type = Option<bool>)]
     members: Option<String>,
     /// Send changes of the leader, and the numbered views.
@@ -84,44 +85,44 @@ pub(crate) struct WatchQuery {
 
 /// Events as a stream of Server-Sent Events.
 ///
-/// *Members.* `member_alive`, `member_suspect`, `member_failed` and `member_left`
-/// contain the member. `member_forgotten` contains the member and a `reason`.
-/// `reset` contains the present members, as in `GET /v1/members`. When you get it,
-/// delete everything that you have stored before. If members or the leader are
-/// watched, the stream begins with `reset`. There is another `reset` after events
-/// were lost. `leaving` is the last event of a node that leaves. If the token of
-/// the client is removed, the stream ends without `leaving`. Ignore unknown events.
+/// *Members.* `member_alive`, `member_suspect`, `member_failed` and `member_left` contain
+/// the member. `member_forgotten` contains the member and a `reason`. `reset` contains the
+/// current members, as in `GET /v1/members`. When you receive `reset`, discard the state
+/// that you have built from earlier events. If members or the leader are watched, the
+/// stream begins with `reset`. The node sends `reset` again if the stream has missed
+/// events. `leaving` is the last event of a node that leaves. If the token of the client is
+/// removed, the stream ends without `leaving`. Ignore unknown events.
 ///
 /// *User events.* `user_event` contains the event. `replayed` is true if the event
 /// was published before this node started.
 ///
-/// *The leader.* `leader_changed` contains the leader, as in `GET /v1/leader`. It
-/// is sent when there is another leader, no leader, another term or another
-/// cluster. It is also sent after each `reset`. `view_changed` contains a view.
-/// Views are sent in the order of their numbers. After `reset`, or if a number is
-/// missing, get the other views from `GET /v1/views?after=N`.
+/// *The leader.* `leader_changed` contains the leader, as in `GET /v1/leader`. This event
+/// is sent when the leader, the term or the cluster changes, and when the leader is lost.
+/// The event is also sent after each `reset`. `view_changed` contains a view. Views are
+/// sent in the order of their numbers. After `reset`, or if a number is missing, get the
+/// missing views from `GET /v1/views?after=N`.
 ///
-/// *Shared entries.* `shared_changed` contains the kind of the change, and the
-/// entry. With `shared`, the stream also begins with `reset`. Then all present
-/// entries are sent as puts, together with new changes, and after them `complete`.
-/// If you have applied all events since `reset`, you now have the same entries as
-/// the node.
+/// *Shared entries.* `shared_changed` contains the kind of the change, and the entry. With
+/// `shared`, the stream also begins with `reset`. Then the node sends all existing entries
+/// as puts, mixed with new changes. After the last existing entry, the node sends
+/// `complete`. If you have applied all events from `reset` to `complete`, you have the same
+/// entries as the node.
 ///
-/// *Consistent entries.* `consistent_changed` contains the kind of the change, and
-/// the entry. Each change is sent once, in the order of the revisions. `progress`
-/// contains a revision. You have all changes up to this revision. It is the first
-/// event, unless you have set the first revision yourself. After that, it is sent
-/// now and then. `compacted` also contains a revision. The changes before it are
-/// missing, because nodes no longer keep them, or because this is another cluster.
-/// So read the entries again.
+/// *Consistent entries.* `consistent_changed` contains the kind of the change, and the
+/// entry. Each change is sent once, in the order of the revisions. `progress` contains a
+/// revision, and means that you have received all changes up to this revision. If you have
+/// not set a start revision, `progress` comes before the first change. Later, `progress` is
+/// sent from time to time. `compacted` also contains a revision, and means that the changes
+/// before this revision are missing. Either the nodes no longer keep these changes, or you
+/// have resumed the watch in another cluster. After `compacted`, read the entries again.
 ///
-/// Each change has an id. To continue after a break, send the last id in
-/// `Last-Event-ID`. If the same process still has all events after this id, the
-/// stream continues there. Otherwise it begins with `reset`. Changes of consistent
-/// entries continue at any node of the cluster.
+/// Each change has an id. To resume after an interruption, send the last id in
+/// `Last-Event-ID`. If you reach the same node process, and it still has all later events,
+/// the stream continues after this id. Otherwise the stream begins with `reset`. You can
+/// resume the changes of consistent entries at any node of the cluster.
 #[utoipa::path(
     get, path = "/v1/watch", operation_id = "watchCluster", tag = "watch",
-    params(WatchQuery, ("Last-Event-ID" = Option<String>, Header, description = "Id of the last event that was seen")),
+    params(WatchQuery, ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event that the client has received")),
     responses(
         (status = 200, body = String, content_type = "text/event-stream", description = "The stream"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
@@ -233,9 +234,9 @@ struct Filter {
     events: bool,
     /// The client wants only user events with this name.
     name: Option<String>,
-    /// The client wants shared entries whose keys begin with this.
+    /// The key prefix of the shared entries that the client watches.
     shared: Option<String>,
-    /// The client wants consistent entries whose keys begin with this.
+    /// The key prefix of the consistent entries that the client watches.
     consistent: Option<String>,
 }
 
@@ -419,7 +420,7 @@ impl Feed {
                 return self.reset(sequence).await.map(Some);
             }
             NodeEvent::Leaving => return Some(Some(self.goodbye())),
-            // Clients of this version do not need these events.
+            // The client does not watch this event, or the API has no message for it.
             _ => None,
         };
         Some(message.map(|message| self.placed(message, sequence)))

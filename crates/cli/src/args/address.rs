@@ -13,9 +13,9 @@ const HEADING: &str = "Which node to ask";
 /// The address of a node, and the files for TLS.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Address {
-    /// Address of the client port of the node. You can pass several addresses,
-    /// separated by commas. The command uses the first node that answers [default:
-    /// a node of this host, at http://127.0.0.1:7777 if there is one].
+    /// Address of the client port of the node. You can pass several addresses, separated by commas.
+    /// The command uses the first node that answers [default: http://127.0.0.1:7777, or else
+    /// another node on this host].
     #[arg(
         long,
         env = "DUI_ADDR",
@@ -24,8 +24,8 @@ pub(crate) struct Address {
         help_heading = HEADING
     )]
     pub(crate) addr: Vec<String>,
-    /// PEM file with the authority that has signed the certificate of the node, for
-    /// an https:// address.
+    /// For an https:// address: PEM file with the certificate authority (CA) that signed the
+    /// certificate of the node.
     #[arg(
         long,
         env = "DUI_CA_FILE",
@@ -34,8 +34,7 @@ pub(crate) struct Address {
         help_heading = HEADING
     )]
     pub(crate) ca_file: Option<OsString>,
-    /// PEM file with a client certificate, if the node accepts one in place of a
-    /// token.
+    /// PEM file with a client certificate, for a node that accepts certificates instead of tokens.
     #[arg(
         long,
         env = "DUI_CLIENT_CERT",
@@ -63,8 +62,8 @@ pub(crate) struct Ask {
     /// Uses the addresses of this context. "dui context add" creates contexts.
     #[arg(long, env = "DUI_CONTEXT", value_name = "NAME", help_heading = HEADING)]
     pub(crate) context: Option<String>,
-    /// File with the token, if the node needs one. You can also set DUI_TOKEN to
-    /// the token itself [env: DUI_TOKEN_FILE].
+    /// File with the API token, if the node requires a token. You can also set DUI_TOKEN to the
+    /// token itself [env: DUI_TOKEN_FILE].
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub(crate) token_file: Option<PathBuf>,
 }

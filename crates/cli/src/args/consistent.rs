@@ -13,7 +13,8 @@ use super::values::{duration, number};
 /// The flags of `dui put` for consistent entries.
 #[derive(Debug, Args)]
 pub(crate) struct PutConsistent {
-    /// Writes a consistent entry. A majority of the managers stores it first.
+    /// Writes a consistent entry. The command waits until a majority of the managers has stored the
+    /// entry.
     #[arg(long, conflicts_with_all = ["content_type", "ttl", "ack", "timeout"])]
     pub(crate) consistent: bool,
     /// With --consistent: writes only if the entry still has this revision.
@@ -31,8 +32,8 @@ pub(crate) struct PutConsistent {
     /// creates leases.
     #[arg(long, value_name = "ID", requires = "consistent")]
     pub(crate) lease: Option<String>,
-    /// With --consistent, in a command of "dui lock" or "dui elect": writes only if
-    /// "dui lock" or "dui elect" still has the lock.
+    /// With --consistent: writes only if the lock is still held. Use this flag inside a command
+    /// that "dui lock" or "dui elect" runs.
     #[arg(long, requires = "consistent")]
     pub(crate) guarded: bool,
 }
@@ -40,8 +41,7 @@ pub(crate) struct PutConsistent {
 /// The flags of `dui delete` for consistent entries.
 #[derive(Debug, Args)]
 pub(crate) struct DeleteConsistent {
-    /// Deletes consistent entries. With --prefix, deletes all of them in one
-    /// revision.
+    /// Deletes consistent entries. With --prefix, deletes all matching entries in one revision.
     #[arg(long, conflicts_with_all = ["ack", "timeout"])]
     pub(crate) consistent: bool,
     /// With --consistent: deletes only if the entry still has this revision.
@@ -53,8 +53,8 @@ pub(crate) struct DeleteConsistent {
         value_parser = number::<u64, 1, { i64::MAX }>
     )]
     pub(crate) if_revision: Option<u64>,
-    /// With --consistent, in a command of "dui lock" or "dui elect": deletes only
-    /// if "dui lock" or "dui elect" still has the lock.
+    /// With --consistent: deletes only if the lock is still held. Use this flag inside a command
+    /// that "dui lock" or "dui elect" runs.
     #[arg(long, requires = "consistent", conflicts_with = "prefix")]
     pub(crate) guarded: bool,
 }
@@ -96,7 +96,7 @@ pub(crate) struct TxnArgs {
 pub(crate) struct CompactArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// The first revision that can still be read after the command.
+    /// The oldest revision to keep. Older revisions can no longer be read.
     #[arg(value_parser = number::<u64, 1, { i64::MAX }>)]
     pub(crate) revision: u64,
     /// Prints JSON, in the form of the HTTP API.
@@ -114,11 +114,11 @@ pub(crate) struct LeaseArgs {
 pub(crate) enum LeaseCommand {
     /// Creates a lease, and prints its id.
     Grant(GrantArgs),
-    /// Renews a lease until it is stopped.
+    /// Keeps renewing a lease until you stop this command.
     KeepAlive(KeepAliveArgs),
     /// Ends a lease, and deletes its entries.
     Revoke(RevokeArgs),
-    /// Lists the leases. The lease that ends first is the first one.
+    /// Lists the leases, in the order in which they expire.
     List(LeasesArgs),
 }
 
@@ -144,8 +144,7 @@ pub(crate) struct KeepAliveArgs {
     /// Renews the lease only once.
     #[arg(long)]
     pub(crate) once: bool,
-    /// Prints JSON, in the form of the HTTP API. Without --once, prints one object
-    /// a line.
+    /// Prints JSON, in the form of the HTTP API. Without --once, prints one line for each renewal.
     #[arg(long)]
     pub(crate) json: bool,
 }

@@ -15,10 +15,9 @@ pub(crate) struct ContextArgs {
 pub(crate) enum ContextCommand {
     /// Stores addresses under a name, with the files for a token and for TLS.
     Add(ContextAdd),
-    /// Lets commands use the nodes of a context.
+    /// Selects the context that later commands use.
     Use {
-        /// Name of the context. Without it, commands use the nodes of this host
-        /// again.
+        /// Name of the context. If you pass no name, commands use the nodes of this host again.
         name: Option<String>,
     },
     /// Lists the contexts; * marks the current one.
@@ -41,14 +40,13 @@ pub(crate) struct ContextAdd {
     /// Name of the context. If a context has this name, it is replaced.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) name: String,
-    /// Addresses of client ports, separated by commas. Commands use the first one
-    /// that answers.
+    /// Addresses of client ports, separated by commas. Commands use the first node that answers.
     #[arg(long, value_name = "URL", value_delimiter = ',', required = true)]
     pub(crate) addr: Vec<String>,
     /// File with the token.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) token_file: Option<PathBuf>,
-    /// PEM file with the authority that has signed the certificates of the nodes.
+    /// PEM file with the certificate authority (CA) that signed the certificates of the nodes.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) ca_file: Option<PathBuf>,
     /// PEM file with a client certificate.

@@ -65,8 +65,7 @@ pub(crate) struct GetArgs {
     pub(crate) prefix: Option<String>,
     #[command(flatten)]
     pub(crate) consistent: ReadConsistent,
-    /// Prints JSON, in the form of the HTTP API. With --prefix, prints one object a
-    /// line.
+    /// Prints JSON, in the form of the HTTP API. With --prefix, prints one object per line.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -111,7 +110,7 @@ pub(crate) struct ListArgs {
     pub(crate) consistent: ReadConsistent,
     #[command(flatten)]
     pub(crate) times: Times,
-    /// Prints one JSON object a line.
+    /// Prints one JSON object per line.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -131,7 +130,7 @@ pub(crate) struct ImportArgs {
     pub(crate) ask: Ask,
     /// File with the output of `dui export`. "-" reads it from stdin.
     pub(crate) file: PathBuf,
-    /// Begins with this line. Use this to continue after an error.
+    /// Starts the import at this line number. Use this flag to continue after an error.
     #[arg(long, value_name = "LINE", default_value_t = 1)]
     pub(crate) from: u64,
     #[command(flatten)]

@@ -15,21 +15,21 @@ pub(crate) struct LockArgs {
     /// Name of the lock.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) name: String,
-    /// How many processes can have the lock at the same time. Pass the same number
-    /// to all of them.
+    /// How many processes can have the lock at the same time. Pass the same number to every process
+    /// that uses this lock.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = number::<u32, 1, 100>)]
     pub(crate) slots: u32,
     #[command(flatten)]
     pub(crate) hold: HoldArgs,
-    /// The id of the parent of this process. This process becomes the command, and
-    /// ends when its parent ends: see the module `parent`.
+    /// The id of the parent process. With this flag, this process replaces itself with the command
+    /// (`exec`), and is killed when the parent exits. See the module `parent`.
     #[arg(long, hide = true, value_name = "PID", requires = "command")]
     pub(crate) parent: Option<i32>,
-    /// The soft limit of open files for that command.
+    /// With --parent: the soft limit of open files for the command.
     #[arg(long, hide = true, value_name = "N", requires = "parent")]
     pub(crate) files: Option<u64>,
-    /// This process guards the processes of a command until this time: see the
-    /// module `guard`.
+    /// Runs this process as the guard, which kills the command of a lock at a deadline. The value
+    /// is the first deadline, in ms since the machine booted. See the module `guard`.
     #[arg(long, hide = true, value_name = "MS")]
     pub(crate) guard: Option<u64>,
 }
@@ -48,15 +48,15 @@ pub(crate) struct ElectArgs {
 pub(crate) struct HoldArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// Longest wait for the lock. With 0s, the command does not wait [default: no
+    /// Longest wait for the lock. With 0s, fails at once if the lock is not free [default: no
     /// limit].
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) wait: Option<Duration>,
     /// Stops the command if it takes longer than this.
     #[arg(long, value_name = "DURATION", requires = "command", value_parser = duration)]
     pub(crate) timeout: Option<Duration>,
-    /// If this process or its host disappears, the next process gets the lock after
-    /// this time; at least 2s.
+    /// How long the lock stays held after its last renewal; at least 2s. If this process or its
+    /// host fails, the next process gets the lock after this time.
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
     pub(crate) ttl: Duration,
     /// Text that other processes can read, such as the address of the leader
@@ -66,8 +66,8 @@ pub(crate) struct HoldArgs {
     /// Without a command: prints JSON, in the form of the HTTP API.
     #[arg(long, conflicts_with = "command")]
     pub(crate) json: bool,
-    /// The command and its arguments. Without a command, this process prints the
-    /// token, and keeps the lock until it is stopped.
+    /// The command and its arguments. Without a command, this process prints the fencing token, and
+    /// keeps the lock until it is stopped.
     #[arg(last = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
 }

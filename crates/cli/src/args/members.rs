@@ -38,11 +38,10 @@ pub(crate) struct MembersArgs {
     /// Shows only members with this role.
     #[arg(long, value_name = "ROLE", value_parser = role())]
     pub(crate) role: Option<Role>,
-    /// Shows only members with this tag. If you repeat it, members must have all of
-    /// the tags.
+    /// Shows only members with this tag. If you repeat the flag, members must have all of the tags.
     #[arg(long, value_name = "KEY=VALUE", value_parser = tag)]
     pub(crate) tag: Vec<(String, String)>,
-    /// Shows only members whose name matches. * means any text, ? means one
+    /// Shows only members whose name matches this pattern. `*` means any text, and `?` means one
     /// character.
     #[arg(long, value_name = "PATTERN")]
     pub(crate) name: Option<String>,
@@ -55,11 +54,11 @@ pub(crate) enum Format {
     Table,
     /// The same table, with ids, versions and tags.
     Wide,
-    /// One name a line.
+    /// One name per line.
     Name,
     /// JSON, in the form of the HTTP API.
     Json,
-    /// One JSON object a line, for each member.
+    /// One line of JSON for each member.
     Jsonl,
 }
 

@@ -16,15 +16,14 @@ pub(crate) struct MigrateArgs {
 pub(crate) enum MigrateCommand {
     /// Moves the keys of etcd into the consistent entries, or back.
     ///
-    /// Programs can continue to write. The command copies all keys, and then each
-    /// further change. When it tells you, stop the programs, and then stop this
-    /// command by ^C or SIGTERM. It copies the last changes, and tells you when the
-    /// programs can use the other side. This takes less than a second. At the end,
-    /// the command compares both sides.
+    /// Your programs can continue to write while the command copies all keys. After that, the
+    /// command copies each new change, and prints a message. When you see this message, stop your
+    /// programs. Then stop this command with Ctrl-C or SIGTERM. The command copies the last changes
+    /// in less than a second, and reports that your programs can use the destination. At the end,
+    /// the command compares the source with the destination.
     ///
-    /// If the command is interrupted, run it again, and it continues. Keys with a
-    /// lease are left out, because the programs that renew the lease write them
-    /// again.
+    /// If the command is interrupted, run it again to resume the migration. Keys with a lease are
+    /// not copied, because the programs that own these keys will write them again.
     Etcd(EtcdArgs),
 }
 
@@ -36,7 +35,7 @@ pub(crate) struct EtcdArgs {
     /// the addresses of several members by commas.
     #[arg(value_name = "URL", required = true, value_delimiter = ',')]
     pub(crate) url: Vec<String>,
-    /// Moves the consistent entries to etcd, instead of the other way.
+    /// Reverses the direction: moves the consistent entries from dui to etcd.
     #[arg(long)]
     pub(crate) back: bool,
     /// Moves only keys that begin with this text.
@@ -47,11 +46,11 @@ pub(crate) struct EtcdArgs {
         hide_default_value = true
     )]
     pub(crate) prefix: String,
-    /// Replaces the entries of the other side. Keys that exist only there are
-    /// deleted.
+    /// Replaces the existing entries of the destination. Keys that exist only in the destination
+    /// are deleted.
     #[arg(long)]
     pub(crate) replace: bool,
-    /// PEM file with the authority that has signed the certificate of etcd.
+    /// PEM file with the certificate authority (CA) that signed the certificate of etcd.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) etcd_ca_file: Option<OsString>,
     /// PEM file with a client certificate for etcd.
@@ -60,7 +59,7 @@ pub(crate) struct EtcdArgs {
     /// PEM file with the key of --etcd-cert.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "etcd_cert")]
     pub(crate) etcd_key: Option<OsString>,
-    /// Prints one JSON object a line.
+    /// Prints one JSON object per line.
     #[arg(long)]
     pub(crate) json: bool,
 }

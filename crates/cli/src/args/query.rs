@@ -22,8 +22,7 @@ pub(crate) struct QueryArgs {
         allow_hyphen_values = true
     )]
     pub(crate) payload: String,
-    /// Asks only members with this tag. If you repeat it, members must have all of
-    /// the tags.
+    /// Asks only members with this tag. If you repeat the flag, members must have all of the tags.
     #[arg(long, value_name = "KEY=VALUE", value_parser = tag)]
     pub(crate) tag: Vec<(String, String)>,
     /// Longest wait for answers, at most 60s.

@@ -20,16 +20,16 @@ pub(crate) struct WatchArgs {
     /// if you set their flags.
     #[arg(long)]
     pub(crate) leader: bool,
-    /// Shows events, or only events with this name. Other changes are shown only if
+    /// Shows events. With NAME, shows only events with this name. Other changes are shown only if
     /// you set their flags.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "")]
     pub(crate) event: Option<String>,
-    /// Shows changes of shared entries, or only of those whose keys begin with
-    /// PREFIX. Other changes are shown only if you set their flags.
+    /// Shows changes of shared entries. With PREFIX, shows only keys that begin with PREFIX. Other
+    /// changes are shown only if you set their flags.
     #[arg(long, value_name = "PREFIX", num_args = 0..=1, default_missing_value = "")]
     pub(crate) shared: Option<String>,
-    /// Shows changes of consistent entries, or only of those whose keys begin with
-    /// PREFIX. You cannot combine this with the other flags for changes.
+    /// Shows changes of consistent entries. With PREFIX, shows only keys that begin with PREFIX.
+    /// You cannot combine this flag with --members, --leader, --event or --shared.
     #[arg(
         long,
         value_name = "PREFIX",
@@ -46,25 +46,24 @@ pub(crate) struct WatchArgs {
         value_parser = number::<u64, 1, { i64::MAX }>
     )]
     pub(crate) rev: Option<u64>,
-    /// Ends when the watched node stops. Without this flag, the command then
-    /// watches another node, from --addr or on this host.
+    /// Exits when the watched node stops. Without this flag, the command switches to another node
+    /// from --addr, or to another node on this host.
     #[arg(long)]
     pub(crate) no_follow: bool,
     #[command(flatten)]
     pub(crate) handlers: ExecArgs,
     #[command(flatten)]
     pub(crate) times: Times,
-    /// Prints one JSON object a line.
+    /// Prints one JSON object per line.
     #[arg(long, conflicts_with = "exec")]
     pub(crate) json: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ExecArgs {
-    /// Runs this command with `sh -c` for each event, one after another. The
-    /// command gets the event as JSON on stdin. DUI_EVENT has the kind of the
-    /// event. DUI_EVENT_NAME has the name of the member or event, or the key of the
-    /// entry.
+    /// Runs this command with `sh -c` for each event, one after another. The command gets the event
+    /// as JSON on stdin. The variable DUI_EVENT contains the kind of the event. DUI_EVENT_NAME
+    /// contains the name of the member or event, or the key of the entry.
     #[arg(long, value_name = "COMMAND")]
     pub(crate) exec: Option<String>,
     /// With --exec: runs up to N commands at the same time.
@@ -76,8 +75,8 @@ pub(crate) struct ExecArgs {
         value_parser = number::<usize, 1, 1_000>
     )]
     pub(crate) parallel: usize,
-    /// With --exec: collects events for this time, and runs the command once for
-    /// all of them. Stdin has a line for each event.
+    /// With --exec: collects events for this time, and runs the command once for all of them. The
+    /// command gets one line for each event on stdin.
     #[arg(
         long,
         value_name = "DURATION",

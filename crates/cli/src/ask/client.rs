@@ -95,8 +95,9 @@ pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
     client_at(&addresses, &at, token)
 }
 
-/// Creates a client that can switch to another node of the same cluster. The client uses
-/// the nodes that the user has given. If there are none, it uses the nodes on this host.
+/// Creates a client that can switch to another node of the same cluster. The client uses the nodes
+/// that the user has given. If the user has given no address, the client uses the nodes on this
+/// host.
 pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
     let first = client(ask)?;
     let Target {
@@ -196,8 +197,8 @@ fn with_tls(mut client: Client, at: &Address) -> Result<Client, Failure> {
 }
 
 fn pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
-    /// The largest file that is read. A list of all public authorities has about
-    /// 256 KiB.
+    /// The maximum size of a PEM file, in bytes. A bundle of all public certificate authorities has
+    /// about 256 KiB.
     const BYTES_MAX: u64 = 4 << 20;
     let mut bytes = Zeroizing::new(Vec::new());
     let read = File::open(path).and_then(|file| limited(file, BYTES_MAX).read_to_end(&mut bytes));

@@ -18,9 +18,9 @@ use crate::table::{Cell, Table};
 use crate::text::Text;
 use crate::time::{self, Clock};
 
-/// How many bytes of a value are read at most: one byte more than the size limit for consistent
-/// entries. The limit for shared entries is lower. So a value that is too large is still too large
-/// after truncation. The node refuses it and reports the limit that applies.
+/// The maximum number of bytes that are read for a value. This is one byte more than the size limit
+/// for consistent entries, which is higher than the limit for shared entries. So an oversized value
+/// is still too large after truncation, and the node refuses it and reports the limit.
 const VALUE_BYTES_READ: u64 = (3 << 19) + 1;
 
 /// Writes a value.

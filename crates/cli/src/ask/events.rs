@@ -1,4 +1,4 @@
-//! Events: `dui event` publishes one, and `dui events` lists them.
+//! Events: `dui event` publishes an event, and `dui events` lists events.
 
 use std::collections::BTreeSet;
 
@@ -96,7 +96,7 @@ pub(crate) async fn events(args: EventsArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// No two events have the same timestamp and the same origin.
+/// Returns the timestamp and the origin of an event. Together, they identify the event.
 fn identity(event: &UserEvent) -> (u64, String) {
     (event.timestamp, event.origin.clone())
 }

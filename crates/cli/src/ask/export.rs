@@ -22,10 +22,10 @@ use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::text::Text;
 
-/// The longest line that is read. A value has at most 1 MiB, and JSON needs at most
-/// six characters for each byte.
+/// The maximum length of an imported line, in bytes. A value has at most 1 MiB, and JSON needs at
+/// most six characters for each byte.
 const LINE_BYTES_MAX: u64 = 8 << 20;
-/// The maximum number of entries in a request. The next constant limits the size of a request that
+/// The maximum number of entries in a request. `BATCH_BYTES_MAX` limits the size of a request that
 /// has more than one entry. A node accepts up to 1,000 entries and 8 MiB per request.
 const BATCH_ENTRIES_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 1 << 20;

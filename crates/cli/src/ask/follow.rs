@@ -111,8 +111,8 @@ impl Following {
             Some((_, number)) => self.client.views(Some(*number)).await?.views,
             None => Vec::new(),
         };
-        // No step below can fail. So every event that is stored in `memory` as reported is really
-        // reported.
+        // No step below can fail. This matters because the steps mark events in `memory` as
+        // reported. After a failure, such an event would never reach the user.
         let mut missed: Vec<WatchEvent> = Vec::new();
         if self.begun {
             missed.extend(self.memory.changes(&list));
@@ -206,8 +206,9 @@ impl Agreed {
 struct Waiting(bool);
 
 impl Waiting {
-    /// Handles an error of the watch: waits until it is time for another attempt. Returns the error
-    /// instead if it is permanent, or if no node was watched yet (`begun` is `false`).
+    /// Handles an error of the watch: waits until it is time for another attempt. If the error is
+    /// permanent, returns the error without waiting. Also returns the error if the watch has never
+    /// started (`begun` is `false`).
     async fn after(&mut self, error: Error, begun: bool) -> Result<(), Error> {
         if !begun || !error.may_pass() {
             return Err(error);

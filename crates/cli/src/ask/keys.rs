@@ -249,8 +249,8 @@ mod tests {
             lines.contains("cy is away (failed) and lacks new"),
             "{lines}"
         );
-        // Cy is away. Cy has the new key, but still encrypts with the old key. So the other members
-        // must not remove the old key yet.
+        // The member Cy has failed. Cy has the new key, but still encrypts with the old key. So the
+        // other members must not remove the old key yet.
         list.members[1].keys = Some(texts(&["old", "new"]));
         list.keys.push(key_use("old", &[], &[]));
         let lines = advice(&list).join("\n");

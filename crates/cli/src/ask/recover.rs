@@ -27,7 +27,7 @@ it has a new id. Its shared entries stay. Do it only if most of the managers tha
 it created the cluster or voted with have lost their disks for good, or if its
 cluster was recovered on another manager: otherwise the cluster lacks its vote.";
 
-/// Carries out a decision that only an operator can make.
+/// Runs `dui recover`: sends the recovery action that the flags select to one node.
 pub(crate) async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     let client = client_of_one(&args.ask)?;
     let (machine, text) = if let Some(choice) = args.shared {

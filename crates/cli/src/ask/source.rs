@@ -16,8 +16,8 @@ use crate::failure::Failure;
 
 /// A stream of the events that the flags of `dui watch` select.
 pub(super) struct Source {
-    /// Receives the events from a separate task. That task reads them from the node, because such a
-    /// read is not cancellation safe.
+    /// Receives the events from a separate task, which reads them from the node. The task is needed
+    /// because a read from the node is not cancellation safe.
     events: mpsc::Receiver<Result<Told, Error>>,
     entries: KnownEntries,
     deleted: VecDeque<Told>,

@@ -9,7 +9,7 @@ use super::mix::Mix;
 use super::plan::{Length, Pace, Plan};
 use crate::time::parse_duration;
 
-/// The largest value of an entry.
+/// The maximum size of an entry's value, in bytes.
 const VALUE_BYTES_MAX: usize = 1 << 20;
 /// The maximum total size of all values. Every node stores all values, and by default a
 /// node has 256 MiB for entries.
@@ -17,7 +17,7 @@ const ENTRIES_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct LoadArgs {
-    /// How often each kind of request is sent: put, get and delete.
+    /// The ratio of put, get and delete requests.
     #[arg(long, value_name = "MIX", default_value = "put=1,get=9")]
     pub(super) mix: Mix,
     /// How many clients send requests at the same time. Each has its own
@@ -30,8 +30,8 @@ pub(crate) struct LoadArgs {
     /// Size of each value, at most 1MiB.
     #[arg(long, value_name = "SIZE", default_value = "256", value_parser = size)]
     pub(super) value_size: usize,
-    /// How many requests all clients together send per second, at fixed times.
-    /// Without this, each client sends its next request when it has an answer.
+    /// How many requests all clients together send per second, at fixed times. Without this flag,
+    /// each client sends its next request when the previous request is answered.
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub(super) rate: Option<u32>,
     /// How long to measure.

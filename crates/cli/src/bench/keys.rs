@@ -1,4 +1,4 @@
-//! Keys: creates and deletes the entries that the requests use. No other entries
+//! Keys: creates and deletes the entries that the requests of the benchmark use. No other entries
 //! are changed.
 //!
 //! The entries exist before the first request. So a read always finds a value, and

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// Longer latencies are clamped to this value.
+/// The longest latency that the histogram can record. Longer latencies are clamped to this value.
 const LONGEST: Duration = Duration::from_secs(86_400);
 
 /// A histogram of latencies. Short latencies are recorded exactly, in microseconds.
@@ -25,7 +25,7 @@ impl Latencies {
         self.0.saturating_record(latency.as_micros() as u64);
     }
 
-    /// Adds the latencies of another histogram. It must have the same precision.
+    /// Adds the latencies of another histogram. Both histograms must have the same precision.
     pub(super) fn add(&mut self, other: &Self) {
         self.0.add(&other.0).expect("both have the same bounds");
     }

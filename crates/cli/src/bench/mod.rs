@@ -37,9 +37,8 @@ use mix::Kind;
 use plan::Plan;
 use report::Report;
 
-/// Sends requests to the cluster, and prints how fast it answers. A signal ends
-/// only the measurement. After that, the command still prints the results and
-/// deletes its entries.
+/// Sends requests to the cluster, and prints how fast it answers. If a signal interrupts the
+/// measurement, the command still prints the results and deletes its entries.
 pub(crate) async fn bench(args: BenchArgs) -> Result<(), Failure> {
     let plan = args.load.plan().map_err(Failure::usage)?;
     if args.durability.ack.is_some() && !plan.mix.kinds().any(Kind::writes) {

@@ -120,8 +120,8 @@ impl Course {
     /// the longest waits would be missing from the results.
     pub(super) fn take_unsent(&mut self) -> Option<Next> {
         let due = self.plan.pace?.due(self.taken);
-        // If there is no end time, the run ended only after it had sent all requests. Then no
-        // request is unsent.
+        // A run without an end time ends only after all its requests are sent. So such a run has no
+        // unsent requests.
         (self.end.is_some() && self.is_planned(due)).then(|| self.next(due))
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// The maximum number of changes in a batch. etcd accepts 128 operations in a transaction, and one
-/// of them is needed to write the progress marker of the migration (`Note`).
+/// operation is needed to write the progress marker of the migration (`Note`).
 const CHANGES_MAX: usize = 127;
 /// The maximum size of a batch in bytes, with the values encoded as base64. etcd
 /// accepts 1.5 MiB of decoded data.

@@ -32,10 +32,10 @@ use crate::screen::Screen;
 use crate::signals::{Children, Signals};
 use crate::text::Text;
 
-/// How long to wait for the last changes, after the programs have stopped.
+/// How long to wait for the last changes, after the user has told this command to finish.
 const REST_MAX: Duration = Duration::from_secs(30);
-/// If the watch reports no change for this long, its connection may be broken. The command then
-/// opens a new watch.
+/// The longest time that the command waits for a message from its watch. After this time, the
+/// connection may be broken, so the command opens a new watch.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of revisions that are collected from the watch before they are written to the
 /// new side.
@@ -49,7 +49,7 @@ struct Migration {
     from: Side,
     to: Side,
     note: Note,
-    /// The revision at which the last note was written on the new side.
+    /// The revision of the destination at which the progress marker (`note`) was last written.
     noted: Option<i64>,
     as_json: bool,
 }
@@ -121,8 +121,8 @@ impl Migration {
         };
         let cluster = from.header().await?.cluster_id;
         if to.header().await?.cluster_id == cluster {
-            // Source and destination are the same cluster. Each write of the note would be a new
-            // change to copy, so the migration would loop forever.
+            // Source and destination are the same cluster. Each write of the progress marker would
+            // be a new change to copy, so the migration would loop forever.
             return Err(Failure::usage(
                 "both addresses lead to the same cluster: pass the address of etcd, and with \
                  --addr the address of a node",
@@ -152,9 +152,10 @@ impl Migration {
             from: cluster,
             revision,
         };
-        // Write the note before any entries. After this write, earlier migrations can no longer
-        // write to the new side. Also, if this migration is interrupted, the next start finds the
-        // note. The note then shows that a migration wrote the existing entries.
+        // Write the note (the progress marker) before any entries. After this write, earlier
+        // migrations can no longer write to the destination. Also, if this migration is
+        // interrupted, the next start finds the note, and knows that a migration wrote the existing
+        // entries.
         let mut noted = None;
         to.write(&Batch::default(), Some(&note), &mut noted).await?;
         Ok(Self {
@@ -334,8 +335,8 @@ impl Migration {
         Ok(())
     }
 
-    /// Finishes the migration after all changes are copied: removes the note, and then compares
-    /// both sides.
+    /// Finishes the migration after all changes are copied: removes the progress marker, and then
+    /// compares both sides.
     async fn end(&mut self) -> Result<(), Failure> {
         let nothing = Batch::default();
         self.to.write(&nothing, None, &mut self.noted).await?;

@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::batch::Batch;
 
-/// The prefix of the keys that store the notes of migrations. These keys are never copied.
+/// The prefix of the keys that store the progress markers (notes) of migrations. These keys are
+/// never copied.
 const NOTES: &str = "dui/migration/";
 /// The gRPC code `FAILED_PRECONDITION`.
 const REFUSED: i32 = 9;
@@ -50,7 +51,7 @@ pub(super) struct Note {
     pub(super) revision: i64,
 }
 
-/// A note, in the form in which it is stored.
+/// A progress marker (`Note`) in its stored form, with the id of its writer.
 #[derive(Serialize, Deserialize)]
 struct Signed {
     /// The random id of the process that wrote the note.
@@ -224,8 +225,8 @@ impl Side {
         }
     }
 
-    /// The note that an earlier migration has written to this store. `None` if
-    /// there is none.
+    /// The progress marker that an earlier migration has written to this store. `None` if there is
+    /// none.
     pub(super) async fn note(&self) -> Result<Option<Note>, Error> {
         let request = json!({"key": encoded(self.note_key())});
         let there = self.range(&request).await?.kvs.into_iter().next();

@@ -16,7 +16,8 @@ use super::unknown::nearest;
 use super::value::Shape;
 use crate::access::unreadable;
 
-/// The largest file that is read. All settings with comments take much less.
+/// The maximum size of the settings file, in bytes. A file with all settings and comments is much
+/// smaller.
 const FILE_BYTES_MAX: u64 = 256 * 1024;
 
 /// One setting in the file.

@@ -1,8 +1,8 @@
 //! Load: decides which source of a setting is used.
 //!
 //! Flags have the highest priority, followed by the `DUI_*` variables, the file, and the default.
-//! An empty variable counts as not set, because compose files also pass variables that the user has
-//! not set. The source is stored together with the value, and `--print-config` shows both. The
+//! An empty variable counts as not set, because Docker Compose passes an unset variable as an empty
+//! string. The source is stored together with the value, and `--print-config` shows both. The
 //! source also decides whether the node may fall back to another port: a port that the user has set
 //! must not change.
 
@@ -124,8 +124,8 @@ pub(crate) struct Loaded {
 
 /// Reads all settings from the flags, the environment of this process, and a file.
 ///
-/// `cli` creates the definition of the whole command line. A variable that any command in this
-/// definition reads is not reported as unknown.
+/// `cli` creates the definition of the whole command line. If any command in this definition reads
+/// a variable, that variable is not reported as unknown.
 ///
 /// # Errors
 /// The same as for [`load`].

@@ -234,7 +234,8 @@ impl Value for PortNumber {
     }
 }
 
-/// A port number that several nodes share. It cannot be 0, because the kernel must not choose it.
+/// A port number that must be the same on all nodes. It cannot be 0, because the kernel would then
+/// choose a different port for each node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SharedPort(pub(crate) NonZeroU16);
 
@@ -403,8 +404,8 @@ impl Value for Discovery {
                 Some(("file", path)) if !path.is_empty() => Provider::File(path.into()),
                 Some(("static", first)) => Provider::Static(vec![peer(first)?]),
                 _ => match found.last_mut() {
-                    // An item after a `static:` provider is a further address of that provider, as
-                    // `B` is in `static:A,B`.
+                    // An item after a `static:` provider is a further address of that provider. For
+                    // example, `static:A,B` is one provider with two addresses.
                     Some(Provider::Static(peers)) => {
                         peers.push(peer(item)?);
                         continue;

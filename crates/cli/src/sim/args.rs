@@ -11,9 +11,9 @@ use dui_sim::scale::Scale;
 
 use crate::time::parse_duration;
 
-/// The simulation has several steps. All nodes start at once, and join through the
-/// first one. Then events are published. After some time without events, members
-/// are killed, and others leave, one after another. At the end, new nodes join.
+/// The simulation has several steps. All nodes start at once, and join through the first node. Then
+/// events are published. After an idle period, some members are killed, and other members leave,
+/// one after another. At the end, new nodes join.
 #[derive(Debug, Args)]
 pub(crate) struct SimArgs {
     /// How many nodes start at once.
@@ -23,16 +23,16 @@ pub(crate) struct SimArgs {
     /// start quickly.
     #[arg(long)]
     acquainted: bool,
-    /// Protocol to simulate: that of dui, or a model of memberlist with its LAN
-    /// defaults. For memberlist, only events and failures are simulated.
+    /// Protocol to simulate: the protocol of dui, or a model of memberlist with its LAN defaults.
+    /// For memberlist, only events and failures are simulated.
     #[arg(long, value_enum, default_value_t = Scheme::Dui)]
     pub(super) scheme: Scheme,
     #[command(flatten)]
     network: Network,
     #[command(flatten)]
     steps: Steps,
-    /// Killed nodes disappear together with their hosts. So no ICMP error and no
-    /// closed stream reports it.
+    /// Kills the host of a node together with the node. Other nodes then get no ICMP error and see
+    /// no closed stream.
     #[arg(long)]
     no_evidence: bool,
     /// Packets are not encrypted, as in a cluster without a key.
@@ -41,7 +41,7 @@ pub(crate) struct SimArgs {
     /// Seed for all random numbers. The same seed gives the same results.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Changes a constant of the protocol. You can repeat it. See docs/tuning.md.
+    /// Changes a constant of the protocol. You can repeat the flag. See docs/tuning.md.
     #[arg(long, value_name = "CONSTANT=VALUE", value_parser = constant)]
     set: Vec<Constant>,
     /// Writes a plot of the results.
@@ -57,8 +57,7 @@ struct Network {
     /// How many packets are lost, in percent.
     #[arg(long, value_name = "PERCENT", default_value_t = Percent::default())]
     loss: Percent,
-    /// How long a packet takes: one time for all packets, or two limits for random
-    /// times.
+    /// The delay of each packet: a fixed time, or a range such as 1ms..20ms for random delays.
     #[arg(long, value_name = "TIME[..TIME]", default_value = "1ms")]
     latency: Delay,
 }
@@ -80,8 +79,8 @@ struct Steps {
     /// How many new nodes join together at the end.
     #[arg(long, default_value_t = 1)]
     join: u32,
-    /// How many nodes run on overloaded machines. Again and again they stop for 2
-    /// to 10 s, or get little CPU time. They are not killed and do not leave.
+    /// How many nodes run on overloaded machines. These nodes repeatedly pause for 2 to 10 s, or
+    /// get little CPU time. They are not killed and do not leave.
     #[arg(long, default_value_t = 0)]
     stalled: u32,
 }

@@ -76,8 +76,8 @@ struct Cluster {
     shown: Option<Summary>,
 }
 
-/// The part of the cluster state that decides whether the table is printed again. It leaves out the
-/// ages of the members' states.
+/// A summary of the cluster state. Without a terminal, the table is printed again only when this
+/// summary changes. The summary leaves out how long each member has been in its state.
 #[derive(PartialEq, Eq)]
 struct Summary {
     states: Vec<(String, MemberState)>,

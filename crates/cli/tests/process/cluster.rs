@@ -139,7 +139,8 @@ impl Node {
     }
 
     /// The same as [`Node::start`], but SIGHUP makes the node read its files again, even if the
-    /// test runs in a terminal. For this, the node starts with SIGHUP ignored, as under nohup.
+    /// test runs in a terminal. To achieve this, the node is started like a process under nohup,
+    /// with SIGHUP set to be ignored.
     pub(crate) fn start_without_terminal(run: &Command) -> Self {
         let mut shell = Command::new("sh");
         shell.args(["-c", "trap '' HUP; exec \"$@\"", "sh"]);

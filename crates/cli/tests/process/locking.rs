@@ -364,8 +364,8 @@ fn the_token_of_another_cluster_guards_no_write() {
     );
     let arguments = ["lock", "db", "--", "sh", "-c", &write];
     let refused = command(&one, &arguments).output().unwrap();
-    // Every new cluster begins with the same token. So both locks have equal tokens here, but the
-    // write must still be refused.
+    // Every new cluster begins with the same fencing token, so the locks of both clusters have
+    // equal tokens. The other cluster must still refuse the write.
     let token = &listed["locks"][0]["holders"][0]["token"];
     assert_eq!(stdout(&refused), token.to_string());
     assert_eq!(refused.status.code(), Some(1));

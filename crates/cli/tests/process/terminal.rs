@@ -123,7 +123,8 @@ const ASKING: &[&[&str]] = &[
 ];
 
 /// The commands that `ASKING` does not cover, because they print no text from other nodes. `bench`,
-/// `health` and `import` print only their errors. `backup` does not write to a terminal.
+/// `health` and `import` print such text only in error messages. `backup` does not write to a
+/// terminal.
 const OTHERS: &[&str] = &[
     "bench",
     "context",

@@ -15,7 +15,7 @@ use crate::wire::{PACKET_BYTES_MAX, Way};
 
 /// Bytes of the headers of IPv4 and UDP.
 pub(super) const HEADER_BYTES: u32 = 28;
-/// An interface with a smaller MTU cannot send the longest packets of dui.
+/// The smallest MTU, in bytes, with which an interface can send the longest packets of dui.
 pub(super) const MTU_MIN: u32 = PACKET_BYTES_MAX as u32 + HEADER_BYTES;
 
 /// Every check in display order, with its description.
@@ -37,7 +37,8 @@ const CHECKS: &[(&str, &str)] = &[
 
 const OURSELVES: &str = "this node";
 
-/// Checks that are impossible with a peer if one side refuses the other.
+/// The checks that are skipped for a peer if this node refuses the peer, or the peer
+/// refuses this node.
 pub(super) const HIDDEN: [&str; 7] = [
     "udp",
     "packet_size",
@@ -272,8 +273,9 @@ impl Judge {
         let ours = seen.peers.iter().filter(|peer| !seen.is_foreign(peer));
         let told = ours.filter_map(|peer| Some((peer, peer.clock_ahead_ms?)));
         let mut told: Vec<(&PeerSeen, i64)> = told.collect();
-        // The time from a node with another key is not authenticated. So if any peers
-        // have answered, use only their clocks.
+        // If a node has a different cluster key, the time that it sends is not
+        // authenticated. So if any peers have answered our requests, use only the clocks of
+        // these peers.
         if told.iter().any(|(peer, _)| peer.answered()) {
             told.retain(|(peer, _)| peer.answered());
         }
@@ -477,7 +479,8 @@ pub(super) fn near(seen: &Examination, local: &Local, peer: &PeerSeen) -> bool {
             .is_some_and(|network| network.contains(theirs))
 }
 
-/// Whether a link is configured, and this host finds no error in it.
+/// Whether the discovery provider `link` (multicast or broadcast) is configured and has
+/// reported no error.
 pub(super) fn in_use(local: &Local, link: &str) -> bool {
     let mut providers = local.providers.iter();
     providers.any(|provider| provider.name == link && provider.error.is_none())

@@ -25,14 +25,15 @@ use crate::wire::{Way, Ways};
 pub struct Examination {
     /// Our own peer address, as advertised.
     pub own: SocketAddr,
-    /// `true` if a running node made the examination, and `false` if a standalone
-    /// examiner made it. A running node should list every peer that answers as a member.
+    /// `true` if a running node made the examination, and `false` if a standalone examiner
+    /// made it. If a peer answers a running node, that node should have the peer in its
+    /// member list.
     pub member: bool,
     /// The examined peers.
     pub peers: Vec<PeerSeen>,
     /// The number of peers left out because there were too many.
     pub left_out: usize,
-    /// The recent refusals of messages that came from dui nodes.
+    /// The reasons why recent messages from other dui nodes were refused.
     pub refusals: Vec<Refusal>,
     /// The links (multicast, broadcast) on which any packet has arrived. Packets from
     /// other clusters count, too.
@@ -68,9 +69,9 @@ impl Examination {
         self.left_out == 0 && senders.any(|from| !examined.contains(&from.ip()))
     }
 
-    /// Drops each refusal that was caused by the key of an intentionally separate
-    /// cluster. The nodes of that cluster take turns to send beacons, so an examination
-    /// cannot find all of them. This method recognizes them by their key instead.
+    /// Drops each refusal that was caused by the key of an intentionally separate cluster.
+    /// The nodes of that cluster take turns to send beacons, so an examination cannot find
+    /// all of them. This method recognizes these nodes by their key instead.
     pub fn drop_explained(&mut self) {
         let foreign = self.peers.iter().filter(|peer| self.is_foreign(peer));
         let refusals = foreign.filter_map(|peer| peer.refusal.as_ref());
@@ -115,8 +116,8 @@ pub struct PeerSeen {
     pub refused: bool,
     /// Whether the local operating system refused to send a packet.
     pub denied: bool,
-    /// Whether the peer's packets arrive here, although its address refuses our
-    /// packets or does not answer them.
+    /// Whether this node receives packets from the peer, although our packets to the peer's
+    /// address are refused or get no answer.
     pub speaks: bool,
     /// The peer's wall clock minus ours, in ms.
     pub clock_ahead_ms: Option<i64>,
@@ -158,11 +159,11 @@ pub enum StreamSeen {
 pub struct Local {
     /// The network of our interface.
     pub network: Option<Network>,
-    /// The largest IP packet that our interface can send.
+    /// The size in bytes of the largest IP packet that our interface can send.
     pub mtu: Option<u32>,
     /// Each configured discovery provider, with its error if it does not work.
     pub providers: Vec<Provider>,
-    /// Ports that a new node could not use now.
+    /// The ports that are already in use, so that a new node could not listen on them.
     pub taken: Vec<Taken>,
     /// Other problems that would prevent a start, in settings or addresses.
     pub unusable: Vec<String>,
@@ -213,7 +214,8 @@ impl Network {
     }
 }
 
-/// A wall clock is wrong if it differs from the others by more than this.
+/// The largest acceptable difference between a wall clock and the clocks of the other
+/// nodes.
 pub const CLOCK_OFF: Duration = Duration::from_secs(60);
 
 /// The result: problems, facts and checks.

@@ -30,8 +30,8 @@ impl Judge {
         }
         if peer.answered() {
             self.pass("answers", label.clone());
-            // The peer has answered, so these three checks pass. (A refused peer also
-            // answers if the request contains the name of its own cluster.)
+            // The peer has answered, so these three checks pass. (A peer of another cluster
+            // also answers, if our request contains the name of the peer's cluster.)
             for check in ["cluster", "key", "version"] {
                 self.pass(check, label.clone());
             }

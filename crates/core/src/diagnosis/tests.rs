@@ -384,7 +384,8 @@ fn whoever_answers_nothing_is_told_by_what_came_back_instead() {
         };
         assert_eq!(found(vec![peer]), ["unreachable"]);
     }
-    // If the address was only a guess, a missing answer is not a finding.
+    // If no member list or provider has the peer's address, a missing answer is not a
+    // finding.
     for stream in [StreamSeen::Refused, StreamSeen::Broken, StreamSeen::Silent] {
         let peer = PeerSeen {
             expected: false,

@@ -29,25 +29,27 @@ const ANSWERS: u64 = 3;
 /// Longest random delay before a node answers a newcomer's beacon. During this delay,
 /// another node may answer first.
 const ANSWER_DELAY: Duration = Duration::from_millis(10);
-/// If a member's beacon shows a different view, this node waits this long before it
-/// starts a comparison. The missing rumor may arrive during the wait.
+/// The delay before this node compares views with a member whose beacon shows a different
+/// view. During the delay, a rumor may arrive and make the two views equal.
 const DIFFERENCE_OUTLASTS: Duration = Duration::from_millis(200);
-/// An unanswered greeting is repeated after this time. Each further wait is
-/// twice as long.
+/// The wait before the first retry of an unanswered greeting. Each further wait is twice as
+/// long.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// A node that knows no member repeats its greeting after this time.
+/// The wait before a node repeats its greeting to a newcomer, if the node knows no other
+/// live member.
 const RETRY_ALONE: Duration = Duration::from_millis(250);
 /// A special retry delay, which means that the greeting is sent only once.
 const ONCE: Duration = Duration::MAX;
-/// Once per interval, each node may try to reach one lost peer. The probability of an
-/// attempt is (number of lost peers) / (number of live members).
+/// The interval at which each node may try to reach one lost peer (a known address without
+/// a live member). The probability of an attempt is (number of lost peers) / (number of
+/// live members).
 const LOST_INTERVAL: Duration = Duration::from_secs(1);
 /// On average, one in `STREAM_TRIES` attempts to reach a lost peer uses a stream in
 /// addition to a packet.
 const STREAM_TRIES: u32 = 4;
-/// The first search for other nodes ends after this time, even if it found
-/// none.
+/// The duration of the first search for other nodes. The search ends even if it has found
+/// no node.
 pub(crate) const WINDOW: Duration = Duration::from_secs(1);
 /// Number of known peers to greet after a start or a change of address.
 const LATEST: usize = 8;
@@ -129,8 +131,8 @@ pub(crate) struct Discovery {
     /// The addresses that each provider currently reports.
     named: BTreeMap<&'static str, BTreeSet<SocketAddr>>,
     lost_at: Mono,
-    /// A cached list of the lost addresses, and the value of `departures` for which the
-    /// list is valid.
+    /// A cached list of the lost addresses, and the value of the counter `departures` (see
+    /// `on_time`) for which the list is valid.
     seen_lost: Option<(u64, Vec<SocketAddr>)>,
     caught: BTreeMap<&'static str, Catch>,
     caused: Quota,
@@ -148,8 +150,8 @@ struct Strangers {
 }
 
 impl Strangers {
-    /// Counts a beacon if its sender is unknown. Returns the count of the current second
-    /// or of the previous second, if that is higher.
+    /// Counts a beacon if its sender is unknown. Returns the higher of two counts: the
+    /// count for the current second, and the count for the previous second.
     fn heard(&mut self, now: Mono, stranger: bool) -> usize {
         let seconds = now.saturating_sub(self.since).as_secs();
         if seconds > 0 {
@@ -275,9 +277,9 @@ impl Discovery {
         }
     }
 
-    /// Whether the rate limits allow a greeting to `address` that another node's packet
-    /// has triggered. If so, the greeting counts toward the limits. The limits do not
-    /// apply to lost peers, or to addresses from an operator.
+    /// Whether the rate limits allow a greeting to `address` in response to another node's
+    /// packet. If so, the greeting counts toward the limits. The limits do not apply to
+    /// lost peers, or to addresses from an operator.
     pub(crate) fn may_greet(&mut self, now: Mono, address: SocketAddr) -> bool {
         self.caused.admit(now, address)
     }
@@ -429,9 +431,9 @@ impl Discovery {
 
     // --- helpers ---
 
-    /// Chooses at most one lost peer to greet. Each of the `alive` nodes greets a random
-    /// lost peer with probability (number of lost peers) / `alive`. So each lost peer is
-    /// tried about once a second, for any cluster size.
+    /// Chooses at most one lost peer to greet. `alive` is the number of live members. Each
+    /// member greets a random lost peer with probability (number of lost peers) / `alive`.
+    /// So each lost peer is tried about once a second, for any cluster size.
     fn try_lost(
         &mut self,
         departures: u64,

@@ -26,10 +26,11 @@ const INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// Longest interval. If somebody connects two networks, their nodes find each
 /// other within about this time.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// If the timer fires more than this late, unread beacons may be waiting in the socket.
-/// Then the node postpones its own beacon once, so that it can read them first.
+/// The longest delay of the beacon timer that counts as on time. After a longer delay,
+/// unread beacons may be waiting in the socket. The node then postpones its own beacon
+/// once, by this duration, and reads the waiting beacons first.
 const LATE: Duration = Duration::from_millis(20);
-/// If this many beacons arrive in an interval, our own beacon is not needed.
+/// The number of beacons that this node must receive in an interval to skip its own beacon.
 const ENOUGH: u32 = 2;
 /// The times of the first beacons, measured from the start of the node.
 const BURST: [Duration; 3] = [
@@ -47,8 +48,7 @@ pub(crate) struct Trickle {
     ends_at: Mono,
     speak_at: Mono,
     spoken: bool,
-    /// Whether the beacon of this interval was postponed, because this node ran
-    /// late.
+    /// Whether the beacon of this interval was postponed, because the timer fired late.
     put_off: bool,
     heard: u32,
     started: Mono,

@@ -14,7 +14,8 @@ use crate::reconcile::{
 };
 use crate::wire::{self, Given, NAME_BYTES, Part, PartOf, Path, Span, section};
 
-/// Maximum number of frames in one answer. Their 256 KiB take a few milliseconds.
+/// Maximum number of frames in one answer. Four frames contain up to 256 KiB, and take a
+/// few milliseconds to transfer.
 const ANSWER_FRAMES: usize = 4;
 /// Maximum number of frames with entries that a node sends without a request. If the peer
 /// needs more entries, it requests them.
@@ -169,7 +170,7 @@ pub(super) fn lacks_most_of(state: &State, range: &Range) -> bool {
 }
 
 /// Whether these ranges are the first message of a comparison. The caller must also check
-/// that they are not part of an answer.
+/// that the ranges are not part of an answer.
 pub(super) fn is_opening(ranges: &[Range]) -> bool {
     let [Range { lo, hi, body }] = ranges else {
         return false;

@@ -7,11 +7,11 @@
 //! the expiry.
 //!
 //! Writes from peers are treated differently, because they were already acknowledged. If
-//! this node refused them, its entries would differ from those of all other nodes. So it
-//! accepts them even if both budgets are full, up to one overall limit. This limit is
-//! large enough to merge two sides of a partition that have both filled their tombstone
-//! budget. A tombstone that replaces a value frees memory, and is always accepted. So a
-//! lack of memory never keeps a deleted value in the store.
+//! this node refused them, its entries would differ from those of all other nodes. So this
+//! node accepts these writes even if both budgets are full, up to one overall limit. This
+//! limit is large enough to merge two sides of a partition that have both filled their
+//! tombstone budget. A tombstone that replaces a value frees memory, and is always
+//! accepted. So a lack of memory never keeps a deleted value in the store.
 
 use std::time::Duration;
 

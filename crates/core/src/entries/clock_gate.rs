@@ -23,17 +23,17 @@ const ASK_TIME_MAX: usize = 3;
 #[derive(Debug)]
 pub(crate) struct ClockGate {
     me: NodeId,
-    /// How far a clock may be ahead of the median.
+    /// How far a clock may be ahead of the median of all clocks.
     ahead_max: Duration,
     clock: HybridClock,
     clocks: Clocks,
     /// Detects jumps of the clock that is used for the expiry of entries.
     steady: Steady,
-    /// Until this time, loaded and received entries do not expire, because our own clock
-    /// may be wrong. This suspension ends early if a peer sends its time.
+    /// The time until which the expiry of loaded and received entries is suspended, because
+    /// our own clock may be wrong. The suspension ends early if a peer sends its time.
     doubt_until: Option<Mono>,
-    /// The latest timestamp that this node created, among the entries loaded from the
-    /// data directory. Writes of this run have later timestamps.
+    /// The latest timestamp of this node's own writes that were loaded from the data
+    /// directory. Writes of this run have later timestamps.
     loaded: Timestamp,
     started: Mono,
     /// Number of members that this node has asked for their time when it first met them.
@@ -77,12 +77,12 @@ impl ClockGate {
         self.clocks.median_ms(now)
     }
 
-    /// How far a clock may be ahead of the median.
+    /// How far a clock may be ahead of the median of all clocks.
     pub(crate) fn ahead_max(&self) -> Duration {
         self.ahead_max
     }
 
-    /// How far this node's clock is ahead of the median.
+    /// How far this node's clock is ahead of the median of all clocks.
     pub(super) fn ahead(&self, now: Now) -> Option<Duration> {
         let median_ms = self.clocks.median_ms(now)?;
         let ahead_ms = now.wall_ms.checked_sub(median_ms)?;
@@ -101,7 +101,7 @@ impl ClockGate {
         timestamp.ms() > self.bound_ms(now)
     }
 
-    /// The latest time that a timestamp may have.
+    /// The latest acceptable time of a timestamp, in ms since the Unix epoch.
     pub(super) fn bound_ms(&self, now: Now) -> u64 {
         let median_ms = self.clocks.median_ms(now).unwrap_or(0);
         now.wall_ms
@@ -109,9 +109,9 @@ impl ClockGate {
             .saturating_add(self.ahead_max_ms())
     }
 
-    /// The time for irreversible decisions. It is at most `ahead_max` ahead of the
-    /// median. Without this limit, a jump of our own clock could make this node drop a
-    /// month of tombstones, or become parted from all other nodes.
+    /// The current time in ms, for irreversible decisions. This time is at most `ahead_max`
+    /// ahead of the median of all clocks. Without this limit, a jump of our own clock could
+    /// make this node drop a month of tombstones, or become parted from all other nodes.
     pub(super) fn sober_ms(&self, now: Now) -> u64 {
         let median_ms = self.clocks.median_ms(now);
         let bound_ms = median_ms.map_or(u64::MAX, |ms| ms.saturating_add(self.ahead_max_ms()));
@@ -135,8 +135,9 @@ impl ClockGate {
         if doubted { 0 } else { self.life_ms(now) }
     }
 
-    /// Returns the time for expiry processing: an entry that expired before this time is
-    /// replaced by a stub. Returns 0 while the expiry of loaded entries is suspended.
+    /// Returns the time for expiry processing, in ms. If a value has expired before this
+    /// time, it is replaced by an expiry marker (a stub). Returns 0 while the expiry of
+    /// loaded entries is suspended.
     pub(super) fn running_out_ms(&self, now: Now) -> u64 {
         match self.doubts(now) {
             Some(_) => 0,
@@ -217,8 +218,8 @@ impl ClockGate {
         if self.clock.ms(now) <= bound_ms {
             return None;
         }
-        // Without the time of a peer, this node cannot know whether its hybrid clock or
-        // its wall clock is wrong. Then it does not reset the hybrid clock.
+        // Without the time of a peer, this node cannot know whether its hybrid clock or its
+        // wall clock is wrong. So in that case, do not reset the hybrid clock.
         let median_ms = self.clocks.median_ms(now)?;
         if now.wall_ms.abs_diff(median_ms) > self.ahead_max_ms() {
             return None;
@@ -265,8 +266,8 @@ impl ClockGate {
         self.ahead_max.as_millis() as u64
     }
 
-    /// The largest clock change that does not count as a jump. After one such change
-    /// backward and one forward, the time is wrong by at most `ahead_max`.
+    /// The largest clock change, in ms, that does not count as a jump. After one such
+    /// change backward and one forward, the time is wrong by at most `ahead_max`.
     fn jump_ms(&self) -> u64 {
         self.ahead_max_ms() / 2
     }

@@ -19,12 +19,12 @@ use std::time::Duration;
 use crate::clock::{Mono, Now};
 use crate::id::NodeId;
 
-/// Maximum number of peers whose clocks are stored. More would not make the
-/// median better.
+/// Maximum number of peers whose clocks are stored. More clocks would not improve the
+/// median.
 const CLOCKS_MAX: usize = 256;
-/// A peer's clock is forgotten if the peer has not sent its time for this long. In a
-/// cluster of two, the other node sends its time every 8 s. In a large cluster, 75
-/// members send their time within this period.
+/// How long this node keeps a peer's clock after the peer has last sent its time. In a
+/// cluster of two, the other node sends its time every 8 s. In a large cluster, 75 members
+/// send their time within this period.
 const AGE_MAX: Duration = Duration::from_secs(600);
 
 /// See the [module](self).

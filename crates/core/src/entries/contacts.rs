@@ -2,11 +2,11 @@
 //!
 //! Nodes drop a tombstone after 30 days. A node that was away for longer may still hold
 //! entries that were deleted meanwhile, and would bring them back. Such a node is *lost*.
-//! This node exchanges no entries with a lost node until an operator has chosen which
-//! side keeps its entries. If this node has never had contact with a node, that node is
-//! not lost, because it holds nothing that was deleted here. A node without entries
-//! cannot bring any entries back. When a new node joins, it copies the entries of an
-//! existing member. So it also copies that member's list of lost nodes.
+//! This node exchanges no entries with a lost node until an operator has chosen which side
+//! keeps its entries. A node that this node has never met does not count as lost. Such a
+//! node has no entries that this node has deleted. A node without entries cannot bring any
+//! entries back. When a new node joins, it copies the entries of an existing member. So it
+//! also copies that member's list of lost nodes.
 //!
 //! An operator can make a node drop its entries and join the other side. The nodes of its
 //! former side still hold these entries, and would send them all back. So the node treats
@@ -24,8 +24,9 @@ const CONTACTS_MAX: usize = 4_096;
 /// Maximum number of lost contacts in a message to a peer.
 const LOST_MAX: usize = 16;
 
-/// A marker that is stored instead of the time of the last contact. It means that this
-/// node has dropped its entries and left the side of the other node.
+/// A marker that is stored instead of the time of the last contact with a node. The marker
+/// means that both nodes were on the same side of a long partition. This node has then
+/// dropped its entries and joined the other side.
 const RENOUNCED_MS: u64 = 0;
 
 /// See the [module](self).
@@ -54,7 +55,8 @@ impl Contacts {
         last.is_some_and(|last| now_ms.saturating_sub(*last) >= self.life_ms)
     }
 
-    /// Whether this node has dropped its entries and left the side of node `id`.
+    /// Whether this node was on the same side of a long partition as node `id`, and has
+    /// then dropped its entries to join the other side.
     pub(crate) fn has_renounced(&self, id: NodeId) -> bool {
         self.at_ms.get(&id) == Some(&RENOUNCED_MS)
     }
@@ -76,9 +78,10 @@ impl Contacts {
         true
     }
 
-    /// Handles the report of peer `by` that its operator chose at `at_ms` which entries
-    /// to keep. If that choice was made after our last contact with `by`, it also settles
-    /// the conflict for this node. Then `by` no longer counts as lost.
+    /// Handles a report from the peer `by`: at the time `at_ms`, the peer's operator has
+    /// chosen which entries to keep. If that choice was made after our last contact with
+    /// `by`, it also settles the conflict for this node. Then `by` no longer counts as
+    /// lost.
     pub(crate) fn decided(&mut self, now_ms: u64, by: NodeId, at_ms: u64) {
         if self.at_ms.get(&by).is_some_and(|last| *last < at_ms) {
             self.at_ms.insert(by, now_ms);

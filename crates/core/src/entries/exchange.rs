@@ -22,12 +22,13 @@ use crate::id::NodeId;
 use crate::reconcile::{Key, RANGES_MAX, Range};
 use crate::wire::{Part, PartOf, Span};
 
-/// If an answer takes longer than this, the node closes the stream.
+/// The longest time to wait for the next part of an answer. After this time, the node
+/// closes the stream.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// Maximum number of entry names in one request.
 const ASK_NAMES: usize = 1_000;
-/// Maximum number of queued ranges, names and spans. Further ones are dropped, and the
-/// next reconciliation finds them again.
+/// Maximum number of queued ranges, names and spans. Items above these limits are dropped,
+/// and the next reconciliation finds them again.
 const RANGES_WAIT_MAX: usize = 8_192;
 const NAMES_WAIT_MAX: usize = 65_536;
 const SPANS_WAIT_MAX: usize = 256;

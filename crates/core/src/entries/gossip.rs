@@ -1,11 +1,11 @@
 //! Gossip: spreads entries to all nodes, and returns acknowledgements.
 //!
-//! A write spreads as a rumor. The rumor contains a small entry in full, and only the
-//! name of a large entry. If a node receives an unknown name, it requests the entry over
-//! a stream. It forwards the rumor when it has the entry. If the writer waits for
+//! A write spreads as a rumor. The rumor contains a small entry in full, and only the name
+//! of a large entry. If a node receives an unknown name, it requests the entry over a
+//! stream. The node forwards the rumor after the entry has arrived. If the writer waits for
 //! acknowledgements, the rumor says so. Then every receiver sends an ack to the writer's
-//! node when the write is durable. If members have not acknowledged the write, the
-//! writer's node asks them again.
+//! node when the write is durable. If members have not acknowledged the write, the writer's
+//! node asks them again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,10 +21,11 @@ use crate::reconcile::Key;
 use crate::types::Output;
 use crate::wire::{self, EntryNews, ITEMS_MAX, NAME_BYTES, RUMOR_BYTES, Rumor, section};
 
-/// After this node has sent a rumor with writes, further writes wait this long, so that
-/// they are batched into one rumor.
+/// The shortest time between two sends of this node's writes. Writes that arrive during
+/// this time are batched into one rumor.
 const BATCH: Duration = Duration::from_micros(500);
-/// If n acknowledgements are missing, this node asks n + `ASK_SPARE` members.
+/// The number of extra members to ask for an acknowledgement. If n acknowledgements are
+/// missing, this node asks n + `ASK_SPARE` members.
 const ASK_SPARE: usize = 2;
 
 /// Writes of this node that have not been sent yet.

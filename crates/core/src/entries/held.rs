@@ -42,7 +42,7 @@ pub(crate) enum Held {
     Gone(Gone),
 }
 
-/// A tombstone, or a stub. A stub is the marker that an expired value leaves.
+/// A tombstone, or a stub. A stub is the marker that replaces an expired value.
 #[derive(Clone, Debug)]
 pub(crate) struct Gone {
     kind: Kind,
@@ -210,7 +210,7 @@ impl Origins {
 }
 
 impl Cost {
-    /// The cost of an entry while it is held.
+    /// The memory that an entry takes in the store.
     pub(crate) fn of(entry: &Entry) -> Self {
         let key_bytes = entry.key_bytes().len();
         match entry.kind() {
@@ -219,7 +219,7 @@ impl Cost {
         }
     }
 
-    /// The cost of the entry that a write would create.
+    /// The memory that the new entry of this write would take in the store.
     pub(crate) fn to_be(write: &Write<'_>) -> Self {
         let key_bytes = write.key().as_str().len();
         match write {
@@ -245,8 +245,8 @@ impl Cost {
         }
     }
 
-    /// A tombstone has the same cost as the stub of an expired value, so each can replace
-    /// the other without needing more budget.
+    /// The memory of a tombstone, or of the stub of an expired value. Both have the same
+    /// cost, so one can replace the other without more budget.
     fn of_tombstone(key_bytes: usize) -> Self {
         Self {
             values: 0,

@@ -171,8 +171,8 @@ impl Entries {
     // --- commands ---
 
     /// Loads the entries of a data directory. `reckoned_ms` is the current time, computed
-    /// from a clock that cannot be set. It is `None` unless such a clock has kept running
-    /// since the previous run of the node.
+    /// from a monotonic clock. It is `Some` only if that clock has kept running since the
+    /// previous run of the node.
     pub(crate) fn load(&mut self, now: Now, entries: Vec<Entry>, reckoned_ms: Option<u64>) {
         let State {
             me, gate, store, ..
@@ -355,7 +355,7 @@ impl Entries {
         self.sync.on_time(state, now.mono);
     }
 
-    /// Returns the next act. Call it until it returns `None`.
+    /// Returns the next task for the caller. Call this method until it returns `None`.
     pub(crate) fn poll(&mut self) -> Option<Act> {
         self.state.acts.pop_front()
     }

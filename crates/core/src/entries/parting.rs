@@ -1,7 +1,7 @@
 //! Parting: decides which nodes this node may exchange entries with.
 //!
-//! If the last contact with a node was too long ago, this node does not exchange entries
-//! with it, because that node could bring deleted entries back. The two nodes are then
+//! If the last contact with a peer was too long ago, the peer could bring deleted entries
+//! back. So this node does not exchange entries with that peer. The two nodes are then
 //! *parted*. See [`contacts`](super::contacts).
 
 use std::collections::BTreeSet;

@@ -1,9 +1,9 @@
 //! Pending: writes that are not durable on this node yet.
 //!
-//! A write of this node is invisible, even to local readers, until the shell
-//! reports that the write is durable. So a write that fails has no effect. A
-//! write of a peer is already durable on another node, so readers see it at
-//! once. This node stores it as well, and tries again if that fails.
+//! A write of this node is invisible, even to local readers, until the shell reports that
+//! the write is durable. So a write that fails has no effect. A write of a peer is already
+//! durable on another node, so readers see it at once. This node also writes the peer's
+//! entry to disk, and retries if the disk write fails.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,8 +50,8 @@ pub(crate) struct Pending {
     batches: u64,
     next: Batch,
     stored: BTreeMap<u64, Batch>,
-    /// The cost of this node's writes that are not durable. `bytes` is the
-    /// memory of all entries that are not durable.
+    /// The memory of this node's own writes that are not durable yet. The next field,
+    /// `bytes`, also includes the entries of other nodes.
     own: Cost,
     bytes: u64,
     retry_at: Option<Mono>,
@@ -119,10 +119,10 @@ impl Pending {
         self.next.gone.push(entry);
     }
 
-    /// Returns the next batch, if there is one: its sequence number, the entries to
-    /// store, and the entries to remove. `held` returns whether the in-memory store still
-    /// holds an entry. If an entry could not be written to disk, it is retried only if it
-    /// is still held. Otherwise the retry could overwrite a newer entry.
+    /// Returns the next batch, if there is one: its sequence number, the entries to store,
+    /// and the entries to remove. `held` returns whether the in-memory store still holds an
+    /// entry. A failed disk write is retried only if the in-memory store still holds the
+    /// entry. Otherwise the retry could overwrite a newer entry.
     pub(crate) fn next_batch(
         &mut self,
         now: Mono,

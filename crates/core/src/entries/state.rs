@@ -19,8 +19,8 @@ use crate::reconcile::Key;
 use crate::types::{Event, Output, StreamId};
 use crate::wire::{Body, EntryNews, Path, Room, Rumor, section};
 
-/// Maximum number of refused entries whose names are remembered. These entries were
-/// refused because their timestamps are too far ahead.
+/// Maximum number of names in `State::ahead`. Each name belongs to an entry that was
+/// refused because its timestamp is too far ahead.
 const AHEAD_MAX: usize = 4_096;
 /// Maximum number of rumors whose large entry has not arrived yet.
 const LARGE_MAX: usize = 1_024;
@@ -28,10 +28,10 @@ const LARGE_MAX: usize = 1_024;
 /// A task for the caller of this module.
 #[derive(Debug)]
 pub(crate) enum Act {
-    /// Pass this on to the shell or the application.
+    /// Forward this output to the shell or the application.
     Output(Output),
-    /// Report to the application that this node is now parted from this member: they
-    /// exchange no more entries.
+    /// Report to the application that this node is now parted from this member: the two
+    /// nodes exchange no more entries.
     Parted(NodeId),
     /// Send this section to a member's address.
     SendTo(NodeId, Box<section::Entries>),
@@ -48,7 +48,7 @@ pub(crate) enum Act {
     Close(StreamId),
     /// Start a rumor.
     Spread(EntryNews),
-    /// Pass on a rumor, but not to the member that sent it.
+    /// Forward a rumor, but not to the member that sent the rumor.
     PassOn(Rumor, NodeId),
     /// Report that a timestamp from this node id was refused, because it is too far
     /// ahead.
@@ -270,9 +270,9 @@ impl State {
         }
     }
 
-    /// Handles the comparison of the digest of node `id` with ours. Equal digests show
-    /// that both nodes have the same entries and tombstones. Then that node cannot bring
-    /// deleted entries back, even after a long absence. A digest is short and may be
+    /// Handles the comparison of the digest of node `id` with ours. Equal digests show that
+    /// both nodes have the same entries and tombstones. In that case, node `id` cannot
+    /// bring deleted entries back, even after a long absence. A digest is short and may be
     /// equal by chance, so a parted node needs two equal digests in a row.
     pub(super) fn compares(&mut self, at: Moment<'_>, id: NodeId, equal: bool) {
         if !equal {

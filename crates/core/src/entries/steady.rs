@@ -16,19 +16,19 @@
 //!
 //! A node does not persist the postponed expiry times. Instead it persists a
 //! [reckoning](Steady::reckoning), which is a pair of monotonic time and wall time. If a
-//! clock that cannot be set keeps running between two runs of the node, the next run uses
-//! this pair to detect the jump again.
+//! monotonic clock keeps running between two runs of the node, the next run uses this pair
+//! to detect the jump again.
 
 use crate::clock::Mono;
 
-/// Detects clock jumps. It compares the time that decides when entries expire with the
-/// time that the monotonic clock predicts.
+/// Detects clock jumps. The detector compares two times: the time that is used for the
+/// expiry of entries, and the time that the monotonic clock predicts.
 #[derive(Debug, Default)]
 pub(crate) struct Steady {
     /// A reading of the monotonic clock, and the wall time in ms at that moment. The pair
     /// is updated at each jump.
     seen: Option<(Mono, u64)>,
-    /// Like `seen`, but forward jumps do not update it.
+    /// The same kind of pair as `seen`. Forward jumps do not update this pair.
     reckoned: Option<(Mono, u64)>,
 }
 

@@ -24,13 +24,13 @@ use crate::wire::{self, Contact, Part, Path, Span, section};
 const EXCHANGES_MAX: usize = 8;
 /// Maximum length of the encoding of a large entry.
 const ENCODING_MAX: usize = VALUE_BYTES_MAX + KEY_BYTES_MAX + 1_024;
-/// If more bytes than this are not durable yet, the node asks for no more
-/// entries.
+/// The limit, in bytes, for entries that are not durable yet. Above this limit, the node
+/// sends no further requests on its open exchanges.
 const UNSTORED_MAX: u64 = 16 << 20;
 /// Minimum time between the starts of two reconciliations with the same peer.
 const OPEN_AGAIN: Duration = Duration::from_millis(800);
 const OPENED_MAX: usize = 256;
-/// A node without free memory still requests entries, but only once per this interval.
+/// The interval at which a node without free memory still requests entries.
 const ASK_OVERFULL: Duration = Duration::from_secs(5);
 
 /// The exchanges that this node has open.
@@ -40,7 +40,7 @@ pub(super) struct Sync {
     /// Exchanges whose stream is not open yet.
     opening: Vec<Exchange>,
     /// When the latest comparison with each peer began. The flag is `true` if this node
-    /// began it.
+    /// began the comparison.
     begun: BTreeMap<NodeId, (Mono, bool)>,
     /// When this node last sent a request although it had no free memory.
     asked_overfull: Option<Mono>,
@@ -153,10 +153,10 @@ impl Sync {
         let lacking: Vec<Key> = large.into_iter().filter(|name| state.lacks(name)).collect();
         if !lacking.is_empty() {
             self.ask_for(state, at, from, |exchange| {
-                // The peer has sent only the names of these entries. On an exchange
-                // stream, this means that they are too large for a frame, so request them
-                // in parts. On other paths, it means only that they are too large for a
-                // packet.
+                // The peer has sent only the names of these entries, because the entries
+                // are too large. On an exchange stream, the limit is one frame, so request
+                // the entries in parts. On other paths, the limit may be one packet, so
+                // request the whole entries.
                 if on_exchange {
                     exchange.want_large(lacking);
                 } else {
@@ -355,7 +355,7 @@ impl Sync {
     }
 
     /// Returns `Some` if a comparison with this peer began a short time ago. The value is
-    /// `true` if this node began it.
+    /// `true` if this node began the comparison.
     fn begun(&self, now: Mono, with: NodeId) -> Option<bool> {
         let (at, by_us) = self.begun.get(&with)?;
         (now < *at + OPEN_AGAIN).then_some(*by_us)

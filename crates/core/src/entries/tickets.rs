@@ -158,7 +158,7 @@ impl Tickets {
     }
 
     /// Records that members are asked about the entry `name` for this ticket. Their acks
-    /// will contain `name`, and `confirmed` uses it to find the ticket.
+    /// will contain `name`, and the method `confirmed` uses this name to find the ticket.
     pub(super) fn asked(&mut self, ticket: Ticket, name: Key) {
         let open = self.open.get_mut(&ticket);
         if let Some(waiting) = open.and_then(|open| open.waiting.as_mut())

@@ -24,8 +24,8 @@ const WAITING_MAX: usize = 65_536;
 /// Maximum number of entries that expire or are removed in one call, so that
 /// other work does not wait too long.
 const DUE_MAX: usize = 1_000;
-/// Maximum number of writes whose lookups are prefetched together. Their data fits into
-/// the L1 cache of a CPU.
+/// Maximum number of writes whose lookups are prefetched together. The data for this many
+/// lookups fits into the L1 cache of a CPU.
 const PRELOADED_MAX: usize = 32;
 
 /// Accepts a write, or refuses it. Readers see the write when it is durable.

@@ -35,9 +35,10 @@ pub const VALUE_BYTES_MAX: usize = 1 << 20;
 /// Maximum length of a content type in bytes.
 pub const CONTENT_TYPE_BYTES_MAX: usize = 254;
 
-/// The layout of an entry's bytes in this version of dui.
+/// The version number of the byte layout of an entry. It is stored in the entry's first
+/// byte.
 const LAYOUT: u8 = 1;
-/// Bytes before the key.
+/// The length in bytes of an entry's header, which comes before the key.
 pub(crate) const HEAD: usize = 37;
 /// How many bytes of an entry's name are a hash of its key.
 const NAME_OF_KEY: usize = 16;
@@ -254,8 +255,8 @@ impl Entry {
     }
 
     /// The bytes of the key, for comparisons. The bytes sort in the same order as the
-    /// string. Validating UTF-8 for each comparison would take longer than the comparison
-    /// itself.
+    /// string. A comparison of strings would need a UTF-8 validation, which takes longer
+    /// than the comparison itself.
     pub(crate) fn key_bytes(&self) -> &[u8] {
         &self.0[HEAD..HEAD + self.key_len()]
     }

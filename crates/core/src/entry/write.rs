@@ -30,9 +30,9 @@ pub struct SharedConfig {
     /// For each other node, the time at which an earlier run of this node last exchanged
     /// entries with that node. The times are in ms of the hybrid clock.
     pub contacts: Vec<(NodeId, u64)>,
-    /// The current time in ms, computed from the [reckoning](crate::Record::reckoning)
-    /// that an earlier run has persisted. Set it only if a clock that cannot be set has
-    /// kept running since then. Default `None`.
+    /// The current time in ms, computed from the [reckoning](crate::Record::reckoning) that
+    /// an earlier run has persisted. Set this field only if a monotonic clock has kept
+    /// running since that run. Default `None`.
     pub reckoned_ms: Option<u64>,
 }
 
@@ -122,7 +122,8 @@ impl From<Acks> for Wanted {
     }
 }
 
-/// Identifies a write between core and shell until its caller gets an answer.
+/// The id of a write. The core and the shell use this id until the caller of the write gets
+/// an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
@@ -191,7 +192,7 @@ pub enum WriteError {
         max: u64,
     },
     /// There is no memory left for the tombstone. A delete creates a tombstone at once. A
-    /// value with a ttl creates one when it expires.
+    /// value with a ttl creates a tombstone when the value expires.
     #[error(
         "tombstones, by which deleted and expired entries are remembered, take {bytes} of {max} bytes, and this write would leave one more: give all nodes more memory for them, or have them forgotten sooner"
     )]
@@ -230,7 +231,7 @@ pub enum Change {
     Put,
     /// The value was deleted.
     Deleted,
-    /// The value has expired. Each node reports this by itself.
+    /// The value has expired. Each node detects and reports the expiry independently.
     Expired,
 }
 
@@ -285,8 +286,8 @@ pub enum SharedChoice {
     Discard,
 }
 
-/// The error for an operator's choice that is not needed, because this node exchanges
-/// entries with every member that it has met. Nothing has changed.
+/// An operator has chosen which entries to keep, but no choice is needed. This node already
+/// exchanges entries with every member that it has met. Nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("nothing to recover: this node exchanges shared entries with every member that it has met")]
 pub struct NotParted;

@@ -1,6 +1,7 @@
 //! Batching: decides how long a rumor waits, so that several rumors share a packet.
 //!
-//! A packet costs its receiver more time than the rumors in it. There are three cases:
+//! A receiver needs more time to receive a packet than to process the rumors in the packet.
+//! There are three cases:
 //!
 //! - A *storm* is many rumors of any kind. All rumors wait a short time.
 //! - A *wave* is many arrivals, one after another. (An *arrival* is the first rumor of a
@@ -14,19 +15,20 @@ use std::time::Duration;
 use crate::clock::{Mono, Now};
 use crate::id::Incarnation;
 
-/// This many rumors within [`STORM_SPAN`] are a storm. This many arrivals within
-/// [`WAVE_SPAN`] are a wave.
+/// The threshold for batching. A *storm* is this many rumors within [`STORM_SPAN`]. A
+/// *wave* is this many arrivals (first rumors of new nodes) within [`WAVE_SPAN`].
 const MANY: usize = 8;
 const STORM_SPAN: Duration = Duration::from_millis(100);
 const WAVE_SPAN: Duration = Duration::from_secs(1);
-/// In a wave, the delay for arrivals grows by one `batch` duration for every 40 members.
+/// The number of members that add one `batch` duration to the delay of arrival rumors. This
+/// delay applies in a wave, when many nodes join one after another.
 const MEMBERS_FOR_BATCH: usize = 40;
 pub(super) const BATCHES_MAX: usize = 15;
-/// In a wave, a newcomer may be busy reading the whole view. This constant is the length
-/// of that busy time, as a multiple of the delay for arrivals.
+/// How long a newcomer may be busy reading the whole view while many nodes join. The value
+/// is a multiple of the batching delay for arrival rumors.
 const BUSY_WAITS: u32 = 32;
-/// If this many nodes start within [`MASS_SPAN`], that is a mass start. The mass start
-/// then lasts for another `MASS_SPAN`.
+/// The number of nodes that must start within [`MASS_SPAN`] to count as a mass start. The
+/// mass start then lasts for another `MASS_SPAN`.
 const MASS_STARTS: usize = 512;
 const MASS_SPAN: Duration = Duration::from_secs(2);
 
@@ -37,8 +39,8 @@ pub(super) struct Batching {
     batch: Duration,
     rumors: VecDeque<Mono>,
     arrivals: VecDeque<Mono>,
-    /// Number of new members since `starts_since`. A member counts only if it had just started when
-    /// it appeared.
+    /// Number of new members since `starts_since`. A member counts only if this node
+    /// learned of the member shortly after the member's start.
     starts: usize,
     starts_since: Mono,
     mass_start_until: Mono,
@@ -85,7 +87,8 @@ impl Batching {
         named + arrived.count() >= MANY / 2
     }
 
-    /// How long a newcomer may be busy after its start. Zero if there was no wave lately.
+    /// How long a newcomer may be too busy to answer after its start. Zero if there was no
+    /// recent wave of joining nodes.
     pub(super) fn busy_start(&self, now: Mono) -> Duration {
         let (at, wait) = self.last_wave;
         let busy = wait * BUSY_WAITS;

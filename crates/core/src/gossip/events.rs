@@ -1,9 +1,9 @@
 //! Events: the latest user events, in the same order on all nodes.
 //!
-//! Events are sorted by (timestamp, origin). The log keeps the last 1,024
-//! events in this order. So two nodes that received the same events keep the
-//! same ones. The sum of the events' hashes is part of the digest in probes,
-//! and shows whether two nodes have different events.
+//! Events are sorted by (timestamp, origin). The log keeps the last 1,024 events in this
+//! order. So if two nodes have received the same events, their logs are equal. The sum of
+//! the events' hashes is part of the digest in probes, and shows whether two nodes have
+//! different events.
 //!
 //! After its start, a node also receives events that were published before the start. It
 //! recognizes these events by their age. The age is sent with the event, because wall

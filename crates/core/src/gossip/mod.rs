@@ -45,10 +45,10 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 /// announced the rumor's id, because the previous node may be blocked or reachable only by stream.
 /// Without these repetitions, this node would have to wait longer, until the id is announced again.
 const PULLS_AGAIN: u32 = 4;
-/// Maximum number of alternative nodes that are remembered for one pull.
+/// Maximum number of further nodes that are remembered as sources for one missing rumor.
 const NAMERS_MAX: usize = 6;
-/// A pull by stream times out after this duration. Then the node may pull the rumor from another
-/// node.
+/// The timeout for a pull (a request for a missing rumor) that is sent by stream. After the
+/// timeout, the node may pull the rumor from another node.
 const PULL_BY_STREAM: Duration = Duration::from_millis(500);
 const PULLS_MAX: usize = 4_096;
 /// The rate limit for sending complete rumors: bytes per second, and the maximum bytes in
@@ -172,8 +172,9 @@ impl Gossip {
         self.batching.wave(now, self.rings.members())
     }
 
-    /// How long a newcomer may be too busy to answer. In a wave, many newcomers may share
-    /// one machine, and each of them reads the whole view. Zero if there was no wave lately.
+    /// How long a newcomer may be too busy to answer. When many nodes join one after
+    /// another (a *wave*), they may share one machine, and each node reads the whole view.
+    /// Zero if there was no recent wave.
     pub(crate) fn busy_start(&self, now: Mono) -> Duration {
         self.batching.busy_start(now)
     }
@@ -238,8 +239,8 @@ impl Gossip {
         self.drop_outdated(id);
         self.fresh.push(id);
         self.schedule_flush(now, arrives);
-        // An arrival needs no repair: if a node has missed it, the next probe
-        // shows that the views differ.
+        // The first rumor of a new node (an arrival) needs no repair. If a node has missed
+        // this rumor, the next probe shows that the views differ.
         if !arrives {
             self.repairs.insert((now + self.tuning.repair_first, id), 0);
         }
@@ -256,9 +257,9 @@ impl Gossip {
         }
     }
 
-    /// Returns `true` if the caller must pull this rumor now: this node lacks the rumor,
-    /// and no other pull for it is pending. An unanswered pull is repeated after `wait`.
-    /// If `wait` is `None`, the pull uses a stream, so it is not repeated.
+    /// Returns `true` if the caller must request (pull) this rumor now: this node lacks the
+    /// rumor, and has not requested it yet. An unanswered pull is repeated after `wait`. If
+    /// `wait` is `None`, the pull uses a stream, so it is not repeated.
     pub(crate) fn wants(
         &mut self,
         now: Mono,

@@ -51,8 +51,8 @@ impl Rings {
         }
     }
 
-    /// Makes a newly alive member a neighbour on each ring where it is nearer than the
-    /// current neighbour.
+    /// Handles a member that has become alive. On each ring, the member replaces the
+    /// current neighbour if the member is nearer to this node.
     pub(crate) fn joined(&mut self, id: NodeId) {
         let mut nearer = false;
         for (ring, next) in self.next.iter_mut().enumerate() {
@@ -104,7 +104,8 @@ impl Rings {
         &self.full[..self.few]
     }
 
-    /// The member that gets the rumor's id in this step of the repair. The first step is 0.
+    /// Returns the member that gets a rumor's id in the given repair step. Each step uses
+    /// another ring. The first step is 0.
     pub(crate) fn repair(&self, step: usize) -> Option<NodeId> {
         self.next
             .get(self.full_rings + step)?

@@ -16,8 +16,8 @@ use crate::bugs::{Bug, Bugs};
 use crate::id::RunId;
 use crate::wire::RumorId;
 
-/// Number of bits that a window stores inline. They are enough for an origin that sends few rumors,
-/// and nearly all origins send few.
+/// Number of bits that a window stores without a heap allocation. Each bit is for one
+/// rumor. Nearly all nodes create so few rumors that these bits are enough.
 const RECENT: u64 = u64::BITS as u64;
 const OLDER_WORDS: usize = 3;
 const WIDTH: u64 = RECENT * (1 + OLDER_WORDS as u64);
@@ -27,7 +27,7 @@ const WINDOWS_MAX: usize = 16_384;
 /// Maximum difference between the counters of two rumors that arrive one after
 /// the other.
 pub(crate) const JUMP_MAX: u64 = 1 << 32;
-/// Maximum counter of one run.
+/// The highest valid rumor counter in one run of a node.
 const COUNTER_MAX: u64 = 1 << 61;
 
 #[derive(Debug, Default)]
@@ -35,8 +35,8 @@ struct Window {
     highest: u64,
     /// Bit `n` is for the counter `highest - n`.
     recent: u64,
-    /// The bits for the counters below those in `recent`. They are allocated only when
-    /// the first of them is set.
+    /// The bits for the counters below those in `recent`. The array is allocated when one
+    /// of its bits is set for the first time.
     older: Option<Box<[u64; OLDER_WORDS]>>,
     last_use: u64,
 }

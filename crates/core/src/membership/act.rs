@@ -33,9 +33,11 @@ pub(crate) enum Act {
         target: NodeId,
         accused: Option<MemberRecord>,
     },
-    /// Forward the target's ack to `asker`, which has requested an indirect probe.
+    /// Forward an ack to `asker`. That node has requested an indirect probe, and the probed
+    /// member has answered.
     AckFor { asker: NodeId, seq: u32 },
-    /// Tell `asker`, which has requested an indirect probe, that the target has not answered yet.
+    /// Send a nack to `asker`. That node has requested an indirect probe, and the probed
+    /// member has not answered yet.
     NackFor { asker: NodeId, seq: u32 },
     /// Ask the member `who` to check whether `subject` has crashed.
     AskConfirm {
@@ -81,7 +83,7 @@ pub(crate) enum Cause {
     /// No node got an answer before the suspicion timed out. The member may be
     /// cut off or stopped, and may come back.
     Silence,
-    /// Every witness agrees that the process is dead: its address refused
-    /// packets, or its streams ended.
+    /// Several nodes have checked the member and agree that its process is dead: its
+    /// address refused packets, or its streams ended.
     Crash,
 }

@@ -1,10 +1,10 @@
 //! Awareness: a score of this node's own health.
 //!
 //! If a node gets too little CPU time, its peers seem slow. Three events raise the score:
-//! (1) A probe failed, and no relay sent a nack. (2) The node had to refute a suspicion
-//! of itself. (3) The node got no CPU time for as long as it normally waits for an
-//! answer. Each answered probe lowers the score. Probe timeouts are multiplied by
-//! `1 + score`, so an unhealthy node waits longer before it accuses a member.
+//! (1) A probe failed, and no relay sent a nack. (2) The node had to refute a suspicion of
+//! itself. (3) A timer of the node fired late, by more than the normal wait for an answer.
+//! Each answered probe lowers the score. Probe timeouts are multiplied by `1 + score`, so
+//! an unhealthy node waits longer before it accuses a member.
 //!
 //! Source: Lifeguard (Dadgar et al., arXiv:1707.00788), section IV-A, "Local
 //! Health Aware Probe". The third event is not from this paper.

@@ -13,7 +13,8 @@ use crate::wire::MemberInfo;
 
 /// Maximum number of newcomers that claim the address of a listed member.
 const CLAIMS_MAX: usize = 1_024;
-/// A claim expires after this time if the newcomer has not answered.
+/// How long this node keeps a newcomer's claim to an address while it waits for the
+/// newcomer to answer a probe.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
 /// A newcomer at an address where another member is listed.

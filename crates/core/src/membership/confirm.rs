@@ -17,10 +17,11 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::wire::{Subject, Verdict};
 
-/// After this time, two more witnesses are asked, because the first witnesses may have
-/// crashed, too.
+/// The time after which a crash check asks further nodes (witnesses) to ping the member.
+/// The first witnesses may have crashed, too.
 const ASK_MORE_AFTER: Duration = Duration::from_millis(150);
-/// If the check has no result after this time, an ordinary suspicion begins.
+/// The timeout of a crash check. If the check has no result after this time, an ordinary
+/// suspicion begins.
 const GIVE_UP_AFTER: Duration = Duration::from_millis(1_000);
 
 /// The result of asking the witnesses.
@@ -100,7 +101,7 @@ impl Confirmation {
         self.asked.values().any(|asked| *asked == who)
     }
 
-    /// Notes the result of this node's own probe.
+    /// Records the result of this node's own probe of the member.
     pub(crate) fn own_verdict(&mut self, verdict: Verdict) {
         self.answered |= verdict == Verdict::Answered;
         self.own = Some(verdict);

@@ -66,7 +66,7 @@ impl Crashes {
         self.open.keys().copied().collect()
     }
 
-    /// Returns the verdict on a member that did not answer our probe. `refused` is true
+    /// Returns the result of our probe of a member that did not answer. `refused` is true
     /// if the member's address refused the probe.
     pub(super) fn verdict_on_silence(&self, id: NodeId, refused: bool) -> Verdict {
         match (refused, self.streams_lost.contains(&id)) {
@@ -90,7 +90,7 @@ impl Crashes {
         self.own_verdict(id, Verdict::Answered);
     }
 
-    /// Notes the result of this node's own probe.
+    /// Records the result of this node's own probe of the member `id`.
     pub(super) fn own_verdict(&mut self, id: NodeId, verdict: Verdict) {
         if let Some(crash) = self.open.get_mut(&id) {
             crash.own_verdict(verdict);
@@ -160,7 +160,8 @@ impl Crashes {
         self.streams_lost.remove(&id);
     }
 
-    /// Cancels all checks. Lost streams still count as evidence.
+    /// Cancels all crash checks. Keeps the records of lost streams, as evidence for later
+    /// checks.
     pub(super) fn close_all(&mut self) {
         self.open.clear();
     }
@@ -188,10 +189,10 @@ impl Crashes {
     }
 }
 
-/// Chooses the witnesses to ask about a crash. The member's neighbours on the ring of ids
-/// are chosen first, because they have an idle stream to the member. If the member's
-/// whole host is gone, only a lost stream proves the crash. If more witnesses are needed,
-/// they are chosen at random.
+/// Chooses the witnesses to ask about a crash. Witnesses are nodes that also ping the
+/// member. The member's neighbours in the sorted list of ids are chosen first, because they
+/// have an idle stream to the member. If the member's whole host is gone, only a lost
+/// stream proves the crash. If more witnesses are needed, they are chosen at random.
 fn witnesses(
     table: &Table,
     crash: &Confirmation,

@@ -31,19 +31,20 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// After the first contradiction, evidence counts again when the member has
-/// been silent for this time. In a cluster of ten, each member probes each
-/// other member once in nine seconds.
+/// How long a member must send no packets before evidence of its death counts again, after
+/// the member has disproved such evidence once. In a cluster of ten, each member probes
+/// each other member once in nine seconds.
 const WAIT_MIN: Duration = Duration::from_secs(10);
-/// The wait doubles with each contradiction, up to this limit. In a cluster of thousands,
-/// a member rarely sends packets to this node. So if a member has a wrong address, this
-/// node suspects it once a minute.
+/// The longest time that a member must send no packets before evidence of its death counts
+/// again. The time doubles whenever the member disproves such evidence. In a cluster of
+/// thousands, a member rarely sends packets to this node. So if a member has a wrong
+/// address, this node suspects it once a minute.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// If this many waits (see `Damper::wait`) pass without a contradiction, the
-/// contradiction count is reset to zero.
+/// How long a `Damper` keeps its count of contradictions after the latest contradiction.
+/// The value is a multiple of `Damper::wait`.
 const WAITS_KEPT: u32 = 4;
-/// If a member's address refuses a packet, and the member proves within this time that it
-/// is alive, that counts as a contradiction.
+/// How long this node remembers that a member's address has refused a packet. If the member
+/// proves within this time that it is alive, the member has contradicted the refusal.
 const REFUSAL_KEPT: Duration = Duration::from_secs(60);
 
 /// A sign that a member may be dead.
@@ -137,7 +138,7 @@ impl Damping {
     }
 
     /// Call this if a crash check has found the member alive. If the member's address has
-    /// recently refused a packet, this counts as a contradiction.
+    /// recently refused a packet, the member has now contradicted that refusal.
     pub(super) fn survived(&mut self, now: Mono, id: NodeId) {
         if let Some(voice) = self.voices.get_mut(&id)
             && voice.was_refused(now)
@@ -162,8 +163,9 @@ impl Damping {
         }
     }
 
-    /// Whether to ignore new evidence of this kind, because the member still sends packets. If the
-    /// evidence is ignored, the time until the contradictions expire starts again.
+    /// Whether to ignore new evidence of this kind, because the member still sends packets.
+    /// If the evidence is ignored, this method also restarts the expiry timer of the
+    /// member's contradiction count.
     pub(super) fn dismisses(&mut self, now: Mono, id: NodeId, evidence: Evidence) -> bool {
         let Some(voice) = self.voices.get_mut(&id) else {
             return false;
@@ -207,7 +209,8 @@ impl Damping {
         self.voices.clear();
     }
 
-    /// Drops members whose contradictions no longer count.
+    /// Drops the state of each member whose contradiction counts and latest refusal have
+    /// expired.
     pub(super) fn tidy(&mut self, now: Mono) {
         self.voices.retain(|_, voice| {
             let over = voice.refusals.is_over(now) && voice.silences.is_over(now);

@@ -25,8 +25,9 @@ pub(crate) struct Entry {
     /// the bit [`GUESSED`] is set, the value may be far too high, because the ack may
     /// have answered a later ping.
     rtt_us: u32,
-    /// Identifies the encryption salt of this node for which the member has a replay window. The
-    /// value is 0 if the member has no such window. The `peer` module assigns the salt ids.
+    /// The id of one of this node's encryption salts. The member has a replay window for
+    /// packets with this salt. The value is 0 if the member has no such window. The `peer`
+    /// module assigns the salt ids.
     pub(crate) introduced: u16,
     pub(crate) state: MemberState,
     mark: Mark,
@@ -69,8 +70,8 @@ impl Entry {
         self.mark == Mark::Crashed
     }
 
-    /// Notes the proof that the member's process is dead. Returns `true` if the
-    /// proof is new.
+    /// Marks a failed member as crashed, because its process is proven dead. Returns `true`
+    /// if the mark is new.
     pub(crate) fn prove_crash(&mut self) -> bool {
         self.state == MemberState::Failed
             && std::mem::replace(&mut self.mark, Mark::Crashed) != Mark::Crashed
@@ -145,8 +146,8 @@ impl Entry {
         }
     }
 
-    /// Stores the arrival in the history. The arrival is derived from other
-    /// fields, so call this before those fields change.
+    /// Stores the member's join event in the history. Until now, this event was derived
+    /// from `info` and `since_ms`. So call this method before these fields change.
     fn keep_arrival(&mut self) {
         if self.mark == Mark::Arrived {
             self.mark = Mark::None;

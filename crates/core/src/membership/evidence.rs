@@ -188,8 +188,8 @@ impl Membership {
                 self.question(now, id, rng);
             }
         } else if let Some(id) = self.table.silent_at(address) {
-            // A failed member may only have been cut off. If its address now
-            // refuses us, that may prove that the process is dead.
+            // A failed member may be running behind a network partition. If its address now
+            // refuses our packets, a crash check may prove that the process is dead.
             self.question(now, id, rng);
         }
     }
@@ -250,8 +250,8 @@ impl Membership {
         rng: &mut ChaCha12Rng,
     ) {
         let target = self.detector.begin_round(now.mono, round_ms, &self.table);
-        // Restart the probes of the suspects that only this node accuses. A suspension or
-        // a change of address may have cancelled these probes.
+        // Restart the probes of the suspects that only this node accuses. A suspension of
+        // this process or a change of address may have cancelled these probes.
         for id in self.suspects.ours() {
             self.look_at(now, id, rng);
         }
@@ -320,7 +320,8 @@ impl Membership {
 
     // --- suspicions ---
 
-    /// Accuses a member that did not answer its probe, unless damping ignores this evidence.
+    /// Accuses a member that did not answer our probe, unless `is_dismissed` ignores the
+    /// missing answer.
     fn suspect(&mut self, now: Now, subject: Subject, silence: Silence, rng: &mut ChaCha12Rng) {
         let id = subject.id;
         self.probes_failed += 1;
@@ -369,9 +370,9 @@ impl Membership {
         }
     }
 
-    /// Whether to ignore this evidence. It is ignored if the member still sends
-    /// packets, and has contradicted such evidence before. In that case, the
-    /// member's address is wrong.
+    /// Whether to ignore this evidence that a member is dead. The evidence is ignored if
+    /// the member still sends packets and has disproved such evidence before. In that case,
+    /// the member's address is probably wrong or blocked.
     fn is_dismissed(&mut self, now: Now, id: NodeId, evidence: Evidence) -> bool {
         if self.bugs.has(Bug::Undamped) || !self.damping.dismisses(now.mono, id, evidence) {
             return false;

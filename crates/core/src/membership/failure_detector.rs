@@ -26,7 +26,7 @@ use crate::tuning::Tuning;
 use crate::types::Histogram;
 use crate::wire;
 
-/// Assumed round trip until the first one is measured.
+/// The round-trip time that this node assumes until it has a measurement.
 const RTT_ASSUMED: Duration = Duration::from_millis(15);
 /// Shortest and longest time to wait for an answer.
 const ANSWER_MIN: Duration = Duration::from_millis(10);
@@ -66,7 +66,8 @@ pub(super) struct FailureDetector {
     /// at this offset.
     phase: Duration,
     round_at: Mono,
-    /// Time between the steps of a probe, if the round trip is short.
+    /// The shortest time between two steps of a probe. A long round-trip time makes the
+    /// steps longer.
     unit: Duration,
     /// Number of members to ask for an indirect probe.
     relays: usize,
@@ -140,8 +141,8 @@ impl FailureDetector {
     }
 
     /// Returns the time within which a member should answer if no packet is lost. It is
-    /// computed from the round-trip time to this member. If that is unknown, the
-    /// round-trip time to the member that answered last is used.
+    /// computed from the round-trip time to this member. If that round-trip time is
+    /// unknown, this method uses the latest measurement for any member.
     pub(super) fn answer_within(&self, table: &Table, id: NodeId) -> Duration {
         (self.round_trip_to(table, Some(id)) * 2).clamp(ANSWER_MIN, ANSWER_MAX)
     }
@@ -235,10 +236,11 @@ impl FailureDetector {
         }
     }
 
-    /// Handles a refusal from `address`, where `member` is listed. The refusal may be forged, or
-    /// come from a firewall. So the member gets one more ping before the refusal confirms a crash.
-    /// Returns the pings to send, or `None` if no probe is checking this address for a crash.
-    /// `pause` is how long the member may wait before it reads the ping.
+    /// Called when `address` has refused a packet or stream. `member` is the live member at
+    /// this address, if any. The refusal may be forged, or come from a firewall. So the
+    /// member gets one more ping before the refusal confirms a crash. Returns the pings to
+    /// send, or `None` if no probe is checking this address for a crash. `pause` is how
+    /// long the member may wait before it reads the ping.
     pub(super) fn handle_refusal(
         &mut self,
         now: Mono,

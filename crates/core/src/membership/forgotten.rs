@@ -62,9 +62,9 @@ impl Forgotten {
         self.print
     }
 
-    /// The contribution of these ids to the digest in probes. It is 0 if there
-    /// are no ids. It is also 0 if the list is full. Otherwise two nodes with
-    /// different full lists would reconcile for ever.
+    /// The contribution of these ids to the digest in probes. The result is 0 if there are
+    /// no ids. The result is also 0 if the list is full, because two nodes with different
+    /// full lists would otherwise reconcile forever.
     pub(crate) fn fingerprint(&self) -> u64 {
         if self.keys.len() < HELD_MAX {
             self.print.sum

@@ -222,8 +222,8 @@ impl Membership {
         (member, Subject { id, incarnation })
     }
 
-    /// Records that a member has created a replay window for a salt of this node, or has lost that
-    /// window.
+    /// Records that a member has a replay window for this node's encryption salt with the
+    /// id `salt`. The value 0 means that the member has no such window.
     pub(crate) fn set_introduced(&mut self, id: NodeId, salt: u16) {
         if let Some(entry) = self.table.get_mut(id) {
             entry.introduced = salt;
@@ -288,8 +288,8 @@ impl Membership {
         self.crashes.clear();
         self.damping.clear();
         self.suspects.be_quiet(now.mono);
-        // Other members may still be listed at our new address. Drop those that have failed or
-        // left. Keep the live ones, because they will announce their own new address.
+        // Other members may still be listed at our new address. Drop those that have failed
+        // or left. Keep the live members, because they will announce their own new address.
         for old in self.table.others_at(address, self.table.me()) {
             if !self.is_live(old) {
                 self.drop_member(old, ForgetReason::Superseded);
@@ -300,8 +300,9 @@ impl Membership {
         self.say_alive(now, info);
     }
 
-    /// Postpones all deadlines, because this node woke up later than planned. Answers may already
-    /// wait in its sockets, so silence during this time is no evidence against a member.
+    /// Postpones all deadlines, because this node woke up later than planned. Unread
+    /// answers may already be in the sockets. So a missing answer during the delay `by` is
+    /// no evidence against a member.
     pub(crate) fn was_late(&mut self, by: Duration) {
         if self.bugs.has(Bug::HastyWaking) {
             return;
@@ -360,7 +361,7 @@ impl Membership {
 
     // --- outputs ---
 
-    /// The next act.
+    /// Returns the next task for the caller.
     pub(crate) fn poll(&mut self) -> Option<Act> {
         self.acts.pop_front()
     }

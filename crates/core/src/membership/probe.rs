@@ -27,21 +27,22 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::wire::Subject;
 
-/// Number of steps between the first ping and the verdict. Each takes a unit.
+/// Number of steps of a probe between its first ping and its verdict. The time between two
+/// steps is `Probe::unit`.
 const STEPS: u32 = 4;
 /// Maximum number of open probes. Further probes do not start.
 const PROBES_MAX: usize = 1_024;
 /// Maximum number of open probes on request of other nodes. Without this limit, a
 /// thousand requests would leave no room for this node's own probes.
 const FOR_OTHERS_MAX: usize = PROBES_MAX / 2;
-/// Maximum number of probes that are remembered after their verdict. Their acks
-/// may still come, and then show that a link is slow.
+/// Maximum number of probes that are remembered after their verdict. An ack may still
+/// arrive for such a probe, and shows that the link is slow.
 const JUDGED_MAX: usize = 64;
 /// Shortest and longest wait for an answer after a refusal. Within these bounds, the wait
 /// depends on the round-trip time.
 const OVERRULE_MIN: Duration = Duration::from_millis(10);
 const OVERRULE_MAX: Duration = Duration::from_millis(200);
-/// If the round trip is long, the steps take up to this many times as long.
+/// The largest factor by which a long round-trip time lengthens the steps of a probe.
 const SLOWER_MAX: u32 = 4;
 
 /// The reason for a probe. The reason decides how the result of the probe is used.
@@ -126,7 +127,8 @@ pub(crate) struct Probe {
     /// target.
     pub(crate) relays: Vec<NodeId>,
     pub(crate) nacks: usize,
-    /// Whether the address refused the probe. An answer overrules the refusal.
+    /// Whether the address refused the probe. If the target answers later, the refusal is
+    /// ignored.
     pub(crate) refused: bool,
     step: Step,
     /// Number of steps so far.
@@ -137,12 +139,12 @@ pub(crate) struct Probe {
 
 impl Probe {
     /// The round-trip time for an ack that arrives now by packet. After several pings, it
-    /// is unclear which ping the ack answers (Karn). If the time since the last ping is
-    /// close to the known round-trip time, the ack counts for the last ping. Otherwise it
-    /// counts for the second ping, so that lost packets do not make a fast link seem
-    /// slow. If no round-trip time is known, the ack counts for the first ping. That
-    /// result may be too long. But then the next probe waits long enough for its ack, and
-    /// measures the correct value.
+    /// is unclear which ping the ack answers (see Karn's algorithm). If the time since the
+    /// last ping is close to the known round-trip time, the ack counts for the last ping.
+    /// Otherwise it counts for the second ping, so that lost packets do not make a fast
+    /// link seem slow. If no round-trip time is known, the ack counts for the first ping.
+    /// That result may be too long. But then the next probe waits long enough for its ack,
+    /// and measures the correct value.
     pub(crate) fn round_trip(&self, now: Mono, known: Option<Duration>) -> Duration {
         let (Some(rtt), Some((second, last))) = (known, self.again_at) else {
             return now.saturating_sub(self.sent_at);
@@ -230,8 +232,8 @@ impl Probes {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// The next step that is due. Call it until it returns `None`. The step
-    /// `Verdict` ends its probe.
+    /// Returns the next step that is due. Call this method until it returns `None`. The
+    /// step `Verdict` ends its probe.
     pub(crate) fn due(&mut self, now: Mono) -> Option<(u32, Step)> {
         let (at, seq) = *self.due.first().filter(|(at, _)| *at <= now)?;
         self.due.remove(&(at, seq));

@@ -20,7 +20,8 @@ use crate::wire::{MemberInfo, MemberRecord, Subject};
 
 /// Maximum number of members in the list, in any state.
 const MEMBERS_MAX: usize = 65_536;
-/// A node refuses an incarnation that is further ahead of its clock than this.
+/// How far an incarnation may be ahead of this node's wall clock, in ms. The node refuses
+/// higher incarnations.
 const AHEAD_MAX_MS: u64 = 24 * 3_600 * 1_000;
 
 impl Membership {
@@ -155,9 +156,9 @@ impl Membership {
         Heard::News
     }
 
-    /// Handles a member record from a reconciliation. If the record says that the member
-    /// has failed or left, it has an effect only if this node lists the member. Otherwise
-    /// the record is only a hint that a node may run at that address.
+    /// Handles a member record from a reconciliation. A record with the state *failed* or
+    /// *left* has an effect only if this node lists the member. For an unlisted member,
+    /// such a record is only a hint that a node may run at that address.
     pub(crate) fn hear_record(
         &mut self,
         now: Now,
@@ -237,10 +238,11 @@ impl Membership {
         }
     }
 
-    /// Probes the address of a listed member, because a new node claims this address. The new node
-    /// replaces the member only if the answer contains the new id. A report of another node is not
-    /// enough. Suppose that a node has moved away, and a new node has its old address. Then a late
-    /// rumor of the node that moved would remove the new node.
+    /// Probes the address of a listed member, because a new node claims this address. The
+    /// new node replaces the member only if the answer contains the new id. A report of
+    /// another node is not enough. Suppose that a node has moved away, and a new node has
+    /// its old address. Without the probe, a delayed rumor with the old address of the
+    /// first node would remove the new node.
     fn verify_claim(&mut self, now: Now, info: MemberInfo, rng: &mut ChaCha12Rng) {
         let (reason, address) = (Reason::Claim(info.id), info.address);
         // One probe is enough, even if several messages repeat the claim.
@@ -264,9 +266,10 @@ impl Membership {
     }
 
     /// Whether `old` may have moved to another address. `old` was listed at the address
-    /// that `heir` now uses. Suppose that two nodes swap their addresses. This node
-    /// learns of one change first. The other node has moved, too, and will announce its
-    /// new address. If it does not, it is declared failed, like any silent member.
+    /// that `heir` now uses. Suppose that two nodes swap their addresses. This node learns
+    /// of one change first. The other node has moved, too, and will announce its new
+    /// address. Without that announcement, the other node is declared failed, like any
+    /// silent member.
     fn may_have_moved(&self, old: NodeId, heir: NodeId) -> bool {
         self.claims.has(old) || (self.is_live(old) && self.is_live(heir))
     }
@@ -330,7 +333,8 @@ impl Membership {
         }
         if info.address == mine.address {
             // The record comes from our previous run. Our incarnation is derived from the
-            // clock, so it is usually higher already. If it is not higher, raise it.
+            // clock, so it is usually higher than the record's incarnation. Otherwise,
+            // raise our incarnation.
             if info.incarnation >= mine.incarnation {
                 self.raise_incarnation(now, info.incarnation);
             }
@@ -367,8 +371,8 @@ fn is_ahead(now: Now, incarnation: Incarnation) -> bool {
 }
 
 /// Whether `incarnation` is higher than `held` and too far ahead of our clock. No node
-/// accepts such an incarnation. If this node used it, or a higher one, all other nodes
-/// would refuse this node permanently.
+/// accepts such an incarnation. If this node raised its own incarnation that high, all
+/// other nodes would refuse this node.
 fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
     incarnation > held && is_ahead(now, incarnation)
 }

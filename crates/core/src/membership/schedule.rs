@@ -5,9 +5,9 @@
 //! index `(i + offset(r)) mod N`. All members with the same view and round use the same
 //! offset. So in each round, each member is probed by exactly one other member. In SWIM,
 //! each node shuffles independently, so by chance some members are not probed for a long
-//! time. The offsets are a shuffle of `1..N`, so a member probes each other member once
-//! in `N - 1` rounds. That holds even if views or rounds differ. In that case, the result
-//! is the same as SWIM's shuffled round robin.
+//! time. The offsets are a shuffle of `1..N`, so a member probes each other member once in
+//! `N - 1` rounds. This is true even if the members have different views or round numbers.
+//! In that case, the result is the same as SWIM's shuffled round robin.
 //!
 //! Source: SWIM (Das et al., DSN 2002), section 4.3, with a common order for
 //! all members.

@@ -1,10 +1,10 @@
 //! Story: the history of a member, which `dui why` shows. It is stored as a list of facts.
 //!
-//! In a cluster of thousands, each node stores the histories of thousands of
-//! members. Nearly all histories have one fact: the member joined. So this
-//! module stores compact facts, and formats them as strings only when they are
-//! requested. If the arrival is the only fact, no history is stored, because
-//! the member's entry in the table already contains the arrival.
+//! In a cluster of thousands, each node stores the histories of thousands of members.
+//! Nearly all histories have one fact: the member joined. So this module stores compact
+//! facts, and formats them as strings only when they are requested. If the join is the only
+//! fact, no history is stored, because this fact can be derived from the member's entry in
+//! the table.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,8 @@ use crate::types::{UNREACHABLE_REMEDY, WhyEntry};
 /// Maximum number of facts about one member, for `dui why`.
 const STORY_MAX: usize = 16;
 
-/// An event in the history of a member, or an observation of it.
+/// One item in the history of a member: a change of its state, or an observation about the
+/// member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fact {
     /// The member announced that it is alive. This node had not suspected it.

@@ -1,7 +1,7 @@
 //! Suspects: tracks the suspected members, and the time when the next suspicion expires.
 //!
-//! After a suspension or a change of address, this node's view is out of date.
-//! So the node is *quiet* for a while: it accuses no member, and no suspicion
+//! After this process was suspended or has changed its address, this node's view is out of
+//! date. So the node is *quiet* for a while: it accuses no member, and no suspicion
 //! expires.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,8 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// How long this node stays quiet (accuses no member) after a suspension or a change of address.
+/// How long this node stays quiet (accuses no member) after its process was suspended or
+/// its address has changed.
 const QUIET: Duration = Duration::from_secs(1);
 
 /// All suspicions, one for each suspect.
@@ -22,8 +23,9 @@ pub(super) struct Suspects {
     interval: Duration,
     tuning: Tuning,
     suspicions: BTreeMap<NodeId, Suspicion>,
-    /// No suspicion expires before this time. Without this field, the node would have to check all
-    /// suspicions after each packet. That check would take longer than handling the packet.
+    /// A lower bound for the time at which the next suspicion expires. Without this field,
+    /// the node would have to check all suspicions after each packet. That check would take
+    /// longer than handling the packet.
     due: Option<Mono>,
     quiet_until: Mono,
 }

@@ -17,8 +17,8 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// If this node is the only accuser, it waits twice as long until this many
-/// probes in a row have failed.
+/// The number of probes of a suspect that must fail in a row if this node is the only
+/// accuser. Until that many have failed, the suspicion timeout is doubled.
 const LOOKS: u32 = 8;
 
 /// A suspicion of one member in one incarnation.
@@ -75,7 +75,8 @@ impl Suspicion {
         }
     }
 
-    /// Adds an accuser. Returns `true` if it is new and shortens the wait.
+    /// Adds an accuser. Returns `true` if the accuser is new and shortens the suspicion
+    /// timeout.
     pub(crate) fn accuse(&mut self, accuser: NodeId) -> bool {
         self.accusers.len() <= self.wanted && self.accusers.insert(accuser)
     }
@@ -115,7 +116,7 @@ impl Suspicion {
     }
 }
 
-/// The shortest wait: `interval` times log10 of the number of members.
+/// The shortest suspicion timeout: `interval` times log10 of the number of members.
 fn floor(members: usize, interval: Duration) -> Duration {
     interval.mul_f64((members.max(1) as f64).log10())
 }

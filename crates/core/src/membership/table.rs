@@ -88,7 +88,7 @@ impl Table {
         self.me
     }
 
-    /// This node's announcement of itself.
+    /// This node's own record, which it announces to other nodes.
     pub(super) fn myself(&self) -> &MemberInfo {
         let entry = self.get(self.me);
         &entry.expect("the own entry is never removed").info
@@ -101,7 +101,7 @@ impl Table {
         }
     }
 
-    /// Finds the member whose id begins with the first half of `id`. Returns `None` if
+    /// Finds the member whose id begins with the first 8 bytes of `id`. Returns `None` if
     /// there is no such member, or more than one.
     pub(crate) fn by_prefix(&self, id: NodeId) -> Option<NodeId> {
         let mut same = self.between(id, NodeId(id.0 | u128::from(u64::MAX)));

@@ -9,15 +9,15 @@ use std::net::SocketAddr;
 
 use crate::clock::Mono;
 
-/// For this time after a change of address, peers may still answer packets that were sent
-/// from the old address.
+/// How long this node expects late answers after a change of its address. Such an answer
+/// replies to a packet from the old address, so it may still contain the old address.
 const ECHOES: Mono = Mono::from_secs(5);
 
 /// Facts about this node's own address.
 #[derive(Debug, Default)]
 pub(super) struct Whereabouts {
-    /// The last mismatch that was reported to the application: an address at which a peer
-    /// sees this node, and that differs from the advertised address.
+    /// The address in the last mismatch report to the application. A mismatch means that a
+    /// peer sees this node at a different address than the advertised address.
     mismatch_told: Option<SocketAddr>,
     /// The former address, and the time until which packets from other nodes
     /// may still contain this address.

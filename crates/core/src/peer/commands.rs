@@ -113,9 +113,9 @@ impl Peer {
 
     // --- keys ---
 
-    /// Sets the cluster keys. If the first key changes, this node reopens its
-    /// idle streams. Otherwise these streams would close when the old key is
-    /// removed, and that would look like a crash.
+    /// Sets the cluster keys. If the first key changes, this node reopens its idle streams.
+    /// Otherwise these streams would close when the old key is removed, and the other nodes
+    /// would suspect a crash.
     ///
     /// # Errors
     /// Returns [`KeyError::Restart`] if only one of the old and the new keyring is empty.
@@ -148,14 +148,16 @@ impl Peer {
         self.leading.is_confirmed()
     }
 
-    /// The leader news that a manager still has to confirm. If this node uses unconfirmed
-    /// news, that news is the first item. The other claims follow, the oldest first.
+    /// The leader news that a manager still has to confirm. Such news is called a claim. If
+    /// this node uses unconfirmed news, that news is the first item. The other claims
+    /// follow, the oldest first.
     pub fn leader_claims(&self) -> impl Iterator<Item = &LeaderNews> {
         self.leading.claims()
     }
 
-    /// The latest 16 claims that no manager has confirmed. They may come from a
-    /// cluster that no longer exists.
+    /// The latest 16 denied claims. A denied claim is leader news that the managers did not
+    /// confirm when this node asked. These claims may come from a cluster that no longer
+    /// exists.
     pub fn leader_denied(&self) -> impl Iterator<Item = &LeaderNews> {
         self.leading.denied()
     }
@@ -181,9 +183,9 @@ impl Peer {
         self.settle(now);
     }
 
-    /// Call this when a manager has confirmed this news in an RPC. This node uses the
-    /// news unless it has newer confirmed news. If the news was an open claim, the node
-    /// also gossips it to all other nodes.
+    /// Call this when a manager has confirmed this news in an RPC. This node uses the news
+    /// unless it has newer confirmed news. If the news was waiting for this confirmation,
+    /// the node also gossips it to all other nodes.
     pub fn confirm_leader(&mut self, now: Now, news: LeaderNews) {
         let claimed = self.leading.is_claim(&news);
         let is_news = self.leading.handle_confirmed(&news);
@@ -195,7 +197,7 @@ impl Peer {
         self.settle(now);
     }
 
-    /// Rejects a claim, because no manager has confirmed it.
+    /// Rejects the leader news `claim`, because no manager has confirmed it.
     pub fn deny_leader(&mut self, now: Now, claim: &LeaderNews) {
         self.leading.deny(now.mono, claim);
     }

@@ -69,8 +69,8 @@ impl Peer {
     pub(super) fn handle_beacon(&mut self, now: Now, beacon: Beacon, provider: &'static str) {
         self.examinations.handle_beacon(now.mono, &beacon, provider);
         if self.examinations.examiner {
-            // Ignore the beacon of another examiner, because an examiner exits
-            // soon.
+            // Record the sender's address only if the sender is a node. Another examiner
+            // would exit soon.
             if beacon.examination.is_none() {
                 self.examinations.overhear(beacon.address);
             }
@@ -178,9 +178,9 @@ impl Peer {
         if self.leave.is_begun() {
             return;
         }
-        // Send the goodbye now, while the shell still uses the old address. If that
-        // address still works, the goodbye reaches the other nodes. Without a goodbye,
-        // the closed streams would look like a crash.
+        // Send a goodbye on the idle streams now, while the shell still uses the old
+        // address. If that address still works, the goodbye reaches the other nodes.
+        // Without a goodbye, the closed streams would look like a crash.
         self.say_goodbye(self.streams.ring());
         self.close_all(self.streams.ids());
         self.outbox.detours.clear();

@@ -19,12 +19,13 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// If a member has answered this many probes only by stream, further probes use the
-/// detour, too, and the application gets a report.
+/// The number of probes that a member must answer only by stream before UDP counts as
+/// blocked. Then this node also sends its probes by stream, and notifies the application.
 const CERTAIN: u32 = 2;
-/// During a detour, a probe is also sent by packet at this interval.
+/// The time between two UDP probes of a member that this node reaches only by stream.
 const RETRY: Duration = Duration::from_secs(30);
-/// Maximum number of detours. Further members are probed by packet.
+/// Maximum number of members whose traffic goes by stream. Further members are probed by
+/// packet.
 const DETOURS_MAX: usize = 1_024;
 
 /// Members that this node reaches only by stream.
@@ -89,7 +90,7 @@ impl Detours {
     }
 
     /// Ends the detour to a member that has acked a UDP ping over UDP. Returns `true` if
-    /// this node was certain until now that packets do not reach the member.
+    /// the member had answered at least `CERTAIN` probes only by stream.
     pub(super) fn answered_by_packet(&mut self, from: NodeId) -> bool {
         let ended = self.to.remove(&from);
         ended.is_some_and(|detour| detour.signs >= CERTAIN)

@@ -12,7 +12,7 @@ use crate::id::NodeId;
 use crate::types::MemberState;
 use crate::wire::{Body, Examine, Greeting, Packet, Path, Purpose, Way};
 
-/// Number of members in an answer to an examiner.
+/// Maximum number of member records in an answer to an examiner (`dui doctor`).
 const MEMBERS_TOLD: usize = 24;
 
 impl Peer {
@@ -59,8 +59,7 @@ impl Peer {
         )
     }
 
-    /// All peers to examine. The list begins with peers that should be alive
-    /// members, but are not.
+    /// All peers to examine. Members in the state `Alive` come last in the list.
     fn subjects(&self, also: &ExamineAlso) -> Vec<Subject> {
         let mut subjects: Vec<Subject> = Vec::new();
         let mut add = |address: SocketAddr, expected: bool| {

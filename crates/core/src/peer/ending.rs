@@ -12,10 +12,10 @@
 //!                  ▼ round 2: ask 3 more members, and again those that denied it
 //! ```
 //!
-//! An answer counts for the address to which the stream was opened, even if the
-//! answer contains another id. If a node reaches only one member, that member's
-//! confirmation is enough. While the *forget* rumor is still spreading, some
-//! members have not received it yet. So the node asks these members again.
+//! The node records each answer under the address to which it opened the stream, and
+//! ignores the sender's id. If a node reaches only one member, that member's confirmation
+//! is enough. While the *forget* rumor is still spreading, some members have not received
+//! it yet. So the node asks these members again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -31,9 +31,9 @@ use crate::wire::Path;
 
 /// Number of members that have to confirm that this node was forgotten.
 const WITNESSES: usize = 2;
-/// Number of further members to ask in each round.
+/// Number of additional members that each round asks whether this node was forgotten.
 const ASKED_EACH: usize = 3;
-/// Length of a round.
+/// The time that this node waits for answers before it asks more members (one round).
 const ROUND: Duration = Duration::from_secs(1);
 /// Maximum number of rounds. If the inquiry has no result after these rounds, the node
 /// continues to run.
@@ -41,7 +41,8 @@ const ROUNDS: u32 = 5;
 /// Maximum number of senders to ask in one inquiry. These are the nodes whose packets claimed that
 /// this node was forgotten.
 const TELLERS_MAX: usize = 8;
-/// If an inquiry did not stop the node, no new inquiry begins for this time.
+/// The shortest time between the end of an inquiry and the start of the next inquiry. An
+/// inquiry asks other members whether this node was forgotten.
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 /// The answer from one address.
@@ -147,8 +148,9 @@ impl Ending {
             inquiry.count(Answer::Known),
         );
         let last = inquiry.round >= ROUNDS;
-        // Keep running if no node has confirmed the claim, or if some nodes still deny it in the
-        // last round. The first case needs two rounds, because some streams take long to open.
+        // Keep running in two cases. First, no node has confirmed after two rounds that our
+        // id was forgotten. (One round is too short, because some streams open slowly.)
+        // Second, some nodes still deny the claim in the last round.
         if (said == 0 && inquiry.round > 1) || (last && denied > 0) {
             return self.go_on_living(now, denied);
         }
@@ -162,8 +164,8 @@ impl Ending {
         };
         inquiry.round += 1;
         inquiry.round_ends = now + ROUND;
-        // Ask the members that denied the claim again, because the *forget* rumor may
-        // have reached them meanwhile.
+        // Some members have denied that our id was forgotten. Ask these members again,
+        // because the *forget* rumor may have reached them meanwhile.
         let denied = inquiry.answers.iter();
         let denied = denied.filter(|(_, answer)| **answer == Answer::Known);
         let again = denied.map(|(address, _)| *address);

@@ -4,12 +4,14 @@
 //! already have reported them to the application. So the node reports an event as
 //! *replayed* if it was published before this run began. The node decides this by the age
 //! of the event. If the event has no age, the node uses its timestamp instead. Nodes with
-//! an earlier version send no age, and rumors contain no age. A rumor spreads only for a
-//! short time, so the node checks the timestamp of a rumor only just after its own start.
+//! an earlier version send no age, and rumors contain no age. A rumor spreads for only a
+//! few seconds. So the node checks the timestamp of a rumor only in the first seconds after
+//! the node has started.
 //!
 //! If an event had a timestamp in the future, it would stay the newest event until that
 //! time. So a node refuses to publish if it knows that its clock is ahead. If a node
-//! publishes such an event anyway, the other nodes refuse the event and report that node.
+//! publishes such an event anyway, the other nodes refuse the event and report the
+//! publisher.
 
 use std::time::Duration;
 
@@ -104,8 +106,8 @@ impl Events {
     }
 
     /// Called when a wrong clock has been corrected. Gives new timestamps to the events
-    /// that this node published while the clock was wrong. Drops the events of other
-    /// nodes that are too far ahead. Those nodes publish their events again.
+    /// that this node published while the clock was wrong. Drops each event of another node
+    /// if its timestamp is after `bound_ms`. The other node publishes such an event again.
     pub(super) fn stamp_anew(&mut self, now: Now, gate: &mut ClockGate, bound_ms: u64) {
         for event in self.log.take_ahead_of(bound_ms) {
             if event.origin != self.me {

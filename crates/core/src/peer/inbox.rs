@@ -51,8 +51,8 @@ impl Peer {
         if matches!(path, Path::Stream(..)) && self.drops_flood(now, path.address()) {
             return;
         }
-        // Drop a packet that is too long. No node sends such a packet, and the answer to
-        // it might not fit into a packet.
+        // Drop a packet that is too long. No dui node sends such a packet, and our answer
+        // might exceed the size limit, too.
         if matches!(path, Path::Packet(_)) && bytes.len() > PACKET_BYTES_MAX {
             self.outbox.counters.dropped.malformed += 1;
             return;
@@ -104,8 +104,9 @@ impl Peer {
         }
     }
 
-    /// Handles an ICMP message that says that no process uses the peer's port. Any host can forge
-    /// such a message. So it counts only if it quotes a packet that this node has sent.
+    /// Handles an ICMP message that says that no process uses the peer's port. Any host can
+    /// forge such a message. So this node accepts the message only if the message quotes a
+    /// packet that this node has sent.
     pub(super) fn handle_unreachable(&mut self, now: Now, peer: SocketAddr, quoted: &[u8]) {
         if !self.outbox.seal.has_sent(now.mono, peer, quoted)
             && !self.config.bugs().has(Bug::AnyRefusal)
@@ -172,8 +173,9 @@ impl Peer {
         }
     }
 
-    /// Whether to accept a multicast rumor. Without a key, its sender must be a
-    /// member, because other nodes have to prove their address first.
+    /// Whether to accept a multicast rumor. Without a cluster key, the sender must be a
+    /// live member. Any other sender must first prove that it receives packets at its
+    /// address.
     fn believes_all(&self, standing: &Standing, from: NodeId) -> bool {
         match standing {
             Standing::Clear => self.membership.is_live(from),

@@ -34,7 +34,8 @@ use crate::reconcile::{LOWEST, Range};
 use crate::types::{Event, LeaderNews};
 use crate::wire::{Greeting, Packet};
 
-/// Maximum number of open claims. Further claims are dropped, because peers will send them again.
+/// Maximum number of claims (leader news that waits for confirmation by a manager). Further
+/// claims are dropped. Peers will send the dropped claims again.
 const CLAIMS_MAX: usize = 8;
 /// Maximum number of denied claims that the node remembers. A claim is denied if the node
 /// has asked the managers, and no manager has confirmed the claim. The node does not ask
@@ -56,7 +57,7 @@ pub(super) struct Leading {
     /// The fingerprint of the news. It is cached, because the digest in every
     /// probe depends on it.
     fingerprint: u64,
-    /// Open claims, the oldest first.
+    /// Leader news that waits for confirmation by a manager, the oldest first.
     claims: VecDeque<LeaderNews>,
     /// Claims that no manager has confirmed, the oldest first. Each has the
     /// time at which it was denied.
@@ -118,7 +119,8 @@ impl Leading {
         held.chain(&self.claims)
     }
 
-    /// The latest claims that no manager has confirmed.
+    /// The latest denied claims: leader news that the managers did not confirm when this
+    /// node asked.
     pub(super) fn denied(&self) -> impl Iterator<Item = &LeaderNews> {
         self.denied.iter().map(|(_, news)| news)
     }
@@ -130,8 +132,8 @@ impl Leading {
         told.any(|news| news.voters.contains(&id))
     }
 
-    /// The news to send with these ranges of the member view. It is sent only
-    /// if the ranges begin at the lowest key.
+    /// Returns the leader news to send together with these ranges of the member view.
+    /// Returns `None` unless the ranges begin at the lowest key.
     pub(super) fn beside(&self, members: &[Range]) -> Option<LeaderNews> {
         members.first().filter(|range| begins(range))?;
         self.news.clone()
@@ -209,7 +211,8 @@ impl Leading {
         }
     }
 
-    /// Moves a claim that no manager has confirmed to the denied claims.
+    /// Moves `news` from the open claims to the denied claims, because no manager has
+    /// confirmed it.
     pub(super) fn deny(&mut self, now: Mono, news: &LeaderNews) {
         let before = self.claims.len();
         self.claims.retain(|claim| claim != news);

@@ -30,7 +30,8 @@ pub(super) struct Leave {
 struct Leaving {
     rumor: RumorId,
     acked: BTreeSet<NodeId>,
-    /// Addresses that refused the rumor, because no node runs there any more.
+    /// Addresses that have refused our packets, because no node runs at these addresses any
+    /// more.
     gone: BTreeSet<SocketAddr>,
     repeat_at: Mono,
     wait: Duration,
@@ -73,8 +74,8 @@ impl Leave {
         });
     }
 
-    /// Handles a peer's confirmation of received rumors. The peer counts if our leave
-    /// rumor is one of them.
+    /// Handles a peer's confirmation that it has received `rumors`. If `rumors` includes
+    /// our leave rumor, records that the peer has confirmed the leave.
     pub(super) fn handle_confirmed(
         &mut self,
         from: NodeId,
@@ -105,7 +106,7 @@ impl Leave {
         };
         let others = table.live().iter().filter(there).count();
         let acked = leaving.acked.iter();
-        // A peer that has confirmed and then left still counts.
+        // A peer's confirmation stays valid even if that peer has left since.
         let left_since = acked.filter(|id| !membership.is_live(**id)).count();
         let (acked, wanted) = (leaving.acked.len(), ACKS_WANTED.min(others + left_since));
         if acked >= wanted {

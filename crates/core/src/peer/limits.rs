@@ -1,5 +1,5 @@
-//! Limits: rate limits for the work that senders can cause if they do not have the key, or have not
-//! answered a challenge.
+//! Limits: rate limits for the work that untrusted senders can cause. A sender is untrusted
+//! if it lacks the cluster key, or has not answered a challenge.
 //!
 //! There is a limit for each address, and one for all addresses together. If
 //! one address sends too many packets, it uses up its own limit. A sender that
@@ -8,7 +8,7 @@
 
 use crate::rate::{PerAddress, Quota, Rate};
 
-/// The rate of packets that this node decrypts, for each address.
+/// The highest rate at which this node decrypts packets from one address.
 const PACKETS: Rate = Rate {
     per_second: 4_000,
     burst: 8_000,
@@ -38,7 +38,7 @@ const CHALLENGES: [Rate; 2] = [
     },
 ];
 
-/// The work that each address, and all addresses together, can still cause.
+/// The rate limiters for incoming packets, and for answers to untrusted senders.
 #[derive(Debug)]
 pub(super) struct Limits {
     /// Packets and beacons to decrypt. Those above the limit are dropped.

@@ -31,21 +31,24 @@ use crate::membership::Membership;
 use crate::reconcile::{self, Key, Range};
 use crate::wire::{self, Body, MemberRecord, OldEvent, Packet, Path};
 
-/// If a peer's digest differs, the node requests the digest again after this time.
+/// The time that this node waits before it requests a peer's digest again, if that digest
+/// differs from ours.
 const OUTLASTS: Duration = Duration::from_millis(200);
-/// If an answer takes longer than this, it counts as lost.
+/// The longest time to wait for a requested digest. After this time, the answer counts as
+/// lost.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of members or events in the answer to one message.
 const ITEMS_MAX: usize = 512;
 const DIFFERING_MAX: usize = 64;
-/// In a wave, the minimum time between two reconciliations, as a multiple of the batching delay of
-/// gossip.
+/// The shortest time between two reconciliations while many members join (a wave). The
+/// value is a multiple of the batching delay of gossip.
 const WAVE_WAITS: u32 = 16;
-/// If the batching delay of gossip is less than this, few rumors are in flight.
-/// Then a reconciliation is short, and completes the view sooner than gossip.
+/// The shortest batching delay of gossip at which this node skips reconciliations. With a
+/// shorter delay, few rumors are in flight. Then a reconciliation is short, and completes
+/// the view sooner than gossip.
 const WAVE_WAIT_MIN: Duration = Duration::from_millis(80);
-/// A view is nearly complete if the last reconciliation has added at most
-/// `1 / LACKED_SHARE` of the known members.
+/// The divisor that defines a nearly complete view. A view is nearly complete if the last
+/// reconciliation has added at most `1 / LACKED_SHARE` of the known members.
 const LACKED_SHARE: usize = 8;
 /// Bytes of one key in a list.
 const KEY_BYTES: usize = 30;
@@ -114,9 +117,10 @@ impl MemberSync {
 
     // --- digests ---
 
-    /// Handles the result of comparing a peer's digest with ours. `asks` is true if the digest came
-    /// in a request. Then the peer gets our digest in the answer, and compares the two itself.
-    /// Returns `true` if this node has to begin a reconciliation now.
+    /// Handles the result of comparing a peer's digest with ours. `asks` is true if the
+    /// digest came in a request. In that case, our answer contains our digest, and the peer
+    /// compares the two digests itself. Returns `true` if this node has to begin a
+    /// reconciliation now.
     pub(super) fn handle_digest(
         &mut self,
         now: Mono,
@@ -279,8 +283,9 @@ impl MemberSync {
     }
 
     /// Sends the members that the peer lacks, and requests the members that this node
-    /// lacks. A member is not requested if this node has a newer record of it, or knows
-    /// that its id is forgotten. In these cases, this node informs the peer instead.
+    /// lacks. If this node already has an equally new or newer record of a member, it sends
+    /// that record instead of a request. If the member's id is forgotten, this node starts
+    /// a `Forget` rumor instead.
     fn give_members(&mut self, held: Held<'_>, with: With, give: &[Key], want: &[Key]) {
         let id = |key: &Key| wire::member_of_key(key).id;
         // Do not send our record if the peer has a newer incarnation of the member.

@@ -68,11 +68,12 @@ use refusals::Refusals;
 use rumors::Rumors;
 use streams::Streams;
 
-/// If a wake-up is late by more than this, the process was suspended. A node
-/// wakes up at least once in each probe interval. So it notices every
-/// suspension that is longer than the probe interval plus this value.
+/// The longest delay of a wake-up that does not count as a suspension of the process. A
+/// node wakes up at least once in each probe interval. So it notices every suspension that
+/// is longer than the probe interval plus this value.
 const SLEPT_AFTER: Duration = Duration::from_millis(1_500);
-/// If a wake-up is late by more than this, the process got too little CPU time.
+/// The longest delay of a wake-up that counts as normal. A longer delay means that the
+/// process got too little CPU time.
 const LATE_AFTER: Duration = Duration::from_millis(20);
 /// Extra time to read the packets that arrived while the wake-up was late.
 const CATCH_UP: Duration = Duration::from_millis(10);
@@ -200,8 +201,8 @@ impl Peer {
         if late > LATE_AFTER && !matches!(input, Input::Thawed { .. }) {
             self.membership.was_late(late + CATCH_UP);
         }
-        // After a packet, more packets may be waiting in the socket. Do not send
-        // rumors yet, to batch the rumors from all of these packets.
+        // After a packet, more packets may be waiting in the socket. So do not send rumors
+        // yet. The rumors from all of these packets can then go out in one batch.
         let reads = matches!(input, Input::Datagram { .. } | Input::Beacon { .. });
         match input {
             Input::Datagram { from, bytes } => {
@@ -280,9 +281,10 @@ impl Peer {
 
     // --- helpers ---
 
-    /// Called when an address has refused a packet or a stream. The refusal may be forged, so it
-    /// does not count if the member at that address answers a ping. While many nodes start, that
-    /// member may delay reading its socket (see `pause`), so it gets more time to answer.
+    /// Called when an address has refused a packet or a stream. The refusal may be forged.
+    /// So this node ignores the refusal if the member at that address answers a ping. While
+    /// many nodes start, that member may delay reading its socket (see `pause`), so it gets
+    /// more time to answer.
     fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
         let pause = pause::PAUSE * u32::from(self.rumors.gossip.several_start(now.mono));
         self.membership.refused(now, address, pause, &mut self.rng);

@@ -21,28 +21,31 @@ use crate::id::NodeId;
 /// Shortest and longest time between two comparisons.
 const WAIT_MIN: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The wait before the next comparison is at least this multiple of the last response time.
+/// The shortest wait before the next comparison of views, as a multiple of the last
+/// response time.
 const PACE: u32 = 8;
-/// After this time without an answer, the node may ask another member for
-/// records.
+/// The longest time to wait for requested member records. After this time, the node may
+/// request the records from another member.
 const ANSWER_MAX: Duration = Duration::from_millis(200);
-/// The view counts as complete when this many members in a row have the same view as this node. One
-/// member is not enough: two newcomers that know only each other would have the same view, too.
+/// The number of members in a row that must have the same view as this node. Then the view
+/// counts as complete. One member is not enough: two newcomers that know only each other
+/// would have the same view, too.
 const AGREEMENTS: u32 = 3;
-/// Number of further comparisons after the view counts as complete. Each wait
-/// is twice as long as the one before. If thousands of nodes start at once,
-/// members with equal views may all lack the same late node. Without these
-/// comparisons, only a probe would show this, one or two seconds later.
+/// Number of further comparisons after the view counts as complete. Each wait is twice as
+/// long as the one before. If thousands of nodes start at once, members with equal views
+/// may all lack the same late node. Without these comparisons, only a probe would reveal
+/// the missing node, one or two seconds later.
 const SETTLING: u32 = 5;
-/// Maximum number of arrival rumors that the node forwards in a second. If more nodes
-/// start at once, the remaining members spread through comparisons. Thousands of rumors,
-/// each from several members, would take ten times as much work.
+/// Maximum number of `Alive` rumors that a newcomer forwards in a second. If more nodes
+/// start at once, nodes learn of the remaining members by comparing their views. Thousands
+/// of rumors, each from several members, would take ten times as much work.
 const ARRIVALS_MAX: u32 = 256;
 const ARRIVALS_SPAN: Duration = Duration::from_secs(1);
 
-/// The node assumes that it has met another part of its cluster if it learns of many new
-/// members from other nodes' records within [`FOUND_SPAN`]. *Many* means more than one
-/// for every four known members. A smaller number may just be nodes that are starting.
+/// The divisor for detecting that this node has met another part of its cluster. The node
+/// counts the unknown members in the records that it receives within [`FOUND_SPAN`]. If the
+/// count exceeds `1 / FOUND_SHARE` of the known members, the node has met another part. A
+/// lower count may only mean that some nodes are starting.
 const FOUND_SHARE: usize = 4;
 const FOUND_SPAN: Duration = Duration::from_secs(1);
 

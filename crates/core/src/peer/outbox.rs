@@ -16,7 +16,8 @@ use crate::seal::{Channel, Seal};
 use crate::types::{Counters, Event, Output, StreamId, Timer};
 use crate::wire::{FRAME_BYTES_MAX, PACKET_BYTES_MAX, Packet};
 
-/// When the output queue is empty and its capacity exceeds this value, its memory is freed.
+/// The largest capacity, in outputs, that an empty output queue keeps. The memory of a
+/// larger queue is freed when the queue becomes empty.
 const OUTPUTS_KEPT: usize = 64;
 
 /// See the [module](self).
@@ -133,8 +134,8 @@ impl Outbox {
         }
     }
 
-    /// A short id for our current salt. It is never 0. It repeats only after
-    /// 2^36 packets.
+    /// A short id for our current encryption salt. The id is never 0, and repeats only
+    /// after 65,535 changes of the salt.
     pub(super) fn standing(&self) -> u16 {
         let names = u64::from(u16::MAX);
         (self.seal.salt_generation() % names) as u16 + 1

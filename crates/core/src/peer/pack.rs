@@ -33,8 +33,8 @@ impl Packer {
     ) -> Vec<Packet> {
         let room = self.room.on(path);
         let mut full = Vec::new();
-        // The first packet may already contain more than [`FIXED_BYTES`]. Then
-        // fewer items fit.
+        // The packet `first` may already be longer than [`FIXED_BYTES`]. The extra bytes
+        // reduce the room for items.
         let besides = first.encode(&self.cluster).len() + ECHO_BYTES;
         let mut used = besides.saturating_sub(FIXED_BYTES);
         for item in items {

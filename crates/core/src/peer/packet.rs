@@ -13,13 +13,15 @@ use crate::membership::Heard;
 use crate::types::{Event, MemberState};
 use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, section};
 
-/// The member records in a welcome leave out two members: the sender and the receiver.
+/// The number of members that the member records in a welcome leave out: the sender and the
+/// receiver.
 const UNNAMED: usize = 2;
-/// After its first welcome, a newcomer knows at most this many members.
+/// The largest number of members that a newcomer knows after its first welcome.
 const KNOWS_MANY: usize = WELCOME_MEMBERS + UNNAMED;
-/// A node knows *far more* members than another node if the ratio of their member counts is above
-/// this value. Then it assumes that the other node is a newcomer. With a lower ratio, the other
-/// node may belong to a separate part of the cluster, and would not start a comparison at once.
+/// The ratio of member counts above which this node knows *far more* members than another
+/// node. Above this ratio, this node assumes that the other node is a newcomer. With a
+/// lower ratio, the other node may belong to a separate part of the cluster, and would not
+/// start a comparison at once.
 const FAR_MORE: usize = 3;
 
 /// The kind of node that a packet's sender id belongs to.
@@ -182,8 +184,8 @@ impl Peer {
             if self.is_wronged(&packet.members.records) {
                 answer.members.records = records(&self.membership, &[self.config.id]);
             }
-            // If we suspect the sender, tell it in this ack. Other packets might not
-            // reach its listed address.
+            // If we suspect the sender, include the suspicion in this ack. Other packets
+            // might not reach the sender's listed address.
             let accused = self.membership.accused(from);
             answer.members.records.extend(accused);
             self.send_both_ways(path, from, answer);
@@ -368,9 +370,10 @@ impl Peer {
         self.entries
             .handle_digest(Moment { now, members }, from, equal);
         self.drain_entries(now);
-        // This welcome answers our own hello. If we know many members, or far more members than the
-        // welcome lists, the other node is the newcomer. It will start the comparison itself. If
-        // both nodes started one, both would send the same members.
+        // A welcome answers our own hello. If we know many members, or far more members
+        // than the welcome lists, the other node is the newcomer. The other node will then
+        // start the comparison. If both nodes started a comparison, both would send the
+        // same members.
         let knows = packet.members.records.len() + UNNAMED;
         let greeted = packet.meeting.greeting == Some(Greeting::Welcome)
             && self.member_sync.newcomer.is_active()
@@ -441,7 +444,7 @@ impl Peer {
         answer.echo = Some(cookie);
         let unwanted = self.leave.is_begun() || self.membership.is_forgotten(from);
         let stranger = from == self.config.id || !self.membership.is_live(from);
-        // If the address is not validated yet, it gets only the echo.
+        // If the sender's address is not validated yet, send only the echoed cookie.
         if !unwanted && !self.examinations.examiner && !self.outbox.reach.is_limited() {
             if stranger {
                 answer.meeting.greeting = Some(Greeting::Hello);
@@ -463,7 +466,7 @@ impl Peer {
         self.send(path, None, packet);
     }
 
-    /// Answers the sender if it has wrong information about its own state or about this
+    /// Corrects the sender if the two nodes disagree about the sender's state or about this
     /// node's state. `incarnation` is our incarnation before this packet was handled.
     fn correct(
         &mut self,

@@ -14,16 +14,19 @@ use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// The length of a pause. It is short enough that a delayed timer does not count as late.
-/// The timeout of a regular probe is five times as long.
+/// The length of one pause, during which the shell does not read its socket. A pause is so
+/// short that a timer that it delays does not count as late. The timeout of a regular probe
+/// is five times as long.
 pub(super) const PAUSE: Duration = Duration::from_millis(18);
-/// More packets than this within [`PAUSE`] are a flood. With the usual system
-/// settings, a socket buffer has room for about 90 full packets.
+/// The largest number of packets within [`PAUSE`] that does not count as a flood. With the
+/// usual system settings, a socket buffer has room for about 90 full packets.
 const PACKETS_MAX: u64 = 64;
-/// After a flood, there is no pause for this time, because the socket could overflow.
+/// How long the shell reads without pauses after a flood of packets. During a pause, the
+/// socket could overflow.
 const AFTER_FLOOD: Duration = Duration::from_secs(1);
 
-/// How closely the latest packets have followed each other.
+/// The times and counts of the latest reads from the socket. They decide whether the shell
+/// pauses.
 #[derive(Debug, Default)]
 pub(super) struct Pauses {
     /// The total number of packets that the shell had received at its last read.

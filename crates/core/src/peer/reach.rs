@@ -7,9 +7,9 @@
 //! has sent to it ([`Seal::cookie_for`](crate::seal::Seal::cookie_for)), or it
 //! acks a probe, whose number is random. Until then there are two cases:
 //!
-//! - If a member is listed at the address, this node acts on the packet. In
-//!   reaction to the packet, it sends at most three times as many bytes as it
-//!   received. This limit counts for all addresses together.
+//! - If a member is listed at the address, this node acts on the packet. In reaction to the
+//!   packet, it sends at most three times as many bytes as it received. The limit applies
+//!   to the sum of the bytes for all destinations.
 //! - If no member is listed there, this node does not act on the packet. It
 //!   only sends the cookie to the sender, and answers its ping.
 //!
@@ -20,9 +20,9 @@
 //! ann ◀─ welcome, 24 members ───────── bo
 //! ```
 //!
-//! With a key, this is not necessary: the encryption proves who made a packet,
-//! and the replay window proves that the packet is new. It is not necessary on
-//! streams either, because TCP has already validated the address.
+//! With a key, address validation is not necessary: the encryption proves who made a
+//! packet, and the replay window proves that the packet is new. Streams need no validation
+//! either, because TCP has already validated the address.
 //!
 //! Source: QUIC (RFC 9000, section 8.1) has the same limit for the same reason.
 
@@ -31,7 +31,8 @@ use std::net::SocketAddr;
 
 use crate::clock::Mono;
 
-/// For each received byte, this node may send this number of bytes.
+/// The largest number of bytes that this node sends in reaction to each byte from an
+/// address that is not validated yet.
 const FACTOR: usize = 3;
 /// Maximum number of proven addresses. An address that was dropped has to prove
 /// itself again.
@@ -73,7 +74,7 @@ impl Reach {
     pub(super) fn prove(&mut self, now: Mono, address: SocketAddr) {
         if self.proven.len() >= PROVEN_MAX && !self.proven.contains_key(&address) {
             // The map is full. Remove the oldest eighth of the addresses at once, because
-            // each removal has to search all addresses.
+            // finding the oldest addresses needs a scan of the whole map.
             let mut times: Vec<Mono> = self.proven.values().copied().collect();
             let (_, &mut oldest, _) = times.select_nth_unstable(PROVEN_MAX / 8);
             self.proven.retain(|_, at| *at > oldest);

@@ -19,16 +19,17 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::types::{Cause, Refusal};
 
-/// If the same refusal comes again, the next report follows after this time.
+/// The shortest time between two reports of the same refusal.
 const TELL_EVERY: Duration = Duration::from_secs(60);
-/// An examination considers the refusals of the last 10 s. If a refused node is still running, it
-/// is refused again within this time, because it sends beacons and tries to contact lost peers.
+/// The maximum age of the refusals that an examination (`dui doctor`) considers. A running
+/// node sends beacons and tries to contact lost peers. So if a refused node is still
+/// running, it causes a new refusal within this time.
 const RECENT: Duration = Duration::from_secs(10);
 /// Maximum number of reported causes for one address.
 const CAUSES_MAX: usize = 8;
 /// Maximum number of refusals in one list.
 const LINES_MAX: usize = 48;
-/// How often the lists are checked.
+/// The time between two scans of the lists for refusals that must be reported again.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Whether the address in a refusal can be forged.
@@ -69,9 +70,9 @@ struct Line {
 }
 
 impl Refusals {
-    /// Counts a refusal. Returns `true` if it has to be reported. In that case,
-    /// also call [`Refusals::add`]. This method allocates no memory, so a flood
-    /// of packets can do no harm.
+    /// Counts a refusal. Returns `true` if the caller must report the refusal. In that
+    /// case, also call [`Refusals::add`]. This method allocates no memory, so a flood of
+    /// packets can do no harm.
     pub(super) fn is_new(
         &mut self,
         now: Mono,

@@ -84,7 +84,8 @@ impl Peer {
         }
     }
 
-    /// Passes a node's answer that its key differs from ours to the examination.
+    /// Informs the examination that the node at `from` has rejected our message, because
+    /// that node has a different key.
     pub(super) fn turned_away(&mut self, now: Now, from: SocketAddr, way: Way, by: Stranger) {
         let same_name = by.may_be_of(&self.config.cluster);
         self.examinations

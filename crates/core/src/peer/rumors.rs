@@ -73,9 +73,10 @@ impl Rumors {
         rumor
     }
 
-    /// Whether this node is the origin of the rumor `id`. If the rumor's counter is
-    /// higher than ours, another node has forged the rumor. Its receivers now consider
-    /// all lower counters old. So this method raises our counter to the forged value.
+    /// Whether this node is the origin of the rumor `id`. If the rumor's counter is higher
+    /// than ours, another node has forged the rumor. The receivers of the forged rumor now
+    /// consider all lower counters old. So this method raises our counter to the forged
+    /// value, if the increase is at most `JUMP_MAX`.
     pub(super) fn is_own(&mut self, id: RumorId) -> bool {
         let own = id.origin == self.me && id.run == self.run;
         if own && id.counter > self.messages && id.counter.0 - self.messages.0 <= JUMP_MAX {

@@ -36,9 +36,10 @@ impl Peer {
         }
     }
 
-    /// Answers a packet. If there is a detour, the answer goes by stream and by packet. The packet
-    /// is needed for two reasons. Only a packet can show that packets get through again. And the
-    /// receiver creates a replay window only if the echo arrives in a packet.
+    /// Sends an answer. If the traffic for the member goes by stream (a detour), also sends
+    /// a copy by UDP. The copy is needed for two reasons. Only the copy can show that UDP
+    /// works again. And the receiver creates a replay window only if its echoed cookie
+    /// arrives by UDP.
     pub(super) fn send_both_ways(&mut self, path: Path, to: NodeId, packet: Packet) {
         if let Path::Packet(address) = path
             && self.outbox.detours.is_taken(to)
@@ -65,18 +66,20 @@ impl Peer {
         self.outbox.send_packet(address, &packet, &mut self.rng);
     }
 
-    /// Whether this packet should contain a challenge if its target address is not validated yet. A
-    /// probe needs no challenge, because its ack also validates the address. While many nodes
-    /// start, gossip contains no challenge either: its receivers change all the time, and they have
-    /// nothing else to answer.
+    /// Whether this packet should contain a challenge if its target address is not
+    /// validated yet. A probe needs no challenge, because its ack also validates the
+    /// address. While many nodes start, gossip contains no challenge either. The receivers
+    /// of gossip change all the time, and each receiver would need an extra packet for its
+    /// answer.
     fn asks_for_echo(&self, packet: &Packet) -> bool {
         let is_gossip = !packet.rumors.is_empty() && packet.meeting.greeting.is_none();
         let is_spared = is_gossip && self.rumors.gossip.many_start(self.outbox.present);
         !(packet.brief || is_spared)
     }
 
-    /// The member's cookie, if the member might not have a replay window for our salt yet. If our
-    /// first packet echoes this cookie, the member does not need to send a challenge.
+    /// Returns the cookie that our next packet to this member should echo. Returns `None`
+    /// if the member has no cookie, or is known to have a replay window for our salt. If
+    /// our first packet echoes this cookie, the member does not need to send a challenge.
     pub(super) fn proof_for(&self, to: NodeId) -> Option<u64> {
         let entry = self.membership.table().get(to)?;
         let cookie = entry.info.cookie;
@@ -175,8 +178,8 @@ impl Peer {
         }
     }
 
-    /// Handles the end of a stream. If it was an idle stream and there was no goodbye,
-    /// checks whether the member has crashed.
+    /// Handles the end of a stream. If an idle stream has closed without a goodbye, checks
+    /// whether the member has crashed.
     pub(super) fn handle_stream_end(&mut self, now: Now, id: StreamId, how: EndOfStream) {
         self.entries.handle_stream_end(id);
         self.examinations.handle_stream_end(id, how);

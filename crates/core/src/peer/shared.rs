@@ -42,9 +42,9 @@ impl Peer {
         self.entries.life_ms(now, None)
     }
 
-    /// The current time for deciding whether this entry has expired. If the
-    /// clock has jumped ahead since the entry was written, this time is earlier
-    /// than the time for other entries.
+    /// The current time in ms, for deciding whether this entry has expired. If the clock
+    /// has jumped ahead since the entry was written, the result is earlier than that of
+    /// `shared_ms`.
     pub fn shared_ms_of(&self, now: Now, entry: &Entry) -> u64 {
         self.entries.life_ms(now, Some(entry))
     }
@@ -115,8 +115,9 @@ impl Peer {
         taken.into_iter().next().unwrap_or(Ok(None))
     }
 
-    /// Applies an operator's decision about which entries stay after two parts of the cluster had
-    /// no contact for a long time. Returns how many entries this node kept or dropped.
+    /// Applies an operator's decision about which entries to keep. This decision is needed
+    /// after two parts of the cluster had no contact for a long time. Returns how many
+    /// entries this node kept or dropped.
     ///
     /// Use [`Keep`](SharedChoice::Keep) on one node. The two sides then synchronize their
     /// entries through this node. Use [`Discard`](SharedChoice::Discard) on every node of

@@ -160,8 +160,8 @@ impl Peer {
             self.rumors.gossip.named(now, info.incarnation);
         }
         if unknown && !live && info.id != self.config.id && !self.membership.is_forgotten(info.id) {
-            // The sender says that a member that we do not know has failed or left. Greet
-            // that member, because it may still be running.
+            // We do not know this member, and the sender reports it as failed or left.
+            // Greet the member, because it may still be running.
             self.greet_back(info.address);
         } else if heard == Heard::News && !live && self.membership.is_live(info.id) {
             // The record has made the member a suspect. Start a rumor, so that the
@@ -199,7 +199,8 @@ impl Peer {
         }
     }
 
-    /// A peer announces the ids of rumors that it has. Pulls the rumors that this node lacks.
+    /// Handles the ids of rumors that a peer has announced. Requests (pulls) the rumors
+    /// that this node lacks.
     pub(super) fn handle_ids(&mut self, now: Now, path: Path, from: NodeId, lists: &[RumorIds]) {
         let mut pull = Vec::new();
         let mut pull_by_stream = Vec::new();
@@ -256,8 +257,8 @@ impl Peer {
     fn send_rumors(&mut self, path: Path, to: NodeId, rumors: Vec<Rumor>) {
         self.outbox.counters.rumors_sent += rumors.len() as u64;
         let (packer, gossip) = (&self.outbox.packer, &self.rumors.gossip);
-        // Use the length that gossip has stored, because measuring a rumor
-        // means encoding it.
+        // Use the length that gossip has stored. To compute the length again, we would have
+        // to encode the rumor.
         let len = |rumor: &Rumor| gossip.bytes_of(rumor.id);
         let put = |packet: &mut Packet, rumor| packet.rumors.push(rumor);
         let packets = packer.list(path, packer.empty(), rumors, len, put);

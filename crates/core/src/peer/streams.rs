@@ -19,13 +19,11 @@ use crate::wire::{Path, Purpose};
 
 /// Number of successors to which this node keeps an idle stream.
 const SUCCESSORS: usize = 2;
-/// After a change of the view, the idle streams are adjusted when this time has
-/// passed.
+/// The delay between a change of the member view and the adjustment of the idle streams.
 const SETTLE: Duration = Duration::from_millis(500);
-/// If an idle stream could not be opened, the next attempt follows after this
-/// time.
+/// The delay before the next attempt, if an idle stream could not be opened.
 const RETRY: Duration = Duration::from_secs(5);
-/// A short stream is closed if it was not used for this time.
+/// The longest time that an unused short-lived stream stays open.
 const SHORT_LIVED: Duration = Duration::from_secs(5);
 /// Maximum number of short streams that this node has open.
 const SHORT_MAX: usize = 64;
@@ -176,7 +174,7 @@ impl Streams {
         self.use_again(now, id)
     }
 
-    /// An idle stream has ended. Schedules a new stream to this node's
+    /// Call this when an idle stream has ended. Schedules a new stream to this node's
     /// successor on the ring.
     pub(super) fn ring_broken(&mut self, now: Mono, how: EndOfStream) {
         let wait = if how == EndOfStream::Closed {

@@ -37,12 +37,12 @@ pub use tree::Tree;
 /// id, and the last bytes are a number.
 pub type Key = [u8; 24];
 
-/// If a range has at most this many keys, a message lists the keys. 32 keys take 768
-/// bytes, and fit into one packet.
+/// The largest number of keys that a message lists for one range. For a larger range, the
+/// message has fingerprints instead. 32 keys take 768 bytes, and fit into one packet.
 pub const KEYS_MAX: usize = 32;
 
-/// A received list with more keys than this is ignored. The limit is higher than
-/// [`KEYS_MAX`], so that other versions of dui can send longer lists.
+/// The largest number of keys in a received list. A longer list is ignored. The limit is
+/// higher than [`KEYS_MAX`], so that other versions of dui can send longer lists.
 pub const KEYS_TAKEN_MAX: usize = 128;
 
 /// Maximum number of ranges in one message. Further ones are ignored.
@@ -96,9 +96,9 @@ pub enum RangeBody {
 /// The result of processing a received message: what to send, and what to request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
-    /// Ranges to send back, in ascending order. Empty if all differences are
-    /// found. There are at most [`PARTS_MAX`] for each received range. They may
-    /// need several messages.
+    /// Ranges to send back, in ascending order. The list is empty if all differences are
+    /// found. It has at most [`PARTS_MAX`] ranges for each received range, so it may need
+    /// several messages.
     pub reply: Vec<Range>,
     /// Keys that only we have. The caller should send their items. The list has at most
     /// [`MISSING_MAX`] keys. Without this limit, one short message from a new node could
@@ -236,8 +236,8 @@ fn difference(set: &(impl Set + ?Sized), range: &Range, theirs: &[Key], answer: 
             && let Some(next) = ours.peek()
         {
             answer.cut_off.push((*next, range.hi));
-            // `theirs_missing` is full. But we still request the remaining keys in their
-            // list that we do not have.
+            // `theirs_missing` is full. But still check the rest of the peer's list, and
+            // request each key that we lack.
             answer
                 .ours_missing
                 .extend(theirs.filter(|key| !set.has(key)));

@@ -24,13 +24,13 @@ const NEVER: u64 = u64::MAX;
 
 /// Maximum number of items in a node.
 const CAP: usize = 64;
-/// If a node has fewer than `FEW` items, it is merged with a neighbour that has room.
+/// The smallest number of items that a tree node should have. A node with fewer items is
+/// merged with a neighbour that has room.
 const FEW: usize = CAP / 4;
 /// Number of items per leaf when the tree is built from sorted items. This leaves room
 /// for later inserts.
 const FILL: usize = CAP * 3 / 4;
-/// A full leaf moves items to a neighbour only if the neighbour has at least this many
-/// free slots.
+/// The number of free slots that a leaf needs to take items from a full neighbour.
 const ROOM: usize = CAP / 8;
 
 /// An ordered map that can quickly compute the fingerprint of any range.
@@ -559,7 +559,7 @@ fn join_neighbours<V>(children: &mut Vec<Child<V>>, place: usize) {
 /// leaf.
 struct Items<'a, V> {
     tree: &'a Tree<V>,
-    /// The rest of the present leaf.
+    /// The remaining items of the current leaf.
     leaf: &'a [(Key, V)],
     /// The key with which the next leaf begins.
     next: Option<&'a Key>,

@@ -21,18 +21,15 @@
 //! number, so a packet that echoes it was created after we generated it. We call such a
 //! packet a *proof*. Proofs are safe only with three rules:
 //!
-//! - **Counters up to that of the proof count as seen.** Suppose that Bo acts
-//!   on Ann's packet 1, and then restarts. Ann proves herself to the new Bo
-//!   with packet 3. Without this rule, Bo would accept a recording of packet 1
-//!   again. Packets after 3 were made after Bo drew the cookie, so no node has
-//!   acted on them yet.
-//! - **If a window is dropped, the node draws a new cookie.** Suppose that Bo
-//!   acts on Ann's proof, packet 3, and later drops her window. If the old
-//!   cookie were still valid, a recording of packet 3 would be a valid proof
-//!   again, and Bo would act on it twice.
-//! - **A packet with our own salt proves nothing.** Suppose that Mallory sends
-//!   our packets back to us. They contain our own cookie, and we would take
-//!   that for a proof.
+//! - **Counters up to that of the proof count as seen.** Suppose that Bo acts on Ann's
+//!   packet 1, and then restarts. Ann proves herself to the new Bo with packet 3. Without
+//!   this rule, Bo would accept a recording of packet 1 again. Packets after 3 were made
+//!   after Bo generated the cookie, so Bo cannot have acted on them before his restart.
+//! - **If a window is dropped, the node generates a new cookie.** Suppose that Bo acts on
+//!   Ann's proof, packet 3, and later drops her window. If the old cookie were still valid,
+//!   a recording of packet 3 would be a valid proof again, and Bo would act on it twice.
+//! - **A packet with our own salt proves nothing.** Suppose that Mallory sends our packets
+//!   back to us. These packets contain our own cookie, so we would mistake them for proofs.
 //!
 //! Without a cluster key, anybody can forge the source address of a packet. In this case,
 //! [`Seal::cookie_for`] gives each address its own cookie. If a sender echoes this
@@ -65,8 +62,8 @@ use sent::Sent;
 pub use stranger::{CARD_BYTES, Stranger};
 use window::{Verdict, Windows};
 
-/// Maximum number of packets with one salt. This limits how much data one derived key
-/// encrypts, and keeps the counter within three bytes.
+/// Maximum number of packets with one salt. The limit restricts how much data one derived
+/// key encrypts, and keeps the counter within three bytes.
 pub const PACKETS_PER_SALT: u64 = 1 << 20;
 
 /// Longest LEB128 encoding of a counter below [`PACKETS_PER_SALT`].
@@ -175,10 +172,9 @@ impl Seal {
         self.cookie
     }
 
-    /// The cookie for one address. A packet without encryption must echo it to
-    /// prove that its sender receives packets at this address. Each address has
-    /// its own cookie. Otherwise a node with one cookie could make proofs for
-    /// all addresses.
+    /// The cookie for one address. An unencrypted packet echoes this cookie to prove that
+    /// its sender receives packets at this address. Each address has its own cookie.
+    /// Otherwise a node with one cookie could make proofs for all addresses.
     pub fn cookie_for(&self, address: SocketAddr) -> u64 {
         let (ip, port) = (address.ip().to_canonical(), address.port());
         let mut hasher = blake3::Hasher::new_derive_key("dui v1 address cookie");
@@ -274,9 +270,9 @@ impl Seal {
     /// Whether an ICMP error from this address quotes a packet that we sent. Only such an
     /// error counts as evidence that the address refuses packets. Without a key, only the
     /// version and the fingerprint have to match. With a key, the salt has to match, too.
-    /// The counter must also belong to a packet that we recently sent to this address,
-    /// and that no earlier error has quoted. Some hosts quote only the 8 bytes of the UDP
-    /// header. Such a quote is too short to match.
+    /// The counter must also belong to a packet that we recently sent to this address. Only
+    /// the first error for each packet is accepted. Some hosts quote only the 8 bytes of
+    /// the UDP header. Such a quote is too short to match.
     pub fn has_sent(&mut self, now: Mono, to: SocketAddr, quoted: &[u8]) -> bool {
         let Ok((fingerprint, rest)) = parse_prefix(quoted) else {
             return false;

@@ -3,9 +3,9 @@
 //!
 //! An ICMP error quotes the beginning of the packet that was refused. Anybody can forge
 //! such an error. If a node did not check the quote, two forged errors would be enough to
-//! declare a member failed. Only the receiver and the hosts on the path know the header
-//! of a sealed packet (fingerprint, salt, counter). So a node accepts an error only if it
-//! quotes the header of a packet that the node recently sent to the same address. The
+//! declare a member failed. Only the receiver and the hosts on the path know the header of
+//! a sealed packet (fingerprint, salt, counter). So a node accepts an error only if the
+//! error quotes the header of a packet that the node recently sent to the same address. The
 //! header must have the current salt. At most one error is accepted for each packet.
 //!
 //! The latest [`SLOTS`] packets are kept in a ring buffer. An error for an older packet
@@ -23,12 +23,12 @@ use crate::clock::Mono;
 /// Number of remembered packets. A busy node sends about this many in a round
 /// trip. Each takes 12 bytes.
 const SLOTS: usize = 1_024;
-/// An ICMP error is ignored if it arrives more than this long after the packet was sent.
-/// An ICMP error usually comes within a round trip. Hosts that rate-limit their ICMP
-/// errors drop the excess errors, and do not send them later.
+/// The longest time between a sent packet and an ICMP error about this packet. A later
+/// error is ignored. An ICMP error usually comes within a round trip. Hosts that rate-limit
+/// their ICMP errors drop the excess errors, and do not send them later.
 const LATELY: Duration = Duration::from_secs(5);
 
-/// The latest packets under one salt.
+/// The most recent packets that this node has sent with its current salt.
 #[derive(Default)]
 pub(super) struct Sent {
     /// The ring buffer, which is empty at first. The index of a packet is its counter

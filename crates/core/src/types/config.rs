@@ -26,8 +26,8 @@ pub struct Config {
     pub id: NodeId,
     /// The id of this run. It is new at every start.
     pub run: RunId,
-    /// The incarnation for this start, see [`Incarnation::at_start`]. The shell
-    /// must have persisted it.
+    /// The incarnation for this start, see [`Incarnation::at_start`]. The shell must
+    /// persist the incarnation before it starts the node.
     pub incarnation: Incarnation,
     /// The peer address that other nodes use.
     pub address: SocketAddr,

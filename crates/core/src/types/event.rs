@@ -91,10 +91,10 @@ pub enum Event {
         /// Whether packets arrive now.
         udp: bool,
     },
-    /// A live member sends packets to this node, but this node cannot reach the member.
-    /// The member's address refuses packets, or does not answer on any path. The event is
-    /// reported once. It can be reported again after the address has changed, or after
-    /// the member has been reachable for some minutes. See [`UNREACHABLE_REMEDY`].
+    /// This node receives packets from a live member, but cannot reach that member. The
+    /// member's address refuses packets, or does not answer on any path. The event is
+    /// reported once. It can be reported again after the address has changed, or after the
+    /// member has been reachable for some minutes. See [`UNREACHABLE_REMEDY`].
     MemberUnreachable {
         /// The member as this node sees it.
         member: Member,
@@ -109,9 +109,9 @@ pub enum Event {
         /// The address that other nodes see.
         seen: SocketAddr,
     },
-    /// This node exchanges no shared entries with this member. Their last contact is
-    /// older than the lifetime of a tombstone, so deleted entries would come back. An
-    /// operator has to choose which entries to keep: see
+    /// This node exchanges no shared entries with this member. The last contact between the
+    /// two nodes is older than the lifetime of a tombstone, so deleted entries would come
+    /// back. An operator has to choose which entries to keep: see
     /// [`Peer::recover_shared`](crate::Peer::recover_shared).
     SharedParted(Member),
     /// The memory for shared entries is too small for the writes of other
@@ -122,9 +122,9 @@ pub enum Event {
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// The memory budget for tombstones is full. Possible causes are that other nodes
-    /// have a larger budget, or that two sides of a partition have merged. A write may
-    /// have been refused because of this. Reported at most once a minute.
+    /// The memory budget for tombstones is full. Possible causes are that other nodes have
+    /// a larger budget, or that two sides of a partition have merged. This node may have
+    /// refused a write because the budget is full. Reported at most once a minute.
     TombstonesFull {
         /// Memory in use, in bytes.
         bytes: u64,

@@ -123,7 +123,7 @@ pub struct Holdings {
     pub members: usize,
     /// Number of rumors that others can still pull.
     pub rumors: usize,
-    /// Bytes of these rumors.
+    /// Total size of the stored rumors, in bytes.
     pub rumor_bytes: usize,
     /// Number of windows that detect duplicate rumors. There is one for each origin and
     /// run.
@@ -142,8 +142,8 @@ pub struct DiscoveryInfo {
     /// One entry for each provider that has found an address or received a
     /// beacon.
     pub providers: Vec<ProviderInfo>,
-    /// Addresses at which no live member is now, although they belong to known peers or
-    /// come from providers.
+    /// Addresses at which a node is expected, but no live member is listed. These addresses
+    /// belong to known peers or come from providers.
     pub lost: Vec<SocketAddr>,
 }
 

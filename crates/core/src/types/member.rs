@@ -36,7 +36,7 @@ pub enum MemberState {
     /// The member did not answer a probe. If it does not refute the suspicion in time, it
     /// is declared failed.
     Suspect,
-    /// Others have observed that the member is gone.
+    /// Other nodes have detected that the member is gone.
     Failed,
     /// The member has left by choice.
     Left,
@@ -80,7 +80,7 @@ impl MemberState {
 pub struct Member {
     /// The id of the node. It never changes.
     pub id: NodeId,
-    /// The id of the present process.
+    /// The id of the member's current process.
     pub run: RunId,
     /// A human-readable label of the node.
     pub name: NodeName,
@@ -103,8 +103,7 @@ pub struct Member {
     pub version: Arc<str>,
     /// The smoothed round-trip time, or `None` if this node has not measured it yet.
     pub rtt: Option<Duration>,
-    /// When the present state began, by this node's wall clock, in ms since the
-    /// Unix epoch.
+    /// When the current state began, by this node's wall clock, in ms since the Unix epoch.
     pub since_ms: u64,
 }
 

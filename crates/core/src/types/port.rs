@@ -18,7 +18,8 @@ pub struct StreamId(pub u64);
 /// How a stream has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EndOfStream {
-    /// The connection was answered with a reset, so no process listens there.
+    /// The connection attempt was answered with a TCP reset, so no process listens at the
+    /// address.
     Refused,
     /// The stream was open, and the other side has closed or reset it.
     Closed,
@@ -257,7 +258,7 @@ pub enum Timer {
     Expiry,
     /// A diagnostic check (`dui doctor`) repeats its requests.
     Examine,
-    /// This node was told that an operator has removed it, and asks more members to
-    /// confirm this.
+    /// A peer has claimed that an operator has removed this node. This node asks more
+    /// members to confirm the claim.
     Ending,
 }

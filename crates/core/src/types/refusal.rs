@@ -78,9 +78,9 @@ pub enum Refusal {
         /// The incarnation.
         incarnation: u64,
     },
-    /// An entry or event has a timestamp that is too far ahead. If it were accepted, an
-    /// entry would win against all other writes until that time, and an event would count
-    /// as the newest event.
+    /// An entry or event has a timestamp that is too far ahead. If this node accepted such
+    /// an entry, the entry would win against all other writes until that time. Likewise,
+    /// such an event would stay the newest event.
     #[error(
         "node {origin} has stamped a shared entry or event {ahead_s} s ahead of this node's clock and its peers': set its clock right, it stamps it anew then"
     )]
@@ -105,7 +105,8 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// The refusal for a peer with this key, which this node does not have.
+    /// Builds the refusal for a peer that uses the key `theirs`, which this node does not
+    /// have.
     pub fn key(theirs: KeyFingerprint, ours: &Keyring, from: SocketAddr) -> Self {
         let ours = ours.describe();
         if theirs == KeyFingerprint::NONE {

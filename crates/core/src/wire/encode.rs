@@ -209,7 +209,8 @@ impl MemberRecord {
     }
 }
 
-/// Maximum size in bytes of a rumor that carries entries. The entries themselves do not count.
+/// Maximum size in bytes of a rumor that carries entries. The size does not include the
+/// entries.
 pub const RUMOR_BYTES: usize = 60;
 /// Bytes of an entry's name in a packet.
 pub const NAME_BYTES: usize = 27;

@@ -12,8 +12,8 @@ pub struct Examine {
     pub number: u64,
     /// The wall clock of the requesting node, in ms since the Unix epoch.
     pub clock_ms: u64,
-    /// If the answer comes in a packet, it must echo this cookie. Otherwise the
-    /// answer is ignored.
+    /// The cookie that an answer by packet must echo. The requesting node ignores a packet
+    /// without this cookie.
     pub cookie: u64,
     /// The peer address of the requesting node. The answering node opens its
     /// stream to this address.

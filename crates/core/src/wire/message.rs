@@ -21,7 +21,8 @@ pub const ITEMS_MAX: usize = 1_024;
 pub const EVENT_PAYLOAD_BYTES_MAX: usize = 8 * 1024;
 /// Maximum length of the name of a user event in bytes.
 pub const EVENT_NAME_BYTES_MAX: usize = 128;
-/// An ack contains the sender's wall clock if its sequence number is a multiple of this value.
+/// On average, one in this many acks contains the sender's wall clock. An ack contains the
+/// clock if the ack's sequence number is a multiple of this value.
 pub const CLOCK_EVERY: u32 = 8;
 /// Maximum length of a version string in bytes.
 pub const VERSION_BYTES_MAX: usize = 32;
@@ -203,7 +204,7 @@ pub struct MemberInfo {
     pub address: SocketAddr,
     /// The dui version, at most 32 bytes.
     pub version: Arc<str>,
-    /// The first packet to this member must echo this cookie. It is 0 if the
+    /// The cookie that the first packet to this member must echo. The cookie is 0 if the
     /// cluster has no key.
     pub cookie: u64,
     /// The member's message counter at the time of this announcement.
@@ -282,8 +283,8 @@ pub struct Beacon {
     pub id: NodeId,
     /// The human-readable name of the node.
     pub name: NodeName,
-    /// The peer address of the node. Answers go there, and not to the source of
-    /// the beacon.
+    /// The peer address of the node. Receivers send their answers to this address, and not
+    /// to the source address of the beacon.
     pub address: SocketAddr,
     /// Manager or worker.
     pub role: Role,

@@ -16,10 +16,11 @@ pub struct Packet {
     pub brief: bool,
     /// The digest of the sender's data, on probes and acks; see [`digest`].
     pub digest: Option<u32>,
-    /// The cookie of the receiver. It proves that the packet is not a replay.
+    /// The receiver's cookie, which the sender echoes to prove that the packet is not a
+    /// replay.
     pub echo: Option<u64>,
-    /// The cookie of the sender. The receiver has to echo it, so that the
-    /// sender accepts its packets.
+    /// The sender's cookie. The sender accepts packets from the receiver only after the
+    /// receiver has echoed this cookie.
     pub challenge: Option<u64>,
     /// The purpose of the stream, if this is a frame.
     pub stream: Option<Purpose>,

@@ -370,8 +370,8 @@ pub(super) fn confirm(raw: proto::Confirm) -> Result<Confirm, DecodeError> {
     })
 }
 
-/// Decodes a request. Returns `None` if only later versions know its transport. This node
-/// cannot answer such a request, so it ignores the request.
+/// Decodes a request. Returns `None` if the request uses an unknown transport from a later
+/// version of dui. This node cannot answer such a request, so it ignores the request.
 pub(super) fn examine(raw: proto::Examine) -> Result<Option<Examine>, DecodeError> {
     let Some(way) = way(raw.way) else {
         return Ok(None);

@@ -9,7 +9,8 @@ use prost::Message;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Packet {
-    /// This is the first field on the wire. It is read before all others.
+    /// The cluster name. It is the first field on the wire, and is read before all other
+    /// fields.
     #[prost(string, tag = "1")]
     pub(super) cluster: String,
     #[prost(bytes = "vec", tag = "2")]
@@ -206,7 +207,7 @@ pub(super) struct EntryNews {
     pub(super) confirm: bool,
 }
 
-/// If the entry was deleted or has expired, `value` is absent.
+/// One shared entry. If the entry was deleted or has expired, `value` is absent.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct EntryRecord {
     #[prost(string, tag = "1")]
@@ -329,7 +330,8 @@ pub(super) struct EventRecord {
     pub(super) name: String,
     #[prost(bytes = "vec", tag = "4")]
     pub(super) payload: Vec<u8>,
-    /// This field is set only in reconciliations.
+    /// The time since the event was published, in ms. This field is set only in
+    /// reconciliations.
     #[prost(uint64, optional, tag = "5")]
     pub(super) age_ms: Option<u64>,
 }

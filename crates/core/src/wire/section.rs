@@ -24,8 +24,8 @@ pub struct Probe {
     pub ping: Option<u32>,
     /// The answer to the ping with this sequence number.
     pub ack: Option<u32>,
-    /// The relay has not received an answer from its target yet. The value is
-    /// the sequence number of the relay request.
+    /// A negative ack: the sender has pinged a member on behalf of the receiver, and has no
+    /// answer yet. The value is the sequence number of the receiver's `relay` request.
     pub nack: Option<u32>,
     /// A request to ping another member. SWIM calls it ping-req.
     pub relay: Option<Relay>,
@@ -45,8 +45,8 @@ pub struct Meeting {
     pub greeting: Option<Greeting>,
     /// The receiver's address as the sender sees it.
     pub seen: Option<SocketAddr>,
-    /// This id was removed permanently. The receiver checks whether the id is
-    /// its own.
+    /// An id that an operator has removed permanently. The receiver checks whether the id
+    /// is its own.
     pub forgotten: Option<NodeId>,
 }
 
@@ -103,10 +103,11 @@ pub struct Entries {
     /// message. If the message is a packet, the entries need a stream. If it is
     /// a frame, each entry must be sent in several parts.
     pub large: Vec<Key>,
-    /// The sender wants all entries of this range, because it has almost no
-    /// entries in the range.
+    /// A range of which the sender requests all entries, because it has almost no entries
+    /// in the range.
     pub want_span: Option<Span>,
-    /// The receiver lacks many entries in these ranges, and may ask for them.
+    /// Ranges in which the receiver lacks many entries. The receiver may request these
+    /// entries.
     pub offers: Vec<Span>,
     /// Marks the end of an answer in an exchange of shared entries.
     pub given: Option<Given>,

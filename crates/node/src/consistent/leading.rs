@@ -18,10 +18,11 @@ use super::replica::{Lead, Replica, entries_of};
 use super::seen::Seen;
 use crate::clock;
 
-/// The shortest time between two checks while the entries change often.
+/// The shortest time between two checks for expired leases and old history, if a change of the
+/// entries causes the check.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// If no majority has answered for this long, leases must not expire. The leader contacts the other
-/// managers at shorter intervals than this.
+/// The longest time for which the leader lets leases expire without an answer from a majority. The
+/// leader contacts the other managers at shorter intervals than this.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Passes the manager's knowledge in `seen` to the replica. If this manager has just become the
@@ -88,9 +89,9 @@ pub(super) async fn carry_out(
     }
 }
 
-/// Waits until a majority of the voters answers, but only if the last answer of a majority is at
-/// least `silence_max` old. No lease expires during this wait, because clients cannot renew their
-/// leases.
+/// If no majority of the voters has answered for `silence_max` or longer, waits until a majority
+/// answers. Otherwise, returns at once. No lease expires during this wait, because clients cannot
+/// renew their leases.
 async fn await_majority(
     replica: &Replica,
     group: &Group,

@@ -93,7 +93,7 @@ impl Consistent {
         self.replica().header()
     }
 
-    /// Opens a stream of bytes to the program that runs beside the node `to`.
+    /// Opens a byte stream to the node `to`. The program that uses that node receives the stream.
     ///
     /// # Errors
     /// The reason why that node cannot be reached.
@@ -160,8 +160,7 @@ impl Consistent {
         self.replica().keep_alive(lease).await
     }
 
-    /// Reads the entries. They contain all changes that were complete before this
-    /// call.
+    /// Reads the entries. The result contains all changes that were complete before this call.
     ///
     /// # Errors
     /// [`Failure`], but never [`Failure::Unknown`].

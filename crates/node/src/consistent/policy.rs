@@ -5,14 +5,15 @@ use dui_kv::{Change, Keep, LeaseIds, Settings, Store};
 
 use super::renewals::Renewals;
 
-/// While there are leases, the leader writes the time to the log at least this often. This is
-/// needed because a restarted manager knows only the time in the last command.
+/// The longest time between two log commands while there are leases, in ms. Each command contains
+/// the agreed time (the clock for leases). A restarted manager knows only the time in the last
+/// command, so this time must be recent.
 pub(super) const TIME_EVERY_MS: u64 = 5_000;
-/// While there are leases, the leader checks this often whether a majority answers. Without
-/// a majority, leases must not expire.
+/// The time between two checks whether a majority answers the leader, in ms. The leader checks only
+/// while there are leases, because leases must not expire without a majority.
 const LOOK_EVERY_MS: u64 = 1_000;
-/// A lease may reach its expiry time while a client renews it. Then the leader checks the
-/// lease again after this time.
+/// The delay until the leader checks an expired lease again, in ms. The delay applies if a client's
+/// renewal of this lease is still in progress.
 const RENEWAL_MS: u64 = 20;
 
 /// The settings that decide what a leader does.
@@ -28,8 +29,8 @@ pub(crate) struct Policy {
 pub(super) enum Next {
     /// The leader writes this command.
     Propose(Change),
-    /// The leader checks again when the entries have changed, or at this agreed
-    /// time.
+    /// The leader checks again when the entries have changed, or when the agreed time (the clock
+    /// for leases, in ms) reaches this value.
     Wait(Option<u64>),
 }
 
@@ -40,7 +41,7 @@ impl Policy {
     /// - `compacts`: the leader removes old history.
     pub(crate) fn new(quota_bytes: u64, is_alarm_manual: bool, compacts: bool) -> Self {
         // In the store's settings, 0 means the default quota. So with the default quota, the leader
-        // does not have to write a log record for it.
+        // does not have to write the quota to the log.
         let is_default = quota_bytes == Store::default().quota_bytes();
         let settings = Settings {
             quota_bytes: if is_default { 0 } else { quota_bytes },

@@ -67,8 +67,8 @@ mod tests {
 
     use super::*;
 
-    /// Reads whose rounds end when the test allows it. The result of a round is the name
-    /// of the caller that has run it.
+    /// A `Reads` value for tests. The test decides when each round ends. The result of a round is
+    /// the name of the caller that has run the round.
     struct Rounds {
         reads: Arc<Reads<char>>,
         ends: Arc<Semaphore>,

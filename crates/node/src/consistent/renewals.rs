@@ -51,7 +51,7 @@ impl Renewals {
         queue.is_served.then(|| std::mem::take(&mut queue.waiting))
     }
 
-    /// Returns `leases` without those that clients are renewing now.
+    /// Returns `leases` without the leases that clients are renewing now.
     pub(super) fn without_renewed(&self, mut leases: Vec<i64>) -> Vec<i64> {
         let queue = self.lock();
         let waiting = queue.waiting.leases();

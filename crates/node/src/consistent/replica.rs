@@ -27,7 +27,7 @@ use crate::clock;
 /// The limit for the total size of uncommitted changes, in KiB. Each change counts as at
 /// least 1 KiB, so this also limits their number. Further changes wait.
 const ROOM_KIB: usize = 16 << 10;
-/// How long a renewal of a lease waits for other renewals.
+/// How long the leader collects lease renewals before it writes them in one command.
 const GATHER: Duration = Duration::from_millis(20);
 
 /// The state that this node keeps for the consistent entries.
@@ -119,12 +119,13 @@ impl Replica {
         self.known.borrow().header
     }
 
-    /// Whether this manager gets all records, and so has a copy of the entries.
+    /// Whether this manager is a voter. A voter receives all log records, so it has a copy of the
+    /// entries.
     pub(super) fn has_copy(&self) -> bool {
         self.known.borrow().seen.votes
     }
 
-    /// Notifies when the entries that readers see may have changed.
+    /// Returns a receiver that is notified when the visible entries may have changed.
     pub(super) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
@@ -243,9 +244,8 @@ impl Replica {
         })
     }
 
-    /// Corrects the agreed time, so that the period `silence` without a majority does not count.
-    /// Called when a majority answers again. This manager has remained the leader during that
-    /// period.
+    /// Sets the agreed time (the clock for leases) back by `silence`, the period in which no
+    /// majority answered this leader. Called when a majority answers again.
     pub(super) fn resume_after(&self, silence: Duration) {
         let now = clock::mono();
         self.time().resume(now.saturating_sub(silence), now);
@@ -301,8 +301,7 @@ impl Replica {
         Ok(response?)
     }
 
-    /// Reads the entries. They contain all changes that were complete before this
-    /// call.
+    /// Reads the entries. The result contains all changes that were complete before this call.
     pub(super) async fn read(&self) -> Result<Store, Failure> {
         // Fail early if this manager no longer leads. Otherwise, the read would wait for the
         // running round of confirmation, which may then take a long time.
@@ -349,7 +348,7 @@ impl Replica {
         }
     }
 
-    /// The group that this manager leads.
+    /// The Raft group that this manager leads.
     fn led_group(&self) -> Result<Arc<Group>, Failure> {
         let known = self.known.borrow();
         let lead = known.lead.as_ref().filter(|lead| lead.is_ready);

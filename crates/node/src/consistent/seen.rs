@@ -13,24 +13,24 @@ pub(crate) struct Seen {
     /// The cluster; `None` if there is none yet.
     pub(super) cluster: Option<ClusterId>,
     pub(super) term: u64,
-    /// The leader of the term; `None` if no leader was elected in it.
+    /// The leader of the term; `None` if no leader was elected in this term.
     pub(super) leader: Option<NodeId>,
     /// Whether the leader is alive.
     pub(super) is_here: bool,
     /// Whether this manager leads.
     pub(super) leads: bool,
-    /// Whether this manager's own log contradicts the leader news. For example, this
-    /// manager leads, but no majority answers.
+    /// Whether this manager's own Raft state contradicts the leader news (the gossip about the
+    /// leader). For example, this manager leads, but no majority answers.
     pub(super) is_doubted: bool,
-    /// Whether this manager votes. If so, it gets all records.
+    /// Whether this manager votes. A voter receives all records of the Raft log.
     pub(super) votes: bool,
 }
 
 impl Seen {
     /// Extracts the cluster and its leader from the facts of a manager.
     pub(crate) fn of(facts: &Facts) -> Self {
-        // Ignore the group until its cluster is created. The managers may still decide
-        // against creating it.
+        // Ignore the Raft group until its cluster is created. Until then, the managers may still
+        // decide not to create the cluster.
         let group = facts.group.as_ref();
         let group = group.filter(|group| group.state.decision() == Some(Decision::Created));
         let group = group.map(|group| (group.cluster, &group.raft));
@@ -38,7 +38,7 @@ impl Seen {
     }
 
     /// The same as [`Self::of`], with separate arguments. `group` is the Raft group of this
-    /// manager. It must be `None` until the group has created its cluster.
+    /// manager. `group` must be `None` until the Raft group has created its cluster.
     pub(super) fn in_group(group: Option<(ClusterId, &RaftStatus)>, observed: &Observed) -> Self {
         let seen = Self::newest(group, observed.news.as_ref());
         Self {

@@ -15,8 +15,8 @@ use super::policy::TIME_EVERY_MS;
 #[derive(Debug, Default)]
 pub(super) struct AgreedTime {
     clock: Clock,
-    /// The time in the last command that was applied here, plus the time since
-    /// then.
+    /// The agreed time in the last command that this manager has applied, plus the time that has
+    /// passed since it applied the command.
     heard: Clock,
     leads: bool,
     /// When this manager last received a message from a leader.
@@ -58,8 +58,8 @@ impl AgreedTime {
         self.clock.lead(self.led.min(agreed), now);
     }
 
-    /// Continues the clock from its value at the time `lost`, when the leader lost its majority.
-    /// Called when a majority answers again. This manager has remained the leader in between.
+    /// Sets the clock back to the value that it had at the time `lost`. At that time, this leader
+    /// lost its majority. Called when a majority answers this leader again.
     pub(super) fn resume(&mut self, lost: Duration, now: Duration) {
         self.clock.lead(lost, now);
     }

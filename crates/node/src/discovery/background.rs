@@ -11,7 +11,7 @@ use tokio::task::AbortHandle;
 
 use super::provider::{Find, Provider};
 
-/// How many lists can wait for the driver.
+/// The largest number of address lists that can wait for the driver.
 const LISTS_MAX: usize = 4;
 
 /// The highest number of addresses that one provider can report.

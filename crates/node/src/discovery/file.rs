@@ -26,7 +26,8 @@ pub(super) const NAME: &str = "file";
 /// How often the node checks whether the file has changed.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The largest file that is accepted. A list of peers is never larger.
+/// The largest accepted size of the file with peer addresses, in bytes. A real list of peers is
+/// never larger.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The inode, size and modification time of a file. They show whether the file has changed.

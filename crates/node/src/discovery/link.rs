@@ -37,8 +37,8 @@ pub(super) const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0, 0, 0, 0x
 
 const REOPEN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A hundred nodes on one host may send at the same time, so the buffer must be
-/// large.
+/// The size of the socket's receive buffer, in bytes. The buffer must be large, because a hundred
+/// nodes on one host may send beacons at the same time.
 const RECEIVE_BUFFER_BYTES: usize = 1 << 20;
 
 /// The ways to reach all nodes of a network.
@@ -235,8 +235,8 @@ impl Sockets {
     }
 }
 
-/// Opens a socket that is bound to the shared address. Every node of this host can
-/// open such a socket.
+/// Opens a socket that receives packets for the multicast or broadcast address `to`. Several nodes
+/// on this host can bind the same address.
 fn hearer(to: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(to), Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_nonblocking(true)?;

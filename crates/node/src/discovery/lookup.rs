@@ -24,7 +24,7 @@ pub(super) const DNS: &str = "dns";
 pub(super) const STATIC: &str = "static";
 
 /// The interval between lookups while the node knows no other node. When the node knows other
-/// nodes, it uses `INTERVAL`.
+/// nodes, the interval is `INTERVAL`.
 const ALONE_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(10);
 

@@ -43,9 +43,9 @@ impl Discovery {
         let (node, situation) = watch::channel(Situation { alone: true, here });
         let board = Board::default();
         let mut providers: Vec<Box<dyn Provider>> = Vec::new();
-        // Collect all fixed addresses in one list, and all DNS names in another. Each list that a
-        // provider reports replaces the previous list with the same provider name. So with one list
-        // for each option, the options would overwrite each other.
+        // Collect all fixed addresses in one list, and all DNS names in another. The core keeps
+        // only the latest address list for each provider name. So with one list for each option,
+        // the options would overwrite each other.
         let (mut fixed, mut names): (Vec<PeerPlace>, Vec<PeerPlace>) = Default::default();
         for choice in choices {
             let kind = match choice {

@@ -48,7 +48,7 @@ pub(crate) trait Provider: Send + std::fmt::Debug {
 /// What providers that look up addresses must know about their node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Situation {
-    /// Whether the node knows no other nodes. Then names are looked up more often.
+    /// `true` if the node knows no other nodes. In that case, DNS names are looked up more often.
     pub(super) alone: bool,
     /// The address of the node.
     pub(super) here: HostIp,

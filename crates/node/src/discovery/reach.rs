@@ -1,8 +1,8 @@
 //! Reach: checks whether a node can send to an address, and explains the reason if it
 //! cannot.
 //!
-//! A node uses one address family and one interface. If an operator has given an address
-//! that the node cannot use, the node reports that and the remedy. Otherwise, it would
+//! A node uses one address family and one interface. If an operator has given an address that the
+//! node cannot use, the node reports the problem and the remedy. Without this check, the node would
 //! retry forever without success.
 
 use std::collections::BTreeSet;

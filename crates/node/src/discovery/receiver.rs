@@ -21,19 +21,20 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::udp;
 
-/// After this many packets within [`WAKES_SPAN`], the socket no longer wakes the
-/// node.
+/// The largest number of packets that wake the node within [`WAKES_SPAN`]. After that, the node
+/// reads the socket on a timer.
 const WAKES_MAX: u32 = 8;
 const WAKES_SPAN: Duration = Duration::from_secs(1);
-/// When the socket no longer wakes the node, the node reads it after this time. Each
-/// further wait is longer by this time, up to [`LOOK_INTERVAL_MAX`].
+/// The first interval between two reads of the socket, after packets have stopped waking the node.
+/// Each further interval grows by this amount, up to [`LOOK_INTERVAL_MAX`].
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const LOOK_INTERVAL_MAX: Duration = Duration::from_millis(300);
-/// The wait is shortened if more packets than this are expected during it. With the usual settings
-/// of the system, a socket has room for about 300 packets, so it does not overflow.
+/// The largest number of packets that should arrive between two reads of the socket. If more
+/// packets are expected, the node reads earlier. With the usual system settings, a socket has room
+/// for about 300 packets, so it does not overflow.
 const LOOK_PACKETS: u32 = 64;
 
-/// The receiving socket of a link.
+/// The socket that receives multicast or broadcast beacons.
 #[derive(Debug)]
 pub(super) struct Receiver {
     socket: Arc<UdpSocket>,
@@ -47,7 +48,7 @@ pub(super) struct Receiver {
 #[derive(Debug)]
 enum Wakes {
     Packet(AsyncFd<Arc<UdpSocket>>),
-    /// The timer, and the length of its wait.
+    /// A timer wakes the node. The second field is the duration of the timer.
     Time(Pin<Box<Sleep>>, Duration),
 }
 

@@ -21,8 +21,8 @@ pub(crate) fn keep(record: &mut Vec<u8>, entry: &Entry) {
     push(record, KEPT, entry);
 }
 
-/// Adds to a record that this version of the entry is removed. Other versions of the same key are
-/// not removed.
+/// Adds a change to a record. The change removes this version of the entry. Other versions of the
+/// same key are not removed.
 pub(crate) fn remove(record: &mut Vec<u8>, entry: &Entry) {
     let name = Entry::tombstone(entry.key(), entry.version());
     push(record, REMOVED, &name);

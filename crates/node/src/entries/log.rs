@@ -35,15 +35,16 @@ use dui_disk::{
 use super::segment::{self, AHEAD_BYTES, End, FORMAT, Kind};
 use crate::clock;
 
-/// If the logs are smaller than this, no checkpoint is made.
+/// The smallest total size of the log files, in bytes, at which their size causes a new checkpoint.
 const LOG_BYTES_MIN: u64 = 64 << 20;
 
 /// How many bytes of a checkpoint are written between two syncs. A sync delays all writes of
 /// entries, so several short syncs are better than one long sync.
 const SYNC_BYTES: u64 = 4 << 20;
 
-/// When there are more logs than this after a checkpoint, a new checkpoint is made. A disk that
-/// fails again and again causes many logs, and each write has to check that all of them exist.
+/// The largest number of log files after a checkpoint. With more files, a new checkpoint is made.
+/// The limit is needed because disk errors cause new log files, and each write has to check that
+/// all log files exist.
 const LOGS_MAX: u64 = 16;
 
 /// The last record of a checkpoint. It shows that the checkpoint is complete.
@@ -77,14 +78,14 @@ pub(crate) struct Log {
     number: u64,
     /// The offset at which the last log ends.
     end: u64,
-    /// The size of all logs since the checkpoint.
+    /// The total size of all log files since the checkpoint, in bytes.
     bytes: u64,
-    /// A checkpoint is due when the logs are larger than this.
+    /// The limit for `bytes`. Above this limit, a new checkpoint is due.
     bytes_max: u64,
-    /// A checkpoint is due when `number` is higher than this.
+    /// The limit for `number`. Above this limit, a new checkpoint is due.
     number_max: u64,
-    /// The checkpoint that is being written: the sequence number of the last log that it replaces,
-    /// and its file.
+    /// The checkpoint that is being written. The fields are the sequence number of the last log
+    /// file that the checkpoint replaces, and the checkpoint's file.
     making: Option<(u64, Appender)>,
     /// Whether another process has removed files. If so, the log accepts no records
     /// until all entries are written again.
@@ -194,7 +195,7 @@ impl Log {
         self.roomy
     }
 
-    /// Appends a record. On return it is durable.
+    /// Appends a record. The record is durable when this function returns.
     ///
     /// # Errors
     /// An error of the disk. The record is then not stored.
@@ -420,7 +421,7 @@ impl Log {
             return Err(error);
         }
         // After the rename, the file may exist after a crash, even if `sync_names` below fails. So
-        // update `number` first: it must not be used for another file.
+        // update `self.number` first, to prevent another file from getting the same number.
         self.number = number;
         self.end = log.end();
         self.bytes += self.end;

@@ -20,7 +20,8 @@ struct State<T> {
     /// Whether one of the jobs must not wait for more requests.
     urgent: bool,
     closed: bool,
-    /// The number of requests that the thread waits for; `None` if it does not wait.
+    /// The number of client requests that the writer thread waits for; `None` if the thread is not
+    /// waiting.
     wanted: Option<usize>,
 }
 

@@ -3,9 +3,9 @@
 //! A crash leaves at most one incomplete record, at the end of the file. Only zeros or parts of
 //! this record follow the valid records. If the end of a log is known, an invalid record before
 //! this end means damage. Data after the end is ignored, because no client was told that this data
-//! was stored. If the end is not known, an invalid record may be the incomplete last record. But if
-//! a valid record follows an invalid one, the file is damaged: each record is synced before the
-//! next one is written.
+//! was stored. If the end of a log is not known, an invalid record may be the incomplete last
+//! record. But if a valid record follows an invalid one, the file is damaged: each record is synced
+//! before the next one is written.
 
 use dui_disk::{FRAME_BYTES_MAX, Format, Frames, ReadError};
 

@@ -28,9 +28,9 @@ fn open(disk: &Memory) -> Result<(Log, Opened, Model), LogError> {
     Ok((log, opened, model))
 }
 
-/// Writes records of many sizes, and two checkpoints with other records between
-/// their parts. Returns the acknowledged entries. If the disk has failed, also
-/// returns the entry that was being written.
+/// Writes records of many sizes, and two checkpoints. One more record is written in the middle of
+/// each checkpoint. Returns the acknowledged entries. If the disk has failed, also returns the
+/// entry that was being written.
 fn live(disk: &Memory) -> (Model, Option<(u8, Vec<u8>)>) {
     let mut kept = Model::new();
     let Ok((mut log, ..)) = open(disk) else {
@@ -176,8 +176,8 @@ fn a_full_disk_loses_only_what_it_refused_and_goes_on_when_there_is_room() {
     assert_eq!(open(&disk).unwrap().2, kept);
 }
 
-/// New log files must be avoided here. Each file would take a disk block, and each write would have
-/// to check that all these files exist.
+/// Tests that a full disk does not cause new log files. Each file would take a disk block, and each
+/// write would have to check that all these files exist.
 #[test]
 fn a_disk_that_stays_full_does_not_get_a_new_log_for_each_refused_record() {
     let disk = Memory::default();
@@ -278,7 +278,7 @@ proptest! {
         let (kept, _) = live(&disk);
         let mut without_last = kept.clone();
         // Compute the entries without the last record. The last step of `live` was step 39. Without
-        // its write, its key has the value from step 32.
+        // step 39, the key of that step has the value from step 32.
         without_last.insert(39 % 7, vec![32; 32 * 97 % 3_000 + 1]);
         let names = disk.names();
         let name = &names[which.index(names.len())];

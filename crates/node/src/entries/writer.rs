@@ -24,13 +24,14 @@ use super::{Kept, format};
 use crate::storage::{GONE_REMEDY, Store};
 use crate::timings::Timings;
 
-/// A group is written when it has reached this size. The size limit of a record is high enough for
-/// this many bytes plus one more entry.
+/// The size in bytes at which a group of entries is written as one log record. A record has room
+/// for this many bytes plus one more entry.
 const GROUP_BYTES: usize = 4 << 20;
-/// Time between two attempts to write a lost log again.
+/// Time between two attempts to write all entries again, after another process has removed files of
+/// the log.
 const ANEW_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A job for the thread.
+/// A job for the writer thread.
 #[derive(Debug)]
 enum Job {
     Store {
@@ -166,20 +167,21 @@ impl Drop for Writer {
     }
 }
 
-/// The data of the thread.
+/// The state of the writer thread.
 struct Desk {
     log: Log,
     path: String,
     outcomes: mpsc::UnboundedSender<Outcome>,
-    /// The size of the largest record that could not be written. It becomes `None` again when the
-    /// disk can store a record of this size.
+    /// The size in bytes of the largest record that could not be written. The value becomes `None`
+    /// again when the disk can store a record of this size.
     failing: Option<usize>,
     /// Whether the core is sending entries for a checkpoint. The checkpoint may
     /// already have failed.
     copying: bool,
     /// Whether the last checkpoint has failed.
     copies_fail: bool,
-    /// The time of the next attempt to write all entries again, if the log is lost.
+    /// The time of the next attempt to write all entries again, if another process has removed
+    /// files of the log.
     anew_at: Instant,
     pace: Pace,
     syncs: Timings,
@@ -188,8 +190,9 @@ struct Desk {
 /// Decides how long a group waits for further writes.
 #[derive(Debug, Default)]
 struct Pace {
-    /// A group waits until it has this many requests. The value is the number of requests in the
-    /// last group, plus the number of requests that arrived while that group was written.
+    /// The number of client requests that the next group of writes waits for. It is the number of
+    /// requests in the last group, plus the number of requests that arrived while that group was
+    /// written.
     expected: usize,
     /// How long it took to write the last group.
     sync: Duration,
@@ -387,8 +390,8 @@ impl Desk {
     }
 
     /// Decides after a successful write whether the disk works again. A full disk may still accept
-    /// small records. So the disk counts as working again only if the largest record that has
-    /// failed would fit, too.
+    /// small records. So the disk counts as working again only if it has room for the largest
+    /// failed record.
     fn note_success(&mut self, bytes: usize) {
         let Some(largest) = self.failing else {
             return;
@@ -533,8 +536,8 @@ mod tests {
         for _ in 0..5 {
             write(&mut desk, 1 << 20);
             assert_eq!(desk.failing, Some(1 << 20));
-            // A small record still fits, and an empty batch needs no space. Neither of them must
-            // count as a recovery of the disk.
+            // A small record still fits, and an empty batch needs no space. These two writes must
+            // not count as a recovery of the disk.
             for bytes in [10, 0] {
                 write(&mut desk, bytes);
                 assert_eq!(desk.failing, Some(1 << 20));

@@ -42,8 +42,7 @@ impl Location {
         self.rule.to_string()
     }
 
-    /// The rules that were tried before and did not select an address, with their
-    /// reasons.
+    /// The earlier rules that selected no address. Each string describes why a rule failed.
     pub fn skipped(&self) -> &[String] {
         &self.skipped
     }

@@ -20,14 +20,14 @@ use super::{Answers, Candidate, Location, Rules, View, ask, candidates, source_t
 use crate::error::StartError;
 use crate::interfaces::Watch;
 
-/// After a notification from the kernel was handled, later notifications are collected for
-/// this long.
+/// How long the task waits after it has handled a notification from the kernel. All notifications
+/// that arrive in this time are then handled together.
 const GATHER: Duration = Duration::from_millis(20);
 
 /// How often the task checks the node's address if the kernel sends no notification.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// How many reports can wait for the driver.
+/// The largest number of reports about network changes that can wait for the driver.
 const NEWS_MAX: usize = 8;
 
 /// Reports that the network has changed, or may have changed.
@@ -158,8 +158,8 @@ impl Follow {
         }
     }
 
-    /// Applies the rules again. Returns the new address of the node, or `None` if the node keeps
-    /// its address. Logs a warning if there is no usable address.
+    /// Applies the rules for address selection again. Returns the new address of the node, or
+    /// `None` if the node keeps its address. Logs a warning if there is no usable address.
     fn look(&mut self) -> Option<Location> {
         // If the addresses cannot be listed now, the next check tries again.
         let here = candidates().ok()?;

@@ -34,8 +34,8 @@ pub(super) enum Rank {
     /// A deprecated address, which expires soon. It must not be used for new connections
     /// (RFC 4862, section 5.5.4).
     Deprecated,
-    /// An address that the machine has chosen itself, because none was assigned
-    /// (RFC 3927). It is replaced when one is assigned.
+    /// An address that the machine has chosen itself, because the network assigned no address (RFC
+    /// 3927). It is replaced when the network assigns an address.
     LinkLocal,
 }
 
@@ -67,8 +67,8 @@ impl Candidate {
     }
 
     /// Whether a rule may select this address. Link-local IPv6 addresses are excluded, because
-    /// every interface gets such an address at once. A node that had chosen it would keep it even
-    /// after a better address was assigned.
+    /// every interface gets such an address at once. A node would keep a link-local address even
+    /// after the interface got a better address.
     pub(super) fn usable(&self) -> bool {
         !matches!(self.address, IpAddr::V6(v6) if v6.is_unicast_link_local())
     }
@@ -120,15 +120,16 @@ pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
     Ok(candidates.collect())
 }
 
-/// These addresses are reserved for documentation (RFC 5737, RFC 3849). Only the default route
-/// leads to them, so they show which source address the default route uses.
+/// Two destinations (IPv4 and IPv6) that only the default route leads to. They are used to find the
+/// source address of the default route. Both addresses are reserved for documentation (RFC 5737,
+/// RFC 3849).
 const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 const ANYWHERE_V6: SocketAddr = SocketAddr::new(
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
     9,
 );
 
-/// Whether the name of an interface is usual for containers or virtual machines of
+/// Whether this name is typical of an interface that leads to containers or virtual machines on
 /// this host.
 fn is_for_guests(name: &str) -> bool {
     const NAMES: [&str; 16] = [

@@ -10,10 +10,10 @@
 //! 5. The only plausible address. The address of a container bridge is less
 //!    plausible than any other. So this rule also works on a host with Docker.
 //!
-//! If no rule decides, the node does not start, and lists the available addresses.
-//! After each change of the network, the rules apply again: see [`follow`]. The
-//! node keeps an address that still exists, unless one of the first three rules
-//! selects another one. So a new route or interface does not move a node.
+//! If no rule decides, the node does not start, and lists the available addresses. After each
+//! change of the network, the rules apply again: see [`follow`]. The node keeps an address that
+//! still exists, unless one of the first three rules selects another address. So a new route or
+//! interface does not move a node.
 
 mod addresses;
 pub(crate) mod follow;
@@ -377,7 +377,7 @@ impl Rules {
             skipped.push(format!("POD_IP: {ip} is no address of this machine"));
         }
         let current = view.current.and_then(|current| {
-            // Keep the current address, unless there is a better one now.
+            // Keep the current address, unless this machine now has a better address.
             let good = |it: &Candidate| {
                 !it.usable()
                     || plausible
@@ -418,8 +418,8 @@ impl Rules {
         }
     }
 
-    /// Possible addresses of peers. The peers in the options come first, and then
-    /// those that the node has known before.
+    /// Possible addresses of peers. The peers from the options come first. The peers that the node
+    /// has known before follow.
     fn peers(&self, view: &View<'_>, family: Option<bool>) -> Vec<SocketAddr> {
         let mut peers = Vec::new();
         for (host, port) in &self.peers {
@@ -441,9 +441,9 @@ impl Rules {
         peers
     }
 
-    /// Checks a location that may have been selected with other options than ours. The check for
-    /// broadcast addresses of local networks is skipped, because the location has already passed
-    /// it.
+    /// Checks whether this node's options allow the location `at`, which may have been selected
+    /// with different options. The check for broadcast addresses of local networks is skipped,
+    /// because it was done when the location was selected.
     pub(crate) fn allow(&self, at: &Location) -> Result<(), StartError> {
         self.check(at, &[])
     }

@@ -135,8 +135,8 @@ impl Scene {
         Ok(location)
     }
 
-    /// Checks the bound address, the advertised one, and the rule that has selected
-    /// it.
+    /// Checks the bound address, the advertised address, and the rule that has selected the
+    /// advertised address.
     fn settles(&self, bind: &str, advertise: &str, reason: &str) -> Location {
         let at = self.at().unwrap();
         assert_eq!((at.bind.ip(), at.advertise), (ip(bind), ip(advertise)));

@@ -11,7 +11,7 @@ use super::here::{Candidate, Rank};
 use crate::host_ip::HostIp;
 use crate::place::Place;
 
-/// What the rules know at this moment.
+/// The current input of the rules that select a node's address.
 pub(super) struct View<'a> {
     pub(super) here: &'a [Candidate],
     pub(super) answers: &'a Answers,
@@ -61,8 +61,8 @@ impl View<'_> {
         Some(it.link.index)
     }
 
-    /// The best address of an interface. If several are equally good, the current
-    /// one is kept.
+    /// The best address of an interface. If several addresses are equally good, the node's current
+    /// address is preferred.
     pub(super) fn on(&self, interface: &str, family: Option<bool>) -> Option<HostIp> {
         let on_it = self.here.iter().filter(|candidate| {
             let wanted = family.is_none_or(|ipv4| candidate.address.is_ipv4() == ipv4);
@@ -116,9 +116,9 @@ impl View<'_> {
         plausible
     }
 
-    /// The addresses that the names resolve to, without duplicates. Loopback addresses are
-    /// left out: `/etc/hosts` often has one for the machine's own name, but other nodes
-    /// cannot use it.
+    /// The addresses that the names resolve to, without duplicates. Loopback addresses are left
+    /// out: `/etc/hosts` often has a loopback address for the machine's own name, but other nodes
+    /// cannot use such an address.
     pub(super) fn behind<'a>(
         &self,
         names: impl IntoIterator<Item = &'a String>,

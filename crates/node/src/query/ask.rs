@@ -15,7 +15,7 @@ use super::wire::{Question, Reply};
 use crate::core_handle::{CoreHandle, HandleError};
 use crate::handle::Handle;
 
-/// How many members are asked at the same time. Each needs a connection.
+/// The largest number of members that are queried at the same time. Each member needs a connection.
 const TOGETHER_MAX: usize = 64;
 /// The part of the timeout that is reserved for sending the answer back.
 const WAY_BACK: Duration = Duration::from_millis(200);
@@ -49,8 +49,8 @@ pub enum NoAnswer {
     Unreached(String),
 }
 
-/// The queries that one program answers. When this value is dropped, another
-/// program can answer them.
+/// The receiver for the queries that one program answers. When this value is dropped, another
+/// program can answer these queries.
 #[derive(Debug)]
 pub struct Queries {
     received: mpsc::Receiver<Query>,
@@ -75,9 +75,9 @@ impl Queries {
 }
 
 impl Handle {
-    /// Lets a program answer queries to this node. With a name, the program gets
-    /// the queries of this name. Without a name, it gets all queries for which
-    /// there is no other program.
+    /// Lets a program answer queries to this node. With a name, the program gets the queries of
+    /// this name. Without a name, the program gets all queries that no other program has registered
+    /// for.
     pub fn answer_queries(&self, name: Option<String>) -> Queries {
         Queries {
             received: self.desk.open(name),

@@ -13,8 +13,8 @@ use super::wire::{Question, Reply};
 /// How many queries can wait for one program.
 const WAITING_MAX: usize = 64;
 
-/// A query from another node, for the program that answers it. If this value is
-/// dropped, the other node learns that there is no answer.
+/// A query from another node, for the program that answers it. If this value is dropped, the other
+/// node gets the reply that no program answers the query.
 #[derive(Debug)]
 pub struct Query {
     /// The name of the query.

@@ -1,8 +1,7 @@
 //! Servers: reads the name servers and search domains from `/etc/resolv.conf`.
 //!
-//! The crate `resolv-conf` reads the lines. A line that it does not understand is ignored,
-//! as the C library does. Such a line is reported only if the file contains no valid
-//! server.
+//! The crate `resolv-conf` reads the lines. Invalid lines are ignored, as in the C library. Such a
+//! line is reported only if the file contains no valid server.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -13,7 +12,7 @@ use resolv_conf::{Config, ParseError, ScopedIp};
 
 use crate::interfaces::link_local_on;
 
-/// How many search domains are tried. The C library uses fewer.
+/// The largest number of search domains that are tried. The C library has a lower limit.
 const SEARCH_MAX: usize = 32;
 
 /// How many bytes of a line an error message shows.

@@ -11,8 +11,8 @@ use std::path::Path;
 use nix::unistd::Uid;
 
 /// Describes what other users can do to the directory, and returns the shell command that prevents
-/// this. Returns `None` if there is no danger. It is no danger if the Unix group can list the
-/// directory, because only the owner can read the files in it.
+/// this. Returns `None` if there is no danger. The Unix group is allowed to list the directory,
+/// because only the owner can read the files in the directory.
 pub(super) fn of_others(dir: &Path, found: &Metadata) -> Option<(String, String)> {
     let (us, owner, mode) = (Uid::effective().as_raw(), found.uid(), found.mode() & 0o777);
     let dir = dir.display();

@@ -1,10 +1,10 @@
 //! Format: the contents of the state file. The first line has a version and a checksum. The
 //! rest is JSON.
 //!
-//! The checksum covers the bytes of the JSON text. So a reader can check them
-//! before it decodes anything, and can distinguish a newer version from damage.
-//! Unknown JSON fields are ignored. So an older dui can read the file of a newer
-//! one if the version is the same.
+//! The checksum covers the bytes of the JSON text. So a reader can check these bytes before it
+//! decodes anything, and can distinguish a newer version from damage. Unknown JSON fields are
+//! ignored. So an older dui can read a file that a newer dui has written, if the format version is
+//! the same.
 
 use dui_core::{Incarnation, Known, NodeId};
 use serde::{Deserialize, Serialize};
@@ -29,14 +29,14 @@ pub(super) enum FormatError {
 struct Body {
     id: String,
     incarnation: u64,
-    /// Whether the file with the manager's promises must exist. Older files do not
+    /// Whether the file with the manager's bootstrap promises must exist. Older state files do not
     /// have this field.
     #[serde(default)]
     founding: bool,
     known: Vec<KnownLine>,
     forgotten: Vec<String>,
-    /// The last exchange with each node. Files that were written before dui had shared
-    /// entries do not have this field.
+    /// When this node last exchanged shared entries with each other node. Files that were written
+    /// before dui had shared entries do not have this field.
     #[serde(default)]
     contacts: Vec<ContactLine>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

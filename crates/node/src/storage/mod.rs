@@ -44,8 +44,8 @@ const LOCK_FILE: &str = "lock";
 /// The subdirectories of the data directory that other modules use.
 const DIRECTORIES: [&str; 2] = ["entries", "raft"];
 
-/// The largest state that is read. A state with 1,024 peers and 10,000 forgotten ids takes
-/// half a MiB.
+/// The largest size of a state file that is read, in bytes. A state with 1,024 peers and 10,000
+/// forgotten ids takes half a MiB.
 const STATE_BYTES_MAX: u64 = 16 << 20;
 
 /// Why a data directory cannot be used. The directory was not changed.
@@ -160,7 +160,8 @@ pub(crate) struct Store {
     root: Arc<Directory>,
     /// The device number of the directory's file system.
     device: u64,
-    /// The last contents of the small files, by their names.
+    /// The last contents of the small files in the data directory (such as the state file), by file
+    /// name.
     kept: Mutex<BTreeMap<&'static str, Vec<u8>>>,
 }
 
@@ -205,7 +206,7 @@ impl Store {
         &self.root
     }
 
-    /// Replaces the state. On return it is durable.
+    /// Replaces the state. The new state is durable when this function returns.
     ///
     /// # Errors
     /// An error of the file system. The previous state then stays.
@@ -222,7 +223,7 @@ impl Store {
             .map_err(|source| StorageError::of(self.dir(), source))
     }
 
-    /// Replaces a small file. On return it is durable.
+    /// Replaces a small file. The new file is durable when this function returns.
     ///
     /// # Errors
     /// An error of the file system. The previous file then stays.
@@ -393,8 +394,8 @@ pub(crate) fn peers_of(dir: &Path) -> Result<Vec<SocketAddr>, StorageError> {
     Ok(known.into_iter().map(|peer| peer.address).collect())
 }
 
-/// Calls a function in another thread, because it uses a data directory. The disk
-/// might not answer, and the runtime must not wait for it.
+/// Runs `work`, which uses the data directory, on another thread. The disk might hang, and must not
+/// block the tokio runtime.
 ///
 /// # Errors
 /// The errors of the function.

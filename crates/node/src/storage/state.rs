@@ -11,9 +11,9 @@ pub(crate) struct State {
     pub(crate) id: NodeId,
     /// The highest incarnation of this node that any other node can have seen.
     pub(crate) incarnation: Incarnation,
-    /// Whether the file with this manager's promises must exist.
+    /// Whether the file with this manager's bootstrap promises must exist.
     pub(crate) founding: bool,
-    /// The peers that the node knew last, latest first.
+    /// The last known peers of the node, most recent first.
     pub(crate) known: Vec<Known>,
     /// The ids of the members that an operator has removed permanently.
     pub(crate) forgotten: Vec<NodeId>,

@@ -1,11 +1,11 @@
 //! Writer: writes the state to disk, so that the driver need not wait.
 //!
-//! Only the latest record is written, and only one write runs at a time. Normally,
-//! a record is written five seconds after the one before it. An urgent record is
-//! written at once, and the driver waits for it: it must be durable before other
-//! nodes see later outputs of the core. If a write fails, the error is logged once,
-//! and the node continues. Every second, the task repeats a failed write, checks that the
-//! files still exist, and writes missing ones again.
+//! The core passes the state as a *record*. Only the latest record is written, and only one write
+//! runs at a time. Normally, a record is written five seconds after the one before it. An urgent
+//! record is written at once, and the driver waits for the write. An urgent record must be durable
+//! before other nodes see later outputs of the core. If a write fails, the error is logged once,
+//! and the node continues. Every second, the task repeats a failed write, checks that the files
+//! still exist, and writes missing ones again.
 
 use std::io;
 use std::sync::Arc;
@@ -58,8 +58,8 @@ impl Writer {
         Self { jobs, tried, task }
     }
 
-    /// Stores `record`. If the record is urgent, this returns after it is durable
-    /// or its write has failed. Otherwise it returns at once.
+    /// Stores `record`. If the record is urgent, this function waits until the record is durable or
+    /// the write has failed. Otherwise, this function returns at once.
     ///
     /// # Errors
     /// Why an urgent record is not durable. The write is repeated until there is a
@@ -106,7 +106,7 @@ async fn write_jobs(mut disk: Disk, mut jobs: watch::Receiver<Job>, tried: watch
             () = sleep_until(not_before), if pending.is_some() => true,
             () = sleep_until(look_at) => {
                 if disk.heal().await {
-                    // The directory is there again, so try a failed write at once.
+                    // The missing files exist again, so try a failed write at once.
                     not_before = Instant::now();
                 }
                 look_at = Instant::now() + LOOK_INTERVAL;
@@ -148,8 +148,8 @@ struct Disk {
 }
 
 impl Disk {
-    /// Writes missing files again. Returns whether files were missing and are there
-    /// now.
+    /// Writes missing files again. Returns `true` if this call has succeeded and the previous call
+    /// had failed.
     async fn heal(&mut self) -> bool {
         let store = self.store.clone();
         let healed = tokio::task::spawn_blocking(move || store.heal()).await;

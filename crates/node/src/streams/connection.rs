@@ -20,16 +20,16 @@ use super::frame::{Incoming, Outgoing, Step};
 use super::secure::{Sealing, Unsecured};
 use crate::host_ip::HostIp;
 
-/// The first frame of an accepted stream must arrive within this time.
+/// The time limit for receiving the first frame of an accepted stream.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A frame must be complete within this time after its first byte.
+/// The time limit for sending or receiving one frame, measured from its first byte.
 pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(5);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// After this node has closed a stream, it waits at most this long for the other side to close the
-/// stream as well.
+/// The longest time that this node waits for the other side to close a stream, after this node has
+/// closed its own side.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects from the address `source`.
@@ -56,7 +56,8 @@ pub(crate) async fn connect(source: HostIp, to: SocketAddr) -> Result<TcpStream,
     }
 }
 
-/// Tells the driver that a handshake has failed, and the reason if it is known.
+/// Reports a failed handshake to the driver. The report includes the reason, if the reason is
+/// known.
 pub(super) async fn report_unsecured(
     stream: StreamId,
     why: Unsecured,
@@ -97,7 +98,7 @@ impl From<EndOfStream> for NoFrame {
     }
 }
 
-/// Reads the first frame of an accepted stream. The time for it is limited.
+/// Reads the first frame of an accepted stream. Waits at most `FIRST_FRAME_TIMEOUT`.
 ///
 /// # Errors
 /// [`NoFrame`].

@@ -1,9 +1,9 @@
 //! Foreign: recognizes other protocols at the peer port by their first bytes.
 //!
 //! An operator may have configured an orchestrator's health check with the wrong port. Then the
-//! health check connects to the peer port every few seconds. The log shows which protocol it uses.
-//! Without this hint, the connection would look like one from a node with another protocol version,
-//! and the operator would search for such a node.
+//! health check connects to the peer port every few seconds. The log shows which protocol the
+//! health check uses. Without this hint, the health check would look like a node with another
+//! protocol version, and the operator would search for such a node.
 
 /// The protocol that begins with these bytes. Returns `None` if it is unknown. In that case, the
 /// sender may be a node.

@@ -6,12 +6,11 @@
 
 use std::io;
 
-/// The highest number of bytes in an encrypted frame, without its length. A frame
-/// is one Noise message.
+/// The highest number of bytes in an encrypted frame, without its length prefix. A frame is one
+/// Noise message.
 pub(super) const WIRE_BYTES_MAX: usize = 65_535;
 
-/// The highest number of bytes in a frame before it is encrypted, without its
-/// length.
+/// The highest number of bytes in a frame before it is encrypted, without its length prefix.
 pub(super) const FRAME_BYTES_MAX: usize = dui_core::wire::FRAME_BYTES_MAX;
 
 const LENGTH_BYTES: usize = 4;

@@ -39,19 +39,19 @@ use rate::Rates;
 pub(crate) use secure::{Sealing, Security, Unsecured};
 pub use tunnel::Tunnel;
 
-/// How many frames can wait for a slow peer. If there are more, the stream is
-/// closed.
+/// The largest number of frames that can wait to be sent on one stream. If more frames wait, the
+/// stream is closed.
 const QUEUE_FRAMES_MAX: usize = 64;
 
-/// The limit for accepted streams from one address. A node needs only a few streams: those to its
-/// neighbours, and those for large transfers.
+/// The limit for accepted streams from one address. A node needs only a few streams: to its
+/// neighbours, and for large transfers.
 const PER_ADDRESS_MAX: usize = 64;
 
 /// How many events of all streams can wait for the driver.
 const EVENTS_MAX: usize = 64;
 
-/// After the system had no file descriptor left, the node waits for this long
-/// before it accepts another connection.
+/// How long the node waits after `accept` has failed. The usual cause is that the process has no
+/// free file descriptor.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
 /// All streams of a node.
@@ -66,8 +66,7 @@ pub(crate) struct Streams {
     rates: Rates,
     /// The id of the next accepted stream. Accepted streams have odd ids.
     next_accepted: u64,
-    /// The address from which streams connect. It must be the address that other
-    /// nodes know.
+    /// The address from which streams connect. Other nodes must know this node by this address.
     source: HostIp,
     security: Arc<Security>,
     /// Serves the accepted streams that carry RPC requests or tunnels.

@@ -9,14 +9,14 @@ use std::net::IpAddr;
 
 use tokio::time::Instant;
 
-/// How many streams one address can open per second. A burst can have twice as many.
+/// How many streams one address can open per second. A burst can have twice as many streams.
 const PER_SECOND: f64 = 64.0;
 
-/// The same limit for a loopback address, which all nodes of a host share.
+/// How many streams one loopback address can open per second. This limit is higher than
+/// `PER_SECOND`, because all nodes of a host share the address.
 const LOOPBACK_PER_SECOND: f64 = 1_024.0;
 
-/// How many addresses are remembered. Addresses without recent streams are removed
-/// first.
+/// The number of stored addresses at which the addresses without recent streams are removed.
 const ADDRESSES_MAX: usize = 4_096;
 
 /// How many streams each address can open now.

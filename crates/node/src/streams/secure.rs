@@ -62,9 +62,9 @@ pub(crate) struct Security {
 /// Why a stream could not be encrypted.
 #[derive(Debug)]
 pub(crate) enum Unsecured {
-    /// The other side does not belong to the cluster. It may have sent its *card*: a short
-    /// description with the fingerprint of its key, its clock, and a check value for its cluster
-    /// name.
+    /// The other side does not belong to the cluster. The second field is the description that the
+    /// other side may have sent: the fingerprint of its key, its clock time, and a check value for
+    /// its cluster name.
     Refused(Refusal, Option<Stranger>),
     /// The other side has closed the stream, was too slow, or has sent invalid
     /// data.
@@ -94,7 +94,7 @@ pub(crate) enum Sealing {
 }
 
 impl Security {
-    /// Creates the keys for the streams of a node in this cluster.
+    /// Stores the cluster name and the cluster keys for the streams of a node.
     pub(crate) fn new(cluster: ClusterName, keys: Keyring) -> Self {
         let keys = watch::Sender::new(keys);
         Self { cluster, keys }
@@ -146,7 +146,7 @@ impl Security {
     /// Carries out the handshake on the side that has accepted the stream.
     ///
     /// # Errors
-    /// [`Unsecured`]. For some errors, the other side has been told the reason.
+    /// [`Unsecured`]. For some errors, this node has sent the reason to the other side.
     pub(super) async fn accept(
         &self,
         socket: &mut TcpStream,

@@ -1,8 +1,8 @@
 //! Tunnel: a stream of bytes between two programs on different nodes.
 //!
-//! It is a stream between peers, encrypted like all others, and its bytes are sent in
-//! frames. The program's reads and writes go directly to the socket. So no other task and
-//! no queue is needed.
+//! A tunnel is encrypted like all other streams between peers, and its bytes are sent in frames.
+//! The program's reads and writes go directly to the socket. So no other task and no queue is
+//! needed.
 
 use std::io;
 use std::pin::Pin;

@@ -44,8 +44,7 @@ pub(crate) async fn leads(
     .await
 }
 
-/// Waits until all of these nodes have the same news of a leader, and `wanted`
-/// accepts it.
+/// Waits until all of these nodes have the same leader news, and `wanted` accepts this news.
 pub(crate) async fn agree(
     nodes: &[&Node],
     what: &str,
@@ -354,8 +353,8 @@ async fn on_loopback_nobody_founds_beside_a_cluster_however_that_was_founded() {
     let ann = Node::start(durable(&town, "ann", dirs.path(), 1)).await;
     let ann = ann.unwrap();
     leads(&ann.handle(), "ann leads", |_| true).await;
-    // Bo has no discovery providers, so it finds no other nodes. Only the loopback lock can show Bo
-    // that a cluster already exists.
+    // Bo has no discovery providers, so it finds no other nodes. Bo can detect the existing cluster
+    // only through the lock that managers on loopback share.
     let deaf = Options {
         discovery: Vec::new(),
         ..town.options("bo")

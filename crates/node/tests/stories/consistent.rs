@@ -28,7 +28,7 @@ fn has_color(store: &Store) -> bool {
     matches!(found.body, dui_kv::Body::Range(range) if range.count == 1)
 }
 
-/// Waits until this manager's own copy has the key.
+/// Waits until this manager's own copy of the entries has the key `color`.
 async fn follows(manager: &Consistent) {
     let mut changes = until("it votes", async || manager.changes()).await;
     let following = async {

@@ -14,10 +14,10 @@ use dui_node::consensus::state::RAISE;
 use dui_node::core::{Acks, EntryKey, LeaderNews, MemberState};
 use dui_node::{Node, Options, SharedWrite};
 
-/// Before a recovery begins, the living managers get this much time to elect a leader.
+/// How long a recovery waits before it begins, so that the live managers can elect a leader.
 const ELECTION: Duration = Duration::from_secs(3);
 
-/// The names of the groups in a manager's data directory.
+/// The names of the Raft groups in a manager's data directory.
 pub(crate) fn groups(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir.join("raft")).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());

@@ -1,5 +1,5 @@
-//! Stuck: tests a bootstrap that cannot continue. Managers have accepted and stored a
-//! proposal, and the manager that made it is lost permanently.
+//! Stuck: tests a bootstrap that cannot continue. Managers have accepted and stored a proposal to
+//! create a cluster. The manager that made the proposal is lost permanently.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,12 +16,12 @@ use dui_node::core::{MemberState, NodeId};
 use dui_node::{Handle, Node, NotDone};
 use tokio::task::JoinHandle;
 
-/// Managers abandon a proposal automatically if they have had a leader for five seconds,
-/// and still have no proof that all managers have accepted it. So if they abandon it
-/// earlier, the operator's command was the cause.
+/// The time limit for the operator's command to abandon a bootstrap proposal. Without the command,
+/// managers abandon an unconfirmed proposal only after they have had a leader for five seconds.
+/// This limit is shorter, so the test knows that the command was the cause.
 const AT_ONCE: Duration = Duration::from_secs(4);
 
-/// The id of the lost manager. It is lower than all others.
+/// The id of the manager that made the proposal and is lost. This id is lower than all other ids.
 const LOST: NodeId = NodeId(1);
 
 /// The proposal that the managers have accepted.

@@ -98,8 +98,8 @@ impl Plan {
         let first = self.faults.len();
         let count = dice.below(2) * (1 + dice.below(12));
         for number in first..first + count as usize {
-            // Two thirds of these messages have the next revision. The others
-            // are one or two revisions old.
+            // Two thirds of the `Fault::Lead` items use the next revision. The other items
+            // use a revision that is one or two below the newest.
             let before = dice.below(6).saturating_sub(3);
             let fault = Fault::Lead(dice.draw(), before);
             let place = dice.below(self.faults.len() as u64 + 1) as usize;

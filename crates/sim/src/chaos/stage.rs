@@ -16,9 +16,8 @@ use crate::world::{Habitat, World};
 
 /// Time between two checks of agreement.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How long all nodes must stay in agreement. Nodes drop rumors that are older than five
-/// seconds. `STAYS_AGREED` is longer than that, so a run also tests that nodes drop old
-/// rumors.
+/// How long all nodes must stay in agreement. Nodes keep a rumor for five seconds.
+/// `STAYS_AGREED` is longer, so a run also tests that nodes drop old rumors.
 const STAYS_AGREED: Duration = Duration::from_secs(6);
 
 /// The results of a run.

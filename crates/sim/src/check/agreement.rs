@@ -32,8 +32,8 @@ const LOST: Duration = Duration::from_secs(12);
 /// views differ. If the difference lasts 200 ms, the two nodes reconcile. If a message is
 /// lost, they reconcile again.
 const RECONCILED: Duration = Duration::from_secs(5);
-/// If UDP packets do not reach a peer, a node uses a TCP stream instead (a detour). After
-/// this time, the node tries UDP again.
+/// The time after which a node tries UDP again during a detour. In a detour, a node uses a
+/// TCP stream, because UDP packets do not reach the peer.
 const DETOUR: Duration = Duration::from_secs(30);
 
 /// The longest time from the last fault until all members agree. In this time, nodes must

@@ -16,9 +16,9 @@ use crate::world::{News, World};
 /// The longest suspicion with up to 1,000 members, plus the time for three
 /// probes. In this time, a member learns that it is suspected, and refutes the suspicion.
 const SETTLED: Duration = Duration::from_millis(6_400 + 3_000);
-/// How long a node remembers that a member has claimed an address. If the claim is older
-/// than a change of address, the earlier owner of the address may still confirm the claim.
-/// So the checker allows `Superseded` for this time after a start or a move.
+/// How long a node remembers that a member has claimed an address. If an address gets a new
+/// owner after the claim was made, the earlier owner may still confirm the claim. So the
+/// checker allows `Superseded` for this time after a start or a move.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]

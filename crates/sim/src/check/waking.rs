@@ -8,10 +8,10 @@ use dui_core::Event;
 use super::rule::{Check, Truth};
 use crate::world::{News, World};
 
-/// If a stall lasts at least this long, the node always detects that it was
-/// suspended. Whether it detects a shorter stall depends on when its timer was due.
+/// The shortest stall of a process that the node always detects as a suspension. The node
+/// detects a shorter stall only if its timer was due early in the stall.
 const SLEPT: Duration = Duration::from_millis(2_600);
-/// For this time after a stall, the node must not accuse a member.
+/// The time after a stall during which the node must not accuse a member.
 const QUIET: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]

@@ -238,9 +238,9 @@ impl Model {
 mod tests {
     use super::*;
 
-    /// The expected values come from another simulator of memberlist's protocol. There, the
-    /// last of 1,024 nodes received the event after 979 to 1,309 ms. No node sent the event
-    /// more than 16 times.
+    /// The expected values come from another simulator of memberlist's protocol. In that
+    /// simulator, the last of 1,024 nodes received the event after 979 to 1,309 ms. No node
+    /// sent the event more than 16 times.
     #[test]
     fn an_event_takes_about_a_second_to_the_last_of_a_thousand() {
         let scale = Scale {

@@ -271,7 +271,8 @@ mod tests {
     }
 
     /// Proves that the simulation counts wrong failure reports. The test sets a very short
-    /// suspicion timeout, so a node that only stalls for seconds is reported as failed.
+    /// suspicion timeout. So if a node stalls for a few seconds, other nodes report it as
+    /// failed.
     #[test]
     fn whoever_is_called_dead_and_lives_is_counted() {
         let mut hasty = Scale {

@@ -15,7 +15,8 @@ const LEFT: f64 = 60.0;
 const RIGHT: f64 = 190.0;
 const TOP: f64 = 40.0;
 const BOTTOM: f64 = 50.0;
-/// People with colour blindness can also distinguish these colours (Okabe and Ito).
+/// The colours of the curves. People with colour blindness can distinguish these colours
+/// (Okabe and Ito).
 const COLOURS: [&str; 5] = ["#0072b2", "#56b4e9", "#009e73", "#d55e00", "#cc79a7"];
 /// The maximum number of points in a curve. More points would make no visible difference.
 const POINTS_MAX: usize = 400;

@@ -9,8 +9,8 @@ use super::Run;
 use crate::host::Place;
 use crate::world::World;
 
-/// The longest time to wait for a node to learn of a change. If the node has
-/// not learned of it by then, this limit is recorded as its result.
+/// The longest time to wait for a node to learn of a change. If the node needs longer, this
+/// limit is recorded as the node's time.
 const LIMIT: Duration = Duration::from_secs(60);
 /// A pause after each stage. The next stage needs a quiet cluster.
 const SETTLE: Duration = Duration::from_secs(2);

@@ -12,9 +12,9 @@ use super::{Happening, World};
 use crate::check::cluster_of;
 use crate::host::Place;
 
-/// Duration of a call and its answer.
+/// The round-trip time of a simulated call from a node to a manager.
 const CALL: Duration = Duration::from_millis(2);
-/// If no manager has confirmed the news, the node asks again after this time.
+/// The delay before a node asks again, if no manager has confirmed its leader news.
 const AGAIN: Duration = Duration::from_secs(5);
 
 impl World {

@@ -9,10 +9,11 @@ use dui_core::{Config, EndOfStream, Incarnation, Input, NodeId, Now, Peer, Role,
 use super::{Happening, World};
 use crate::host::{Arrival, Host, Pause, Place, Process};
 
-/// After this time, a leaving node exits, even if no peer has acknowledged the leave. The
+/// The longest time that a leaving node waits for acknowledgements before it exits. The
 /// real node has the same default.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(8);
-/// This many member records always fit into a frame, even with the longest names.
+/// The number of member records in one frame. This many records always fit, even with the
+/// longest names.
 const RECORDS_PER_FRAME: usize = 250;
 
 impl World {

@@ -3,8 +3,8 @@
 //! A simulated process works in the same order as the shell of a real node. First the core
 //! (the `Peer`) learns whether the process was suspended. Then the core gets the input, and
 //! the process carries out all outputs. A process reads all waiting input before it checks
-//! its timer. After that, the process stops reading for a short time (a pause), if the core
-//! allows this.
+//! its timer. Finally, if `Peer::pause` allows a pause, the process stops reading for a
+//! short time.
 
 use std::time::Duration;
 

@@ -90,7 +90,7 @@ pub struct Deed {
 pub struct Traffic {
     /// Packets sent.
     pub packets: u64,
-    /// Bytes of these packets.
+    /// Total size of the sent packets, in bytes.
     pub packet_bytes: u64,
     /// Size of the largest packet.
     pub packet_bytes_max: usize,
@@ -102,7 +102,7 @@ pub struct Traffic {
     pub beacons: u64,
     /// Frames sent on streams.
     pub frames: u64,
-    /// Bytes of these frames.
+    /// Total size of the sent frames, in bytes.
     pub frame_bytes: u64,
     /// Size of the largest frame.
     pub frame_bytes_max: usize,

@@ -12,7 +12,7 @@ use crate::wire::{CONNECT_TIMEOUT, End, FIRST_FRAME_TIMEOUT, HANDSHAKE_TIMEOUT, 
 
 const OPENER: usize = 0;
 const ACCEPTOR: usize = 1;
-/// If the acceptor's process does not run, the handshake is tried again after this time.
+/// The time between two handshake attempts while the accepting process is stopped.
 const HANDSHAKE_AGAIN: Duration = Duration::from_millis(100);
 
 impl World {
@@ -128,7 +128,8 @@ impl World {
         };
         let give_up_at = opened_at + HANDSHAKE_TIMEOUT.as_nanos() as Ns;
         if keyed && process.pause == Pause::Stopped {
-            // The kernel has accepted the connection, but the handshake needs the process.
+            // The kernel has accepted the connection, but the stopped process cannot answer
+            // the handshake.
             if self.now >= give_up_at {
                 return ended(self, give_up_at, EndOfStream::Silent);
             }

@@ -39,8 +39,8 @@ pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64,
         large: Vec::new(),
     };
     let (mut peer, now) = town.take_out(from);
-    // Run the node's timers now. The packets that they send are not answers, and the loop
-    // discards them before the first request.
+    // Run the node's timers now. The timers may send packets that are not answers. The loop
+    // discards these packets before the first request.
     peer.handle(now, Input::Timeout);
     let mut most = (0.0, "");
     for (what, mut packet) in questions(told) {

@@ -7,9 +7,9 @@
 //! Overwriting an existing value does not change the second tree.
 //!
 //! A delete leaves a tombstone, and an expiry leaves a similar marker, called a stub.
-//! Tombstones and stubs are included in fingerprints, like values. They are dropped when
-//! they are so old that every node refuses writes of that age. Then no node can bring an
-//! older write back.
+//! Tombstones and stubs are included in fingerprints, like values. A tombstone or stub is
+//! dropped when it is so old that every node refuses writes of that age. Then no node can
+//! bring an older write back.
 //!
 //! The expiry of a ttl is not a write. Each node decides by itself when an entry expires.
 //! It uses the hybrid clock, which shows almost the same time on all nodes.
@@ -75,8 +75,8 @@ pub(crate) enum Merged {
     /// The store has accepted the entry. `now` is the stored entry, and `before` is the
     /// entry that it replaced.
     News { now: Entry, before: Option<Entry> },
-    /// The store has ignored the entry. Either it has a newer entry for this key, or the
-    /// entry is too old.
+    /// The store has ignored the entry. Either the store has the same or a newer entry for
+    /// this key, or the entry is too old.
     Old,
 }
 
@@ -196,8 +196,8 @@ impl Store {
         ahead.map(|(_, entry)| entry).collect()
     }
 
-    /// Lists entries in the order of their keys. An entry is listed if `live` accepts it,
-    /// and its key begins with `prefix` and comes after `after`.
+    /// Lists the values whose key begins with `prefix`, in key order. The list starts after
+    /// the key `after`. It includes only entries for which `live` returns `true`.
     pub(crate) fn list(
         &self,
         live: impl Fn(&Entry) -> bool,
@@ -310,8 +310,8 @@ impl Store {
             || entry.kind() == Kind::Value && entry.is_live(self.time_of(at_ms, entry))
     }
 
-    /// The time to compare with the expiry time of this entry. It is earlier than `at_ms`
-    /// if a clock jump has postponed the expiry.
+    /// Returns the current time `at_ms`, minus the time by which clock jumps have postponed
+    /// the expiry of this entry. Compare the result with the entry's expiry time.
     pub(crate) fn time_of(&self, at_ms: u64, entry: &Entry) -> u64 {
         if self.spared.is_empty() {
             return at_ms;

@@ -50,7 +50,7 @@ fn entry((key, ms, origin, left): Deed) -> Entry {
 }
 
 impl Store {
-    /// Searches the key of an entry, and merges the entry.
+    /// Looks up the key of an entry, and merges the entry into the store.
     pub(super) fn add(&mut self, at_ms: u64, entry: Entry) -> Merged {
         let found = self.search(entry.key_bytes());
         self.merge(at_ms, found, entry)

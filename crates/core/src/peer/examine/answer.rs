@@ -12,18 +12,19 @@ use crate::id::NodeId;
 use crate::types::StreamId;
 use crate::wire::{Examine, Examined, Path, Way, Ways};
 
-/// Maximum number of other nodes' examinations, and how long each is
-/// remembered.
+/// Maximum number of examinations by other nodes that this node tracks at the same time.
+/// `OTHERS_KEPT` is how long it tracks each examination.
 const OTHERS_MAX: usize = 64;
 const OTHERS_KEPT: Duration = Duration::from_secs(15);
-/// For one examination, the maximum numbers of answers, of granted requests for extra
-/// packets, and of beacons.
+/// Maximum number of answers that this node sends in one examination. Likewise,
+/// `FAVOURS_MAX` limits how often it sends extra packets, and `BEACONS_MAX` limits its
+/// beacons.
 const ANSWERS_MAX: u32 = 256;
 const FAVOURS_MAX: u32 = 3;
 const BEACONS_MAX: u32 = 8;
-/// Maximum number of streams for one examination, and the time between two of
-/// them. Several attempts are needed, because a stream may break if many
-/// packets are lost.
+/// Maximum number of streams that this node opens to answer one examination. `STREAM_EVERY`
+/// is the time for which an open stream delays the next attempt. Several attempts are
+/// needed, because a stream may break if many packets are lost.
 const STREAMS_MAX: u32 = 24;
 const STREAM_EVERY: Duration = Duration::from_millis(250);
 

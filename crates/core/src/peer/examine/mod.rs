@@ -161,9 +161,10 @@ impl Examinations {
         let Some(from) = refusal.from() else {
             return;
         };
-        // If the refused message was a beacon, its source port is not the peer port. Then only the
-        // IP address can match. But do not match a peer that has answered or is an alive member. In
-        // that case, the refusal must be about another node on the same host.
+        // If the refused message was a beacon, its source port is not the peer port. Then
+        // only the IP address can match. But do not match a peer by IP address if the peer
+        // has answered or is an alive member. The refusal must then be about another node
+        // on the same host.
         let fits = |subject: &Subject| {
             let alone = !from.ip().is_loopback() && subject.seen.state != Some(MemberState::Alive);
             subject.id.is_none()
@@ -174,7 +175,8 @@ impl Examinations {
         }
     }
 
-    /// Records that a node with another key has refused our packet or stream.
+    /// Records that a node has refused our packet or stream, because that node has a
+    /// different key.
     pub(super) fn handle_stranger(
         &mut self,
         now: Now,
@@ -237,8 +239,8 @@ impl Examinations {
         }
     }
 
-    /// Adds the members that an answer lists to the examination. `address` is this node's
-    /// own address.
+    /// Adds `members`, which come from a peer's answer, to the examination. `address` is
+    /// this node's own address.
     pub(super) fn handle_members(&mut self, address: SocketAddr, members: &[MemberRecord]) {
         if let Some(own) = &mut self.own {
             own.handle_members(address, members);

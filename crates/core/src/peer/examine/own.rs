@@ -19,25 +19,29 @@ use crate::wire::{Examine, Examined, MemberRecord, Path, Way, Ways, Wishes};
 /// Maximum number of peers in one examination. If there are more, some are
 /// chosen at random.
 pub const SUBJECTS_MAX: usize = 64;
-/// A request without an answer is repeated after this time. Suppose that a path
-/// loses a third of its packets in each direction. Then all attempts fail in
-/// only one of 40,000 examinations.
+/// The time between two attempts to send an unanswered request. Suppose that a path loses a
+/// third of its packets in each direction. Then all attempts fail in only one of 40,000
+/// examinations.
 const TRY_EVERY: Duration = Duration::from_millis(150);
-/// From this attempt on, each attempt also asks the peer which messages have arrived so far.
+/// The number of the first attempt that asks the peer which messages have arrived so far.
+/// All later attempts ask, too.
 const ROLL_CALL: u32 = 6;
 /// The value of `tries` when an examination is over.
 const OVER: u32 = u32::MAX;
-/// An examination ends after this time, even if some peers have not answered.
+/// The normal time limit of an examination. It applies even if some peers have not
+/// answered.
 const LASTS: Duration = Duration::from_millis(2_800);
-/// The examination may take this long if packets reach a peer, but no stream
-/// has reached it yet. If a third of the packets is lost, TCP takes this long
-/// to open a connection.
+/// The extended time limit of an examination. It applies if packets reach a peer, but the
+/// stream tests have no result yet. If a third of the packets is lost, TCP can take this
+/// long to open a connection.
 pub const LASTS_MAX: Duration = Duration::from_secs(12);
 /// Time between two attempts after [`LASTS`] has passed.
 const OVERTIME_EVERY: Duration = Duration::from_millis(400);
-/// A new stream is opened only if at least this much time is left.
+/// The time that a stream test needs. If less time is left in the examination, this node
+/// opens no new stream.
 const STREAM_TAKES: Duration = Duration::from_millis(600);
-/// If no answer arrives on a stream within this time, a new stream replaces it.
+/// The longest time to wait for an answer on a stream. After this time, a new stream
+/// replaces the silent stream.
 const STREAM_WAITS: Duration = Duration::from_millis(1_500);
 
 /// See the [module](self).
@@ -199,8 +203,8 @@ impl Own {
         }
     }
 
-    /// Records the results in an answer. `ours` is true if the answer came on a stream
-    /// that this node opened.
+    /// Records the results that a peer reports in `answer`. `ours` is true if the answer
+    /// came on a stream that this node opened.
     pub(super) fn handle_answer(
         &mut self,
         asker: Asker,
