@@ -39,9 +39,10 @@ const MIN: Duration = Duration::from_millis(600);
 /// The longest election timeout. A silent leader is replaced after about twice this
 /// time. If a disk needs a longer timeout, its manager is rarely elected.
 const MAX: Duration = Duration::from_secs(20);
-/// An election timeout is long enough for this many syncs.
+/// The number of syncs that fit into the election timeout of a manager with a slow disk.
 const SYNCS: u32 = 4;
-/// If the timeout is too short for this many syncs, no election can succeed.
+/// The smallest number of syncs that must fit into the timeout. With a shorter timeout, no
+/// election can succeed.
 const SYNCS_MIN: u32 = 2;
 
 /// The shortest time that a manager waits for an election. See the [module](self).
@@ -114,7 +115,7 @@ impl Elections {
         self.timeout > MIN
     }
 
-    /// Whether elections wait at least twice as long as the disk needs.
+    /// Whether the election timeout is at least twice as long as this manager's disk needs.
     pub fn are_stretched(&self) -> bool {
         self.needed * 2 <= self.timeout
     }
@@ -133,7 +134,7 @@ pub enum Lead {
     Other,
 }
 
-/// The timeout is raised if there is no leader for this long.
+/// How long a group must have no leader before the election timeout is raised.
 const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 /// The timeout is raised only after this many election timeouts without a leader. In
 /// addition, [`LEADERLESS_MAX`] must have passed.

@@ -51,8 +51,8 @@ impl Readiness {
         }
     }
 
-    /// Selects the managers to ask for their status. These are the managers with
-    /// the lowest ids, and a few more.
+    /// Selects the managers to ask for their status. These are the other managers with the
+    /// lowest ids, at most twice as many as expected.
     pub fn to_ask(&self, managers: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let others = managers.iter().copied().filter(|id| *id != self.me);
         others.take(2 * self.expect as usize).collect()
@@ -78,25 +78,17 @@ impl Readiness {
             self.steady = None;
             return advice;
         };
-        let since = match &self.steady {
-            Some((same, since)) if same == voters => *since,
-            _ => {
-                self.steady = Some((voters.clone(), now));
-                now
-            }
-        };
-        if now.saturating_sub(since) < STEADY {
+        self.steady.take_if(|(before, _)| before != voters);
+        let (_, since) = self.steady.get_or_insert_with(|| (voters.clone(), now));
+        if now.saturating_sub(*since) < STEADY {
             return Advice::Wait("all that are expected are here".into());
         }
         advice
     }
 
     fn assess(&self, answers: &BTreeMap<NodeId, Option<ManagerStatus>>) -> Advice {
-        let known = || {
-            answers
-                .iter()
-                .filter_map(|(id, answer)| Some((id, answer.as_ref()?)))
-        };
+        let status_of = |id: &NodeId| answers.get(id)?.as_ref();
+        let known = || answers.keys().filter_map(|id| Some((id, status_of(id)?)));
         if let Some(formed) = known().find_map(|(_, status)| status.member) {
             return Advice::Join(formed);
         }
@@ -125,7 +117,7 @@ impl Readiness {
             return Advice::Wait(format!("{id} is bootstrapping with others"));
         }
         let mut fresh: BTreeSet<NodeId> = known()
-            .filter(|(_, status)| status.expect == self.expect)
+            .filter(|(_, status)| agrees(status))
             .map(|(id, _)| *id)
             .collect();
         fresh.insert(self.me);
@@ -145,15 +137,9 @@ impl Readiness {
         if voters.first() != Some(&self.me) {
             return Advice::Wait("another manager bootstraps".into());
         }
-        let blind = voters.iter().find(|id| {
-            let sees = answers
-                .get(id)
-                .and_then(Option::as_ref)
-                .map(|status| &status.sees);
-            **id != self.me
-                && sees.is_none_or(|sees| !voters.iter().all(|other| sees.contains(other)))
-        });
-        if let Some(id) = blind {
+        let sees_all = |status: &ManagerStatus| voters.iter().all(|id| status.sees.contains(id));
+        let mut others = voters.iter().filter(|id| **id != self.me);
+        if let Some(id) = others.find(|id| !status_of(id).is_some_and(sees_all)) {
             return Advice::Wait(format!("{id} does not see all of the others yet"));
         }
         Advice::Propose(voters)

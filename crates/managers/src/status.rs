@@ -10,11 +10,15 @@ use crate::voters::has_caught_up;
 
 /// The position of a log's last record. If voter A has a higher position than voter
 /// B, then A has every committed record that B has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+///
+/// Managers send this type to one another, so its field numbers never change.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub struct LogEnd {
     /// The term of the leader that wrote the record.
+    #[prost(uint64, tag = "1")]
     pub term: u64,
     /// The index of the record. It is roughly the number of records before it.
+    #[prost(uint64, tag = "2")]
     pub index: u64,
 }
 
@@ -47,7 +51,7 @@ pub struct RaftStatus {
     pub matched: BTreeMap<NodeId, u64>,
     /// On a leader: the time since a majority last answered.
     pub quorum_heard: Option<Duration>,
-    /// The reason why the library has stopped; `None` while it runs.
+    /// The reason why the Raft library has stopped; `None` while it runs.
     pub stopped: Option<String>,
 }
 
@@ -76,9 +80,7 @@ impl RaftStatus {
             let learners: Vec<(NodeId, bool)> = raft.learners.iter().map(learner).collect();
             (lead, raft.configs.clone(), learners)
         };
-        before
-            .as_ref()
-            .is_some_and(|before| what(before) == what(self))
+        before.as_ref().map(what) == Some(what(self))
     }
 }
 

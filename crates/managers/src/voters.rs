@@ -138,19 +138,11 @@ impl Situation<'_> {
         let staying = voters.len().saturating_sub(unwanted.len() + self.leaver());
         let missing = target.saturating_sub(staying);
 
-        let mut ready = learners.iter().copied().filter(|id| self.caught_up(*id));
-        let promoted: Vec<NodeId> = ready.by_ref().take(missing).collect();
-        if promoted.len() < missing && learners.len() < missing {
-            let wanted = missing - learners.len();
-            let others = self.managers.iter();
-            let stand_bys = others.filter(|(id, manager)| {
-                self.may_vote(**id) && manager.willing && !voters.contains(id)
-            });
-            let new = stand_bys.filter(|(id, _)| !learners.contains(id));
-            let new: BTreeMap<NodeId, ManagerKind> = new
-                .take(wanted)
-                .map(|(id, manager)| (*id, manager.kind))
-                .collect();
+        let ready = learners.iter().copied().filter(|id| self.caught_up(*id));
+        let promoted: Vec<NodeId> = ready.take(missing).collect();
+        if learners.len() < missing {
+            let new = self.stand_bys().filter(|(id, _)| !learners.contains(id));
+            let new: BTreeMap<NodeId, ManagerKind> = new.take(missing - learners.len()).collect();
             if !new.is_empty() {
                 return Step::AddLearners(new);
             }
@@ -169,21 +161,24 @@ impl Situation<'_> {
     /// pairs. Removing only one of three voters would not help, because the
     /// remaining two would both have to agree.
     fn target(&self) -> usize {
-        let Situation { me, leaving, .. } = *self;
-        let votes = |id: &NodeId| self.voters.contains(id);
-        let managers = || {
-            let all = self.managers.iter();
-            all.filter(move |(id, _)| !(leaving && **id == me))
-        };
-        let stand_by =
-            managers().filter(|(id, manager)| !votes(id) && manager.willing && self.may_vote(**id));
-        let voters = managers().filter(|(id, manager)| votes(id) && !manager.demoted);
-        let lost = voters.clone().filter(|(_, manager)| self.is_lost(manager));
-        let stand_by = stand_by.count();
+        let stays = |id: NodeId| !(self.leaving && id == self.me);
+        let voters = self.voters.iter().filter(|id| stays(**id));
+        let voters = voters.filter_map(|id| self.managers.get(id));
+        let voters = voters.filter(|manager| !manager.demoted);
+        let lost = voters.clone().filter(|manager| self.is_lost(manager));
+        let stand_by = self.stand_bys().filter(|(id, _)| stays(*id)).count();
         let able = voters.count() + stand_by;
         let irreplaceable = lost.count().saturating_sub(stand_by);
         let able = (able - irreplaceable / 2 * 2).clamp(1, self.rules.voters_max.max(1));
         able - usize::from(able.is_multiple_of(2))
+    }
+
+    /// The managers that do not vote, but could become voters. Learners are included.
+    fn stand_bys(&self) -> impl Iterator<Item = (NodeId, ManagerKind)> {
+        let others = self.managers.iter().filter(|(id, manager)| {
+            manager.willing && self.may_vote(**id) && !self.voters.contains(id)
+        });
+        others.map(|(id, manager)| (*id, manager.kind))
     }
 
     /// The voters that have to be replaced, because an operator has demoted them or
@@ -247,8 +242,7 @@ impl Situation<'_> {
 
     /// 1 if the leader is a voter and is leaving, otherwise 0.
     fn leaver(&self) -> usize {
-        let Situation { me, voters, .. } = *self;
-        usize::from(self.leaving && voters.contains(&me))
+        usize::from(self.leaving && self.voters.contains(&self.me))
     }
 
     fn is_lost(&self, manager: &Candidate) -> bool {

@@ -58,8 +58,8 @@ pub struct Record {
     pub vetoed: BTreeSet<ClusterId>,
     /// Proposals that this manager accepted and later gave up.
     pub abandoned: BTreeSet<ClusterId>,
-    /// The formed cluster to which this manager belongs. This never changes by
-    /// itself.
+    /// The formed cluster to which this manager belongs. The bootstrap never replaces
+    /// this cluster; only a recovery does.
     pub member: Option<ClusterId>,
 }
 
@@ -181,6 +181,14 @@ impl Proposal {
     }
 }
 
+impl Record {
+    /// The id of the proposal that this manager holds, while the proposal is not decided.
+    pub(crate) fn undecided(&self) -> Option<ClusterId> {
+        let held = self.slot.as_ref().map(Proposal::id);
+        held.filter(|_| self.member.is_none())
+    }
+}
+
 impl Bootstrap {
     /// Starts a manager that has this record.
     pub fn new(id: NodeId, record: Record) -> Self {
@@ -210,8 +218,7 @@ impl Bootstrap {
 
     /// Whether this manager holds or makes a proposal that is not decided yet.
     pub fn is_undecided(&self) -> bool {
-        let holds = self.record.slot.is_some() && self.record.member.is_none();
-        holds || self.current.is_some()
+        self.record.undecided().is_some() || self.current.is_some()
     }
 
     /// Returns the decision that this manager proposes if it leads the Raft group of its
@@ -235,10 +242,7 @@ impl Bootstrap {
         if !self.is_fresh() || proposal.proposer() != self.id {
             return Vec::new();
         }
-        let others = proposal.voters[1..].iter();
-        let mut outputs: Vec<Output> = others
-            .map(|to| send(*to, &proposal, Message::Propose))
-            .collect();
+        let mut outputs = self.send_to_others(&proposal, Message::Propose);
         self.current = Some(Current {
             proposal,
             accepted: BTreeSet::new(),
@@ -261,10 +265,7 @@ impl Bootstrap {
         let Some(proposal) = &self.record.slot else {
             return Vec::new();
         };
-        let others = proposal.voters.iter().filter(|to| **to != self.id);
-        others
-            .map(|to| send(*to, proposal, Message::Query))
-            .collect()
+        self.send_to_others(proposal, Message::Query)
     }
 
     /// Joins a cluster that other managers have formed, as a learner. Does nothing
@@ -279,12 +280,12 @@ impl Bootstrap {
         vec![Output::Write, Output::Serve(cluster)]
     }
 
-    /// Creates `cluster` with this manager as its only member, at an operator's
-    /// request. If this manager belongs to a cluster, that cluster is lost, and the
+    /// Creates `cluster` with this manager as its only member, during a recovery or a
+    /// restore. If this manager belongs to a cluster, that cluster is lost, and the
     /// new cluster continues it. Does nothing while this manager holds a proposal:
     /// the proposal must be decided first.
     pub fn continue_as(&mut self, cluster: ClusterId) -> Vec<Output> {
-        if self.record.slot.is_some() && self.record.member.is_none() {
+        if self.record.undecided().is_some() {
             return Vec::new();
         }
         self.current = None;
@@ -342,14 +343,11 @@ impl Bootstrap {
     /// proposal.
     pub fn decided(&mut self, decision: Decision) -> Vec<Output> {
         let mut outputs = Vec::new();
-        match (&self.record.slot, decision) {
-            (Some(proposal), Decision::Created) if self.record.member.is_none() => {
-                let id = proposal.id;
-                self.record.member = Some(id);
-                outputs.extend([Output::Write, Output::Serve(id)]);
-            }
-            (Some(_), Decision::Abandoned) => self.give_up(&mut outputs),
-            _ => {}
+        if decision == Decision::Abandoned {
+            self.give_up(&mut outputs);
+        } else if let Some(id) = self.record.undecided() {
+            self.record.member = Some(id);
+            outputs.extend([Output::Write, Output::Serve(id)]);
         }
         outputs
     }
@@ -358,6 +356,11 @@ impl Bootstrap {
 
     fn holds(&self, proposal: &Proposal) -> bool {
         self.record.slot.as_ref() == Some(proposal)
+    }
+
+    fn send_to_others(&self, proposal: &Proposal, message: Message) -> Vec<Output> {
+        let others = proposal.voters.iter().filter(|to| **to != self.id);
+        others.map(|to| send(*to, proposal, message)).collect()
     }
 
     /// Accepts another manager's proposal if this manager is free to do so.
@@ -392,8 +395,7 @@ impl Bootstrap {
         if let Some(Current { proposal, .. }) = self.current.take() {
             self.take(proposal.clone(), outputs);
             self.proven = true;
-            let others = proposal.voters[1..].iter();
-            outputs.extend(others.map(|to| send(*to, &proposal, Message::Accepted)));
+            outputs.extend(self.send_to_others(&proposal, Message::Accepted));
         }
     }
 

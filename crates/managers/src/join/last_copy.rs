@@ -16,11 +16,13 @@
 //! [`JoinAction::ContinueAlone`]).
 //!
 //! ```text
-//!   ann, bo, cy vote · bo and cy are killed · ann: 1 of 3, and continues alone
-//!   ann .. eve vote · three are killed · dan: 7 records, eve: 8 · eve continues
-//!   ann: ann, bo, cy vote · cy and dan hold a later record: cy, dan, eve vote ·
-//!     bo and eve are killed · ann asks cy, and leaves it to cy and dan
+//!   Voters ann, bo, cy. Bo and cy are killed. Ann continues alone.
+//!   Five voters, three are killed. Dan has 7 records, eve has 8. Eve continues.
+//!   Ann's log lists the voters ann, bo, cy. A later record lists cy, dan, eve.
+//!     Bo and eve are killed. Cy reports a longer log, so ann does not continue.
 //! ```
+
+use std::collections::BTreeSet;
 
 use dui_core::{NodeId, Role};
 
@@ -44,9 +46,7 @@ impl Join {
         }
         // Check whether another manager has already created a successor of this cluster.
         // That manager may have exited since then, so ignore news of a dead cluster.
-        let other = observed.news.as_ref();
-        let other = other.filter(|news| news.cluster_id != own.0 && !self.is_over(news, observed));
-        if let Some(other) = other {
+        if let Some(other) = self.other_cluster(own, observed) {
             let met = self.handle_other_cluster(own, other, group, observed);
             return Some([met, vec![JoinAction::WakeIn(CHECK_AGAIN)]].concat());
         }
@@ -90,18 +90,11 @@ impl Join {
     /// All other managers whose processes are not known to have exited, in
     /// ascending order. Each of them may have a longer log.
     fn managers_left(&self, observed: &Observed) -> Vec<NodeId> {
-        let managers = observed.members.iter().filter(|member| {
-            let other = member.role == Role::Manager && member.id != self.setup.me;
-            other && !self.has_ended(member.id, observed)
-        });
-        let listed = managers.map(|member| member.id);
-        let unseen = self
-            .unseen
-            .iter()
-            .filter(|id| !self.has_ended(**id, observed));
-        let mut left: Vec<NodeId> = listed.chain(unseen.copied()).collect();
-        left.sort_unstable();
-        left.dedup();
-        left
+        let listed = observed.members.iter();
+        let listed = listed.filter(|m| m.role == Role::Manager && m.id != self.setup.me);
+        let mut left: BTreeSet<NodeId> = listed.map(|member| member.id).collect();
+        left.extend(&self.unseen);
+        left.retain(|id| !self.has_ended(*id, observed));
+        left.into_iter().collect()
     }
 }

@@ -34,13 +34,14 @@ pub const BOOTSTRAP_TICK: Duration = Duration::from_millis(100);
 const QUERY_EVERY: Duration = Duration::from_secs(1);
 /// Time between two checks while a manager waits for others to come or go.
 const CHECK_AGAIN: Duration = Duration::from_secs(1);
-/// This long after its start, a manager on loopback knows all members that are alive.
+/// The time that a manager on loopback needs after its start to find all members that are
+/// alive.
 const SETTLED: Duration = Duration::from_secs(1);
-/// A manager replaces its first proposal if some manager has not accepted it within
-/// this time.
+/// The timeout of a manager's first proposal. If another manager has not accepted the
+/// proposal within this time, the proposer makes a new proposal.
 const PROPOSAL_MIN: Duration = Duration::from_secs(2);
-/// Each further proposal may take twice as long as the one before, because a disk
-/// may be slow. This is the upper limit.
+/// The longest timeout of a proposal. The timeout doubles each time that a proposal times
+/// out, because a disk may be slow.
 const PROPOSAL_MAX: Duration = Duration::from_secs(64);
 /// How long a learner waits for an election before it gives up its cluster. The learner may
 /// have become a voter without knowing about this change. In that case, another voter knows
@@ -102,12 +103,8 @@ impl Observed {
 
     /// The ids of the managers that are alive, in ascending order.
     pub fn managers(&self) -> impl Iterator<Item = NodeId> {
-        let mut here: Vec<NodeId> = self
-            .members
-            .iter()
-            .filter(|member| is_manager_here(member))
-            .map(|member| member.id)
-            .collect();
+        let here = self.members.iter().filter(|member| is_manager_here(member));
+        let mut here: Vec<NodeId> = here.map(|member| member.id).collect();
         here.sort_unstable();
         here.into_iter()
     }
@@ -118,7 +115,8 @@ impl Observed {
         members.any(|member| member.id == id && is_manager_here(member))
     }
 
-    fn member(&self, id: NodeId) -> Option<&Member> {
+    /// The member with this id, in any state.
+    pub(crate) fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.iter().find(|member| member.id == id)
     }
 }
@@ -198,7 +196,7 @@ pub struct Join {
     /// The ids of failed members that were removed from the member list without proof of a
     /// crash. Their processes may only be suspended, and may run again later.
     unseen: BTreeSet<NodeId>,
-    /// When to ask the other holders about the proposal again.
+    /// When to ask the other managers of the proposal again whether the proposal is decided.
     ask_at: Duration,
     /// When this manager made its current proposal, and which managers this proposal lists.
     proposed: Option<(Duration, BTreeSet<NodeId>)>,
@@ -289,17 +287,11 @@ impl Join {
         if observed.forgotten.contains(&id) || self.superseded.contains(&id) {
             return true;
         }
-        let settled = observed.now >= SETTLED;
-        match observed
-            .member(id)
-            .map(|member| (member.state, member.crashed))
-        {
-            Some((MemberState::Alive | MemberState::Suspect, _)) => false,
-            Some((MemberState::Left, _)) => true,
-            Some((MemberState::Failed, crashed)) => crashed,
-            None if self.unseen.contains(&id) => false,
-            None => self.departed.contains(&id) || (self.setup.loopback && settled),
-        }
+        let Some(member) = observed.member(id) else {
+            let settled = self.setup.loopback && observed.now >= SETTLED;
+            return !self.unseen.contains(&id) && (self.departed.contains(&id) || settled);
+        };
+        member.state == MemberState::Left || (member.state == MemberState::Failed && member.crashed)
     }
 
     /// Returns the highest known revision of all dead clusters other than `own`, or 0 if
@@ -572,17 +564,14 @@ impl Join {
     /// in the news may be dead. So this manager joins only after a voter has
     /// confirmed its own membership in that cluster.
     fn approach(&self, news: &LeaderNews, observed: &Observed) -> Vec<JoinAction> {
-        let others = news.voters.iter().filter(|id| **id != self.setup.me);
-        let here: Vec<NodeId> = others
-            .clone()
-            .copied()
-            .filter(|id| observed.is_here(*id))
-            .collect();
+        let others = news.voters.iter().copied();
+        let others = others.filter(|id| *id != self.setup.me);
+        let here: Vec<NodeId> = others.clone().filter(|id| observed.is_here(*id)).collect();
         let next = if here.is_empty() {
             let cluster = ClusterId(news.cluster_id);
             // Show the ids of the voters, because the voters may no longer be in the member
             // list.
-            let voters: Vec<String> = others.map(NodeId::to_string).collect();
+            let voters: Vec<String> = others.map(|id| id.to_string()).collect();
             let voters = voters.join(", ");
             JoinAction::Explain(format!(
                 "cluster {cluster} was formed before, but none of its voters is here: start them \
@@ -594,6 +583,12 @@ impl Join {
             JoinAction::Ask(here)
         };
         vec![JoinAction::WakeIn(CHECK_AGAIN), next]
+    }
+
+    /// The newest leader news, if it is about a cluster other than `own` that is not dead.
+    fn other_cluster<'a>(&self, own: ClusterId, observed: &'a Observed) -> Option<&'a LeaderNews> {
+        let news = observed.news.as_ref();
+        news.filter(|news| news.cluster_id != own.0 && !self.is_over(news, observed))
     }
 
     /// Handles news of another cluster while this manager already belongs to a cluster.
@@ -637,8 +632,7 @@ impl Join {
         if let Some(actions) = self.continue_alone(own, group, observed) {
             return actions;
         }
-        let other = observed.news.as_ref();
-        match other.filter(|news| news.cluster_id != own.0 && !self.is_over(news, observed)) {
+        match self.other_cluster(own, observed) {
             Some(other) if self.voterless_since.is_some() => {
                 self.handle_other_cluster(own, other, group, observed)
             }
@@ -670,13 +664,12 @@ impl Join {
         let gossiped = observed.news.as_ref().filter(of_own);
         let news = self.own_news.as_ref().filter(of_own).or(gossiped);
         let unknown = news.is_none() && group.runs.is_none();
-        let gone = news.is_none_or(|news| {
+        let gone = news.map_or(unknown, |news| {
             let mut voters = raft.into_iter().flat_map(|raft| &raft.voters);
             !news.voters.contains(&me)
                 && self.is_over(news, observed)
                 && voters.all(|id| *id != me && self.is_gone(*id, true, observed))
         });
-        let gone = gone && (unknown || news.is_some());
         if !gone || !self.setup.ephemeral || self.bugs.has(Bug::StaysWithoutVoters) {
             self.voterless_since = None;
             return false;

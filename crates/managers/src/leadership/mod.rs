@@ -37,7 +37,8 @@ const PROOF_MAX: Duration = Duration::from_secs(5);
 const TRY_AGAIN: Duration = Duration::from_millis(50);
 /// Time between two checks while a manager is about to become a voter.
 const VOTERS_TICK: Duration = Duration::from_millis(100);
-/// Time between two checks of a leader that waits for a manager.
+/// Time between two routine checks of a leader. A leader makes these checks while there are
+/// other voters, or while a manager is gone.
 const LEADER_TICK: Duration = Duration::from_secs(1);
 
 /// The kinds of rounds. Only one round of each kind runs at a time.
@@ -97,7 +98,7 @@ pub struct LeaderFacts<'a> {
 }
 
 /// The state of a leader during one term.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Leadership {
     term: u64,
     since: Duration,
@@ -127,15 +128,8 @@ impl Leadership {
         Self {
             term,
             since: now,
-            claiming: false,
-            claimed: false,
-            stepping: false,
-            viewing: false,
             changed: Some((now, now)),
-            gone: BTreeMap::new(),
-            statuses: BTreeMap::new(),
-            removed: BTreeSet::new(),
-            prepared: false,
+            ..Self::default()
         }
     }
 
@@ -421,7 +415,7 @@ impl Leadership {
         managers
     }
 
-    /// Hands over to another voter, because an operator does not want this leader
+    /// Hands leadership over to another voter, because an operator does not want this leader
     /// to vote. The next leader removes this manager from the voters.
     fn resign(&self, facts: &LeaderFacts<'_>, observed: &Observed) -> Vec<LeaderAction> {
         let raft = facts.raft;

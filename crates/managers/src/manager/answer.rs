@@ -1,7 +1,7 @@
 //! Answer: handles requests from other managers, including the operator requests
 //! that these managers forward.
 
-use dui_core::{Member, NodeId};
+use dui_core::NodeId;
 
 use super::{Manager, Output, Reply, Ticket};
 use crate::ids::ClusterId;
@@ -41,10 +41,10 @@ impl Manager {
             Request::Operate(cluster, operation) => {
                 return self.operate(cluster, operation, ticket);
             }
-            Request::Backup(cluster) if self.is_of(cluster) => {
+            Request::Backup(cluster) if self.group_of(cluster).is_some() => {
                 return self.push(Output::BackUp(cluster, ticket));
             }
-            Request::Origins(cluster) if self.is_of(cluster) => {
+            Request::Origins(cluster) if self.group_of(cluster).is_some() => {
                 let group = self.facts.group.iter();
                 let origins = group.flat_map(|group| group.state.origins());
                 Response::Origins(origins.copied().collect())
@@ -86,8 +86,7 @@ impl Manager {
         | Operation::Demote(id)
         | Operation::Move(id)
         | Operation::Remove(id)) = operation;
-        let mut members = self.facts.observed.members.iter();
-        let named: Option<&Member> = members.find(|member| member.id == id);
+        let named = self.facts.observed.member(id);
         let name = named.map_or_else(|| id.to_string(), |member| member.name.to_string());
         let here = named.is_some_and(is_manager_here);
         let votes = raft.voters.contains(&id);

@@ -5,6 +5,8 @@
 //! the news, that is enough. Otherwise, this node asks the managers that [`claims`]
 //! selects. It asks them one at a time, until one of them confirms the news.
 
+use std::time::Duration;
+
 use dui_core::{LeaderNews, NodeId};
 
 use super::views::turned;
@@ -81,8 +83,7 @@ impl Manager {
     /// Returns the leader news according to this manager's own log. Returns `None` if the
     /// log belongs to another cluster, or contains no election.
     fn own_log(&self, cluster: ClusterId) -> Option<LeaderNews> {
-        let group = self.facts.group.as_ref()?;
-        group.news.clone().filter(|_| group.cluster == cluster)
+        self.group_of(cluster)?.news.clone()
     }
 
     fn handle_answer(&mut self, claim: LeaderNews, confirmed: Option<LeaderNews>) {
@@ -95,6 +96,6 @@ impl Manager {
                 self.push(Output::DenyLeader(claim));
             }
         }
-        self.wake_now();
+        self.wake_in(Duration::ZERO);
     }
 }

@@ -18,7 +18,7 @@ use crate::status::{RaftStatus, StoreMetrics};
 
 /// Time between two checks while there is no leader.
 const LEADERLESS_CHECK: Duration = Duration::from_secs(1);
-/// Time between two checks while elections wait longer than the disk needs.
+/// Time between two checks while the election timeout is longer than the disk needs.
 const STRETCHED_CHECK: Duration = Duration::from_secs(60);
 /// Time until a group is started again after a file was missing.
 const FILES_AGAIN: Duration = Duration::from_secs(1);

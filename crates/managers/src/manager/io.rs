@@ -68,7 +68,7 @@ pub struct GroupFacts {
     pub news: Option<LeaderNews>,
     /// The end of this manager's log.
     pub log: LogEnd,
-    /// How long the group's elections wait.
+    /// The election timeouts of the group.
     pub elections: Elections,
     /// The metrics of the log's store.
     pub store: StoreMetrics,
@@ -163,7 +163,7 @@ pub enum Done {
 /// not wait for such an answer.
 #[derive(Debug)]
 pub enum Output {
-    /// Make this durable before the next output.
+    /// Write these promises to disk, and sync them before the next output.
     Write(Written),
     /// Start a group.
     Start {
@@ -192,7 +192,7 @@ pub enum Output {
     /// Write this command to the Raft log. The caller reports the result with the given
     /// round and term.
     Record(Round, u64, Command),
-    /// Change the voters or learners in this term.
+    /// Change the voters or learners. The number is the term of this leader.
     Step(u64, Step),
     /// Hand leadership over to this manager.
     HandOver(NodeId),
@@ -278,7 +278,7 @@ pub enum Order {
         force: bool,
     },
     /// Ask whether this manager can create a new cluster from a backup. A manager that
-    /// belongs to a cluster cannot restore a backup.
+    /// runs a Raft group, or holds an undecided proposal, cannot restore a backup.
     MayRestore,
     /// Create a new cluster from a backup.
     Restore(Box<Backup>),

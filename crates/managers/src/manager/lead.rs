@@ -1,7 +1,5 @@
 //! Lead: carries out the decisions of [`leadership`](crate::leadership).
 
-use std::time::Duration;
-
 use super::{Manager, Output};
 use crate::ids::ClusterId;
 use crate::leadership::{LeaderAction, LeaderFacts, Leadership, Round};
@@ -76,19 +74,15 @@ impl Manager {
         }
     }
 
-    /// Publishes to all nodes what was agreed on, if this manager leads.
+    /// Publishes the newest leader news to all nodes, if this manager leads.
     pub(super) fn publish_news(&mut self) {
         let group = self.facts.group.as_ref();
         let Some(news) = group.and_then(|group| group.news.clone()) else {
             return;
         };
         // This process must claim leadership before it publishes anything.
-        let claimed = self
-            .leadership
-            .as_ref()
-            .filter(|leadership| leadership.is_claimed());
-        let leads =
-            news.leader == self.setup.me && claimed.map(Leadership::term) == Some(news.term);
+        let claimed = |own: &Leadership| own.is_claimed() && own.term() == news.term;
+        let leads = news.leader == self.setup.me && self.leadership.as_ref().is_some_and(claimed);
         if !leads || self.reported.news.as_ref() == Some(&news) {
             return;
         }
@@ -109,24 +103,12 @@ impl Manager {
     /// another node, and other nodes may believe it.
     fn disputed(&self) -> Option<u64> {
         let reported = self.reported.news.as_ref()?;
-        if !self.is_of(ClusterId(reported.cluster_id)) {
-            return None;
-        }
+        self.group_of(ClusterId(reported.cluster_id))?;
         let observed = &self.facts.observed;
         let held = observed.news.iter();
         let held = held.filter(|news| news.cluster_id == reported.cluster_id);
-        let claims = observed
-            .claims
-            .iter()
-            .filter(|claim| claim.is_near(reported));
-        let known = held
-            .chain(claims)
-            .filter(|news| news.is_newer_than(reported));
+        let near = observed.claims.iter().filter(|news| news.is_near(reported));
+        let known = held.chain(near).filter(|news| news.is_newer_than(reported));
         known.map(|news| news.revision).max()
-    }
-
-    /// Schedules the next check for now.
-    pub(super) fn wake_now(&mut self) {
-        self.wake_in(Duration::ZERO);
     }
 }

@@ -311,7 +311,7 @@ impl Manager {
         self.confirm_claims();
     }
 
-    /// Finds out what has changed, after some events were lost.
+    /// Finds out what has changed, after some events about members were lost.
     fn catch_up(&mut self) {
         self.asked.polling.note_change(self.now.mono);
         self.note_change();
@@ -319,9 +319,8 @@ impl Manager {
         let Some(news) = self.facts.observed.news.clone() else {
             return;
         };
-        let mut members = self.facts.observed.members.iter();
-        let gone = members.find(|member| member.id == news.leader && !is_manager_here(member));
-        let gone = gone.cloned();
+        let leader = self.facts.observed.member(news.leader);
+        let gone = leader.filter(|leader| !is_manager_here(leader)).cloned();
         self.handle_news(news);
         if let Some(leader) = gone {
             self.handle_gone(&leader);
@@ -358,10 +357,10 @@ impl Manager {
         self.setup.manager && self.setup.loopback
     }
 
-    /// Whether this manager runs the group of this cluster.
-    fn is_of(&self, cluster: ClusterId) -> bool {
+    /// The group that this manager runs, if the group belongs to `cluster`.
+    fn group_of(&self, cluster: ClusterId) -> Option<&GroupFacts> {
         let group = self.facts.group.as_ref();
-        group.is_some_and(|group| group.cluster == cluster)
+        group.filter(|group| group.cluster == cluster)
     }
 
     /// Reports why there is no leader. Each reason is reported once.

@@ -49,8 +49,7 @@ impl Manager {
                 == (news.cluster_id, news.leader, news.elected_at)
         };
         if !self.reported.logged.as_ref().is_some_and(same) {
-            let mut members = self.facts.observed.members.iter();
-            let member = members.find(|member| member.id == news.leader);
+            let member = self.facts.observed.member(news.leader);
             tracing::info!(
                 target: "dui", event = "leader_changed",
                 member = member.map_or_else(String::new, |member| member.name.to_string()),
@@ -88,7 +87,7 @@ impl Manager {
         let after = self.seen_until(cluster);
         // A voter does not have to ask, because it finds the views in its own log. A former
         // voter has to ask, because its log may be stale.
-        let votes = self.is_of(cluster) && news.voters.contains(&me);
+        let votes = self.group_of(cluster).is_some() && news.voters.contains(&me);
         if self.asked.views || after >= news.view || votes {
             return;
         }
@@ -115,8 +114,7 @@ impl Manager {
 
     /// The answer to a node that asks for all views after the number `after`.
     pub(super) fn views_after(&self, cluster: ClusterId, after: u64) -> Response {
-        let group = self.facts.group.as_ref();
-        let Some(group) = group.filter(|group| group.cluster == cluster) else {
+        let Some(group) = self.group_of(cluster) else {
             let why = format!("this node has no views of cluster {cluster}");
             return Response::refused("other_cluster", why);
         };

@@ -257,10 +257,7 @@ impl Response {
                     member: clusters_out(status.member.as_slice()),
                     sees: Some(wire::ids(&status.sees)),
                     ephemeral: status.ephemeral,
-                    log: status.log.map(|log| wire::LogEnd {
-                        term: log.term,
-                        index: log.index,
-                    }),
+                    log: status.log,
                 });
             }
             Response::Views(Views::Next(views)) => {
@@ -306,10 +303,7 @@ impl Response {
                 member: member.map(|member| cluster_in(member)).transpose()?,
                 ephemeral: status.ephemeral,
                 sees: ids_in(sees)?,
-                log: status.log.as_ref().map(|log| LogEnd {
-                    term: log.term,
-                    index: log.index,
-                }),
+                log: status.log,
             }));
         }
         if let Some(views) = &answer.views {

@@ -6,6 +6,7 @@ use prost::Message;
 
 use crate::state::format::ids_out;
 use crate::state::format::proto::{Ids, View};
+use crate::status::LogEnd;
 
 pub(super) fn ids(ids: &[NodeId]) -> Ids {
     Ids {
@@ -87,14 +88,6 @@ pub(super) struct Status {
     pub(super) ephemeral: bool,
     #[prost(message, optional, tag = "9")]
     pub(super) log: Option<LogEnd>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct LogEnd {
-    #[prost(uint64, tag = "1")]
-    pub(super) term: u64,
-    #[prost(uint64, tag = "2")]
-    pub(super) index: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -267,7 +267,7 @@ fn change_out(joined: &[ViewMember], gone: &[Gone]) -> proto::Change {
         left: gone.left,
     });
     proto::Change {
-        joined: joined.iter().map(seen_out).collect(),
+        joined: joined.iter().map(member_out).collect(),
         gone: gone.collect(),
     }
 }
@@ -280,28 +280,28 @@ fn change_in(change: &proto::Change) -> Result<(Vec<ViewMember>, Vec<Gone>), Bad
         let (id, left) = (id_in(&gone.id)?, gone.left);
         Ok(Gone { id, left })
     });
-    let joined = change.joined.iter().map(seen_in);
+    let joined = change.joined.iter().map(member_in);
     Ok((
         joined.collect::<Result<_, _>>()?,
         gone.collect::<Result<_, _>>()?,
     ))
 }
 
-fn seen_out(seen: &ViewMember) -> proto::ViewMember {
+fn member_out(member: &ViewMember) -> proto::ViewMember {
     proto::ViewMember {
-        id: ids_out([seen.id]),
-        name: seen.name.clone(),
-        address: seen.address.clone(),
-        manager: seen.manager,
+        id: ids_out([member.id]),
+        name: member.name.clone(),
+        address: member.address.clone(),
+        manager: member.manager,
     }
 }
 
-fn seen_in(seen: &proto::ViewMember) -> Result<ViewMember, BadRecord> {
+fn member_in(member: &proto::ViewMember) -> Result<ViewMember, BadRecord> {
     Ok(ViewMember {
-        id: id_in(&seen.id)?,
-        name: seen.name.clone(),
-        address: seen.address.clone(),
-        manager: seen.manager,
+        id: id_in(&member.id)?,
+        name: member.name.clone(),
+        address: member.address.clone(),
+        manager: member.manager,
     })
 }
 
@@ -332,7 +332,7 @@ pub(crate) fn members_in(view: &proto::View) -> Result<Vec<ViewMember>, BadRecor
     if change.joined.len() > MEMBERS_MAX {
         return Err(BadRecord("a view with too many members"));
     }
-    change.joined.iter().map(seen_in).collect()
+    change.joined.iter().map(member_in).collect()
 }
 
 // --- the state ---
@@ -372,7 +372,7 @@ impl State {
             revision: self.revision,
             elected,
             elected_at: self.election.map_or(0, |election| election.revision),
-            members: self.members.values().map(seen_out).collect(),
+            members: self.members.values().map(member_out).collect(),
             views: self.views().map(view_out).collect(),
             demoted: Some(proto::Ids {
                 ids: ids_out(self.demoted.iter().copied()),
@@ -393,10 +393,8 @@ impl State {
                 revision: state.elected_at,
             })
         });
-        let members = state.members.iter().map(|seen| {
-            let seen = seen_in(seen)?;
-            Ok((seen.id, seen))
-        });
+        let members = state.members.iter().map(member_in);
+        let members = members.map(|member| member.map(|member| (member.id, member)));
         let members: BTreeMap<_, _> = members.collect::<Result<_, BadRecord>>()?;
         let demoted = state.demoted.as_ref().map_or(&[][..], |ids| &ids.ids);
         let demoted: BTreeSet<_> = ids_in(demoted)?.into_iter().collect();

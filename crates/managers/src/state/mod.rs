@@ -136,13 +136,11 @@ impl State {
     pub fn raised(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let clock = |ms: u64| ms.saturating_mul(1 << PER_MS_BITS);
         let known = self.revision.max(above);
-        let left = LEADER_NUMBER_MAX.checked_sub(known)?;
         let later = RAISE.saturating_add(clock(wall_ms.saturating_sub(EPOCH_MS)));
-        let raise = later.min(left / 2);
         // Limit the value from the clock, so that enough revisions remain even if the clock
         // is far ahead.
         let by_clock = clock(wall_ms).min(LEADER_NUMBER_MAX / 2);
-        (raise >= RAISE_MIN).then_some((known + raise).max(by_clock))
+        Some(increased(known, later)?.max(by_clock))
     }
 
     /// The same as [`Self::raised`], for an in-memory cluster that its last manager
@@ -160,18 +158,14 @@ impl State {
     /// revision that another cluster from the same copy can have reached.
     pub fn raised_by_itself(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let known = self.revision.max(above);
-        let left = LEADER_NUMBER_MAX.checked_sub(known)?;
         let by_clock = wall_ms.min(LEADER_NUMBER_MAX / 2);
-        match known < by_clock {
-            true => Some(by_clock),
-            false => {
-                // The increase grows with the clock. So if a later cluster starts from the
-                // same copy, that cluster gets a higher revision.
-                let later = RAISE_MIN.saturating_add(wall_ms.saturating_sub(EPOCH_MS));
-                let raise = later.min(left / 2);
-                (raise >= RAISE_MIN).then_some(known + raise)
-            }
+        if known < by_clock {
+            return Some(by_clock);
         }
+        // The increase grows with the clock. So if a later cluster starts from the same
+        // copy, that cluster gets a higher revision.
+        let later = RAISE_MIN.saturating_add(wall_ms.saturating_sub(EPOCH_MS));
+        increased(known, later)
     }
 
     /// Returns the first state of a new cluster that `me` creates alone. `self` is
@@ -259,8 +253,8 @@ impl State {
         if !self.is_created() {
             return;
         }
-        let known = |seen: &&ViewMember| self.members.get(&seen.id) != Some(seen);
-        let joined: Vec<ViewMember> = joined.iter().filter(known).cloned().collect();
+        let is_new = |seen: &&ViewMember| self.members.get(&seen.id) != Some(seen);
+        let joined: Vec<ViewMember> = joined.iter().filter(is_new).cloned().collect();
         let was_here = |gone: &&Gone| self.members.contains_key(&gone.id);
         let gone: Vec<Gone> = gone.iter().filter(was_here).copied().collect();
         if joined.is_empty() && gone.is_empty() {
@@ -315,6 +309,13 @@ impl State {
     fn is_created(&self) -> bool {
         self.decision == Some(Decision::Created)
     }
+}
+
+/// Adds `wanted` to `revision`, but uses at most half of the revisions that remain. Returns
+/// `None` if the increase would be less than `RAISE_MIN`.
+fn increased(revision: u64, wanted: u64) -> Option<u64> {
+    let raise = wanted.min(LEADER_NUMBER_MAX.checked_sub(revision)? / 2);
+    (raise >= RAISE_MIN).then_some(revision + raise)
 }
 
 #[cfg(test)]

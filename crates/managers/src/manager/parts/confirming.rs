@@ -7,8 +7,8 @@ use dui_core::LeaderNews;
 
 use crate::ids::ClusterId;
 
-/// A node may already use leader news that is not confirmed. It asks about this
-/// news at most once in this interval.
+/// The shortest time between two requests to confirm the leader news that a node already
+/// uses.
 const AGAIN: Duration = Duration::from_secs(5);
 /// The shortest time between two warnings about unconfirmed news.
 const REPORT_AGAIN: Duration = Duration::from_secs(60);

@@ -64,8 +64,8 @@ impl Quorum {
     ///
     /// - `led`: whether one of the leaders has a majority.
     /// - `hasty`: whether to ignore an election that may be in progress.
-    /// - `wanted_at`: when an operator first asked. It is set if the reason for the
-    ///   error is an election.
+    /// - `wanted_at`: when an operator first requested the recovery. This function sets the
+    ///   time if it refuses the recovery because of a possible election.
     pub(crate) fn judge(
         &self,
         led: bool,

@@ -23,8 +23,10 @@ const WELL_AFTER: Duration = RETRY.saturating_mul(3);
 /// How many different problems are remembered. If there are more, the list is
 /// cleared, and each problem is reported again.
 const REPORTED_MAX: usize = 16;
-/// A disk is reported as slow if its slowest syncs take longer than this.
+/// The limit for the 99th percentile of the sync time. A disk above this limit is reported
+/// as slow.
 const SLOW_FSYNC: Duration = Duration::from_millis(10);
+/// The shortest time between two warnings about a slow disk.
 const SLOW_AGAIN: Duration = Duration::from_secs(600);
 
 /// The problems that were reported since the Raft log was last healthy.
@@ -35,7 +37,7 @@ pub(crate) struct Trouble {
     since: Duration,
     /// When the slow disk was last reported.
     slow_reported: Option<Duration>,
-    /// Whether it was logged that elections wait for disks.
+    /// Whether a warning was logged that slow disks have raised the election timeout.
     stretched_reported: bool,
     /// Whether it was logged that no snapshot can be saved.
     unsaved_reported: bool,
@@ -109,7 +111,8 @@ impl Trouble {
         }
     }
 
-    /// Logs a warning if the elections of a new group may have to wait for disks.
+    /// Logs a warning if a group has started with a longer election timeout than fast disks
+    /// need.
     pub(crate) fn report_stretched(&mut self, elections: Elections, store: &StoreMetrics) {
         let stretched = elections.wait_for_disks();
         if stretched && !self.stretched_reported {

@@ -10,8 +10,8 @@
 //! ```text
 //!   the old group stops        it no longer votes or appends records
 //!   raft/NEW is written        complete and synced, not in use yet
-//!   founding: member = NEW, abandoned += OLD        ← here it changes
-//!   raft/OLD is moved away     at the next start, if it fails now
+//!   founding: member = NEW, abandoned += OLD        ← the single write
+//!   raft/OLD is moved away     if the move fails, the next start repeats it
 //!   the new group starts
 //! ```
 
@@ -56,8 +56,7 @@ impl Manager {
             }
             Order::IsUndecided(held) => {
                 let record = self.bootstrap.record();
-                let holds = record.slot.as_ref().map(Proposal::id) == held;
-                let undecided = held.is_some() && holds && record.member.is_none();
+                let undecided = held.is_some() && record.undecided() == held;
                 let reply = Reply::Undecided(undecided, record.member);
                 self.push(Output::Reply(ticket, reply));
             }
@@ -325,12 +324,11 @@ impl Manager {
         }
     }
 
-    /// Returns an error if this manager belongs to a cluster, or may soon belong to one.
+    /// Returns an error if this manager runs a Raft group, or holds an undecided proposal.
     fn may_restore(&self) -> Result<(), NotDone> {
         self.may_create()?;
         let record = self.bootstrap.record();
-        let holds = record.slot.is_some() && record.member.is_none();
-        if holds || self.facts.group.is_some() {
+        if record.undecided().is_some() || self.facts.group.is_some() {
             let what = match record.member {
                 Some(cluster) => format!("belongs to cluster {cluster}"),
                 None => "holds a proposal to bootstrap a cluster".into(),

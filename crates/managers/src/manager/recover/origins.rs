@@ -1,6 +1,8 @@
 //! Origins: a manager gives up its cluster or its proposal. This happens at an operator's
 //! command, or when the manager's cluster is the origin (predecessor) of a newer cluster.
 
+use std::time::Duration;
+
 use crate::bootstrap::Proposal;
 use crate::ids::ClusterId;
 use crate::manager::parts::{RETRY, Reset, Step};
@@ -99,7 +101,7 @@ impl Manager {
             // asks for the leadership.
             self.push(Output::AskForLead);
         }
-        self.wake_now();
+        self.wake_in(Duration::ZERO);
         Ok(held)
     }
 
