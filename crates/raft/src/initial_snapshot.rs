@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use dui_core::NodeId;
 use dui_disk::Directory;
@@ -17,12 +17,12 @@ use dui_managers::state::State;
 use openraft::storage::RaftLogStorage;
 
 use crate::state_machine::{Agreed, pieces};
-use crate::store::{self, Opened, StoreError};
+use crate::store::{self, Opened, StoreError, failed_at};
 use crate::types::{LogId, Membership, RaftId, StoredMembership, Vote};
 
 /// The term of the initial state.
 const TERM: u64 = 1;
-/// The index of the record that the snapshot replaces.
+/// The log index of the initial snapshot. The first record of the new log has the next index.
 const INDEX: u64 = 1;
 
 /// Writes the first data of a group to `dir`, which must be unused. `me` is the
@@ -57,10 +57,7 @@ async fn write_to(
     kind: ManagerKind,
     state: State,
 ) -> Result<(), StoreError> {
-    let failed = |source| StoreError::Io {
-        path: dir.to_owned(),
-        source,
-    };
+    let failed = failed_at(dir);
     let leader_id = openraft::impls::leader_id_adv::LeaderId {
         term: TERM,
         node_id: RaftId(me),
@@ -92,12 +89,8 @@ async fn off_the_runtime<T: Send + 'static>(
     dir: &Path,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StoreError> {
-    let path: PathBuf = dir.to_owned();
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|gone| StoreError::Io {
-        path,
-        source: io::Error::other(gone),
-    })
+    done.map_err(io::Error::other).map_err(failed_at(dir))
 }
 
 #[cfg(test)]

@@ -5,13 +5,14 @@
 //! earlier group. No other crate uses openraft directly. `dui-managers` defines the
 //! state that the group agrees on, and the decisions of its managers.
 //!
-//! With the feature `simulation`, which only `dui-groups` turns on, a seed decides
-//! everything that happens to a group.
+//! With the feature `simulation`, which only `dui-groups` turns on, the behavior of a
+//! group depends only on a random seed.
 
 mod bugs;
 mod codec;
 pub mod group;
 pub mod initial_snapshot;
+mod lock;
 pub mod past;
 pub mod rpc;
 #[cfg(not(feature = "simulation"))]

@@ -1,5 +1,5 @@
-//! Past: what a manager knows about its earlier runs of a group, at the time when
-//! it starts this group.
+//! Past: whether a manager has run a group before. The manager needs this information when
+//! it starts the group.
 //!
 //! A manager that forgets its vote can vote twice. So a log that once existed must
 //! still exist. If a group is restarted in the same process and its files are

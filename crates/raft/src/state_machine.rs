@@ -18,12 +18,12 @@ use dui_core::{LeaderNews, NodeId};
 use dui_managers::ids::ClusterId;
 use dui_managers::state::format::BadRecord;
 use dui_managers::state::{self, Command, Outcome, State};
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, TryStreamExt};
 use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
 use openraft::storage::RaftStateMachine;
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::{SnapshotOf, WatchReceiverOf, WatchSenderOf};
-use openraft::{EntryPayload, RaftSnapshotBuilder};
+use openraft::{EntryPayload, LogIdOptionExt, RaftSnapshotBuilder};
 use prost::Message;
 use tokio::sync::watch;
 
@@ -32,7 +32,8 @@ use crate::runtime::spawn_blocking;
 use crate::store::{LogStore, Pieces, Snapshots, StoreError};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
 
-/// After a batch with more records than this, the task yields to other tasks.
+/// The largest number of records that `apply` handles without yielding afterwards. After a
+/// larger batch, `apply` yields, so that other tasks can run.
 const BATCH_MAX: usize = 64;
 
 /// The agreed state, and the last record in it.
@@ -57,7 +58,8 @@ impl Agreed {
         voters.all(|id| membership.get_node(&id).is_some_and(|kind| kind.ephemeral))
     }
 
-    /// The news for all nodes. `None` before the first election.
+    /// The announcement of the leader, which gossip spreads to all nodes. `None` before the
+    /// first election.
     pub fn news(&self, cluster: ClusterId) -> Option<LeaderNews> {
         let election = self.state.election()?;
         Some(LeaderNews {
@@ -80,20 +82,18 @@ impl Agreed {
     /// Applies the next record.
     pub(crate) fn take(&mut self, entry: Entry) -> Outcome {
         let state = &mut self.state;
+        let plain = |state: &State| Outcome {
+            revision: state.revision(),
+            ..Outcome::default()
+        };
         let outcome = match entry.payload {
             EntryPayload::Normal(command) => Arc::make_mut(state).apply(&command),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
                 Arc::make_mut(state).note_voters();
-                Outcome {
-                    revision: state.revision(),
-                    ..Outcome::default()
-                }
+                plain(state)
             }
-            EntryPayload::Blank => Outcome {
-                revision: state.revision(),
-                ..Outcome::default()
-            },
+            EntryPayload::Blank => plain(state),
         };
         self.applied = Some(entry.log_id);
         outcome
@@ -129,7 +129,11 @@ impl Effect {
 
 /// The snapshot data that is passed to openraft. It is `None` if openraft needs only the
 /// metadata of the snapshot, such as its last record.
-pub(crate) type Snapshot = Option<Agreed>;
+pub(crate) type SnapshotData = Option<Agreed>;
+/// A snapshot with its metadata.
+pub(crate) type Snapshot = SnapshotOf<Types, SnapshotData>;
+/// The Raft instance of one manager.
+pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
 
 /// The result of reading the state. `None` while the state is still being read.
 type Read = Option<Result<(), String>>;
@@ -157,19 +161,19 @@ impl Loaded {
     }
 }
 
-/// One manager's copy of what is agreed.
+/// One manager's copy of the agreed state. openraft applies the committed records to it.
 pub struct StateMachine {
     pub(crate) agreed: Arc<watch::Sender<Agreed>>,
     pub(crate) loaded: Loaded,
     /// The last record and the voters in the snapshot that was on the disk at the start.
     saved: Option<SnapshotMeta>,
     snapshots: Snapshots,
-    /// Set once the group has started.
+    /// The observer of the consistent entries. `Group::observe` sets it.
     pub(crate) observer: Arc<OnceLock<Arc<dyn KvObserver>>>,
 }
 
 /// Reads the state of a manager after its start. First it reads the snapshot. Then it
-/// applies the later records that are known to be agreed on.
+/// applies the later records that are known to be committed.
 pub(crate) struct Loading {
     saved: Agreed,
     pieces: Option<Pieces>,
@@ -233,7 +237,7 @@ impl StateMachine {
             let what = "the snapshot is missing or old, and the log begins behind it";
             return Err(snapshots.damaged(what));
         }
-        let records = log.committed_from(saved.applied.map_or(0, |id| id.index + 1));
+        let records = log.committed_from(saved.applied.next_index());
         let mut agreed = saved.clone();
         for record in &records {
             agreed.applied = Some(record.log_id);
@@ -263,6 +267,7 @@ impl StateMachine {
         Ok((machine, (!is_new).then_some(loading)))
     }
 
+    /// Notifies the observer, unless `effect` is `Effect::Nothing`.
     fn tell(&self, effect: Effect) {
         if effect > Effect::Nothing
             && let Some(observer) = self.observer.get()
@@ -282,7 +287,7 @@ pub struct SnapshotBuilder {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotData = Snapshot;
+    type SnapshotData = SnapshotData;
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
@@ -290,7 +295,7 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok((agreed.applied, agreed.membership.clone()))
     }
 
-    async fn apply<Entries>(&mut self, mut entries: Entries) -> Result<(), io::Error>
+    async fn apply<Entries>(&mut self, entries: Entries) -> Result<(), io::Error>
     where
         Entries: Stream<Item = Result<openraft::storage::EntryResponder<Types>, io::Error>>
             + Unpin
@@ -298,13 +303,7 @@ impl RaftStateMachine<Types> for StateMachine {
     {
         self.loaded.wait().await?;
         // Collect the whole batch first, so that watchers see the batch as one change.
-        let mut answers = Vec::new();
-        let mut batch = Vec::new();
-        while let Some(next) = entries.next().await {
-            let (entry, responder) = next?;
-            batch.push(entry);
-            answers.push(responder);
-        }
+        let (batch, answers): (Vec<_>, Vec<_>) = entries.try_collect().await?;
         let mut outcomes = Vec::with_capacity(batch.len());
         let mut most = Effect::Nothing;
         self.agreed.send_if_modified(|agreed| {
@@ -341,7 +340,7 @@ impl RaftStateMachine<Types> for StateMachine {
     async fn install_snapshot(
         &mut self,
         _meta: &SnapshotMeta,
-        snapshot: Snapshot,
+        snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
         self.loaded.wait().await?;
         let installed = snapshot.ok_or_else(no_state)?;
@@ -357,12 +356,10 @@ impl RaftStateMachine<Types> for StateMachine {
     /// openraft needs only the last record and the voters of the snapshot on disk. Later,
     /// openraft needs a snapshot that it can send to another manager. Then this method
     /// returns the newest state.
-    async fn get_current_snapshot(
-        &mut self,
-    ) -> Result<Option<SnapshotOf<Types, Snapshot>>, io::Error> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         if !self.loaded.is_over() {
             let saved = self.saved.clone();
-            return Ok(saved.map(|meta| SnapshotOf::<Types, Snapshot> {
+            return Ok(saved.map(|meta| Snapshot {
                 meta,
                 snapshot: None,
             }));
@@ -370,7 +367,7 @@ impl RaftStateMachine<Types> for StateMachine {
         self.loaded.wait().await?;
         let agreed = self.agreed.borrow().clone();
         let is_begun = agreed.applied.is_some();
-        Ok(is_begun.then(|| SnapshotOf::<Types, Snapshot> {
+        Ok(is_begun.then(|| Snapshot {
             meta: meta_of(&agreed),
             snapshot: Some(agreed),
         }))
@@ -378,9 +375,9 @@ impl RaftStateMachine<Types> for StateMachine {
 }
 
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
-    type SnapshotData = Snapshot;
+    type SnapshotData = SnapshotData;
 
-    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, Snapshot>, io::Error> {
+    async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let agreed = self.agreed.take().ok_or_else(no_state)?;
         let snapshots = self.snapshots.clone();
         off_the_runtime(move || {
@@ -394,7 +391,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
                     SnapshotMeta::default()
                 }
             };
-            Ok(SnapshotOf::<Types, Snapshot> {
+            Ok(Snapshot {
                 meta,
                 snapshot: None,
             })
@@ -427,11 +424,7 @@ async fn off_the_runtime<T: Send + 'static>(
 /// entries.
 pub(crate) async fn free(state: Agreed) {
     // Ignore the result, because dropping the state cannot fail.
-    let _ = off_the_runtime(|| {
-        drop(state);
-        Ok(())
-    })
-    .await;
+    let _ = spawn_blocking(|| drop(state)).await;
 }
 
 /// The fields of a snapshot that are not part of the [`State`].
@@ -479,7 +472,7 @@ pub(crate) async fn receive(meta: &SnapshotMeta, pieces: Vec<Vec<u8>>) -> io::Re
     })
 }
 
-/// Writes a received snapshot to the disk, before the library uses it.
+/// Writes a received snapshot to a temporary file, before openraft installs the snapshot.
 ///
 /// # Errors
 /// An error of the disk. Then nothing has changed.

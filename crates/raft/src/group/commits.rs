@@ -17,7 +17,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::types::Types;
 
-/// The leader is busy if two requests with records are less than this time apart.
+/// The time limit that defines a busy leader. A leader is busy if its last two requests with
+/// records were less than this time apart.
 const BUSY_WITHIN: Duration = Duration::from_millis(3);
 /// How long a request without records waits for the next request.
 const WAIT_MAX: Duration = Duration::from_millis(1);

@@ -7,26 +7,28 @@
 //! If the disk has no space for a snapshot, the group keeps running, and the log
 //! grows. After a pause, the manager tries again.
 
+use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
 // Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::{Instant, sleep_until};
 
-use crate::state_machine::StateMachine;
-use crate::store::{LogStore, Snapshots};
-use crate::types::{LogId, Types};
+use crate::state_machine::Raft;
+use crate::store::Opened;
 
-/// A snapshot is made after this many records, or after this many bytes of records. But a
-/// snapshot contains the whole state, and a large state must not be written too often. So
+/// The number of new records, and their size in bytes, that trigger a snapshot. Reaching one
+/// of the two limits is enough.
+///
+/// A snapshot contains the whole state, and a large state must not be written too often. So
 /// the new records must also have at least half as many bytes as the last snapshot. Waiting
 /// for even more records would slow down a restart, because the manager has to apply these
 /// records again. Simulations are short but also need snapshots, so they use a lower record
 /// limit.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
-/// After a snapshot, the log keeps some of the newest records that the snapshot contains,
-/// up to these limits. So a manager that was offline for a short time gets these records
-/// instead of the whole snapshot. The log keeps more than [`KEPT_RECORDS`] records if their
-/// total size is smaller than the snapshot.
+/// The maximum number and size of the records that stay in the log although a snapshot
+/// contains them. The newest records stay. So a manager that was offline for a short time
+/// gets these records instead of the whole snapshot. The log keeps more than
+/// [`KEPT_RECORDS`] records if their total size is smaller than the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
 
@@ -41,11 +43,7 @@ struct Asked {
 }
 
 /// Requests snapshots and purges old records from the log, until the group stops.
-pub(super) async fn run(
-    raft: openraft::Raft<Types, StateMachine>,
-    log: LogStore,
-    snapshots: Snapshots,
-) {
+pub(super) async fn run(raft: Raft, Opened { log, snapshots }: Opened) {
     let mut metrics = raft.data_metrics();
     let attempts = snapshots.attempts();
     let mut asked: Option<Asked> = None;
@@ -56,7 +54,10 @@ pub(super) async fn run(
     loop {
         let (applied, snapshot) = {
             let metrics = metrics.borrow_watched();
-            (next(&metrics.last_applied), next(&metrics.snapshot))
+            (
+                metrics.last_applied.next_index(),
+                metrics.snapshot.next_index(),
+            )
         };
         if let Some(saved) = asked.take_if(|asked| asked.next <= snapshot) {
             appended = saved.appended;
@@ -107,10 +108,6 @@ pub(super) async fn run(
 /// records after the last snapshot. `last` is the size of that snapshot.
 fn is_due(records: u64, bytes: u64, last: u64) -> bool {
     bytes >= last / 2 && (records >= SNAPSHOT_RECORDS || bytes >= SNAPSHOT_BYTES)
-}
-
-fn next(last: &Option<LogId>) -> u64 {
-    last.as_ref().map_or(0, |id| id.index + 1)
 }
 
 #[cfg(test)]

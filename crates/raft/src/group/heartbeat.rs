@@ -12,10 +12,8 @@ use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::sync::oneshot;
 
-use crate::state_machine::StateMachine;
+use crate::state_machine::Raft;
 use crate::types::{Types, Vote};
-
-type Raft = openraft::Raft<Types, StateMachine>;
 
 /// Passes a leader's request to the library, and returns the answer.
 pub(super) async fn answer(

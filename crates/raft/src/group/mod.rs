@@ -22,7 +22,7 @@ mod status;
 mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::error::Error;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -35,37 +35,36 @@ use dui_managers::rpc;
 use dui_managers::state::{Command, Outcome, State};
 use dui_managers::status::{FullCopy, LogEnd, StoreMetrics};
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, InitializeError, RaftError};
+use openraft::errors::{ClientWriteError, InitializeError, LinearizableReadError, RaftError};
 use openraft::raft::TransferLeaderRequest;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use openraft::type_config::alias::SnapshotOf;
-use openraft::{ChangeMembers, Config, Precondition, SnapshotPolicy};
+use openraft::{ChangeMembers, Config, LogIdOptionExt, Precondition, SnapshotPolicy};
 use tokio::sync::{Mutex, watch};
 
 use crate::bugs::Bug;
 use crate::past::{Past, StoppedGroup};
 use crate::rpc::{NOT_SAVED, Request, Response};
 use crate::runtime::spawn_blocking;
-use crate::state_machine::{self, Agreed, KvObserver, Loaded, StateMachine};
-use crate::store::{self, LogStore, Snapshots, StoreError};
+use crate::state_machine::{self, Agreed, KvObserver, Loaded, Raft, Snapshot, StateMachine};
+use crate::store::{self, Opened, StoreError};
 use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 use network::Network;
 use parts::Parts;
 pub use status::StatusWatch;
 pub use transport::{Lane, ResponseFuture, Transport, Unreached};
 
-/// Time between two heartbeats, and how long each of them may take.
+/// The time between two heartbeats, in ms. It is also the timeout of a heartbeat request.
 const HEARTBEAT_MS: u64 = 300;
-/// The timeout for a part of a snapshot. It is longer than for other calls, because
-/// the last part waits until the snapshot is on disk.
+/// The timeout for sending one part of a snapshot, in ms. It is long, because the receiver
+/// answers the last part only when the snapshot is on disk.
 const SNAPSHOT_MS: u64 = 10_000;
 /// The maximum number of records in one request. A request also has a limit in bytes.
 const PAYLOAD_MAX: u64 = 256;
-/// How many batches of records can be queued while the state is still being loaded. If the
-/// queue is full, openraft no longer answers other managers.
+/// The maximum number of record batches that can wait to be applied. Batches wait while the
+/// state is being loaded. If this queue is full, openraft no longer answers other managers.
 const BATCHES_MAX: u64 = 1 << 16;
 
-/// Why a group did not do something.
+/// Why an operation of a group failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GroupError {
@@ -97,20 +96,24 @@ pub enum GroupError {
     Stopped(String),
 }
 
+impl GroupError {
+    fn stopped(why: impl ToString) -> Self {
+        Self::Stopped(why.to_string())
+    }
+}
+
+/// Why the group could not handle a request of another manager.
+type Unanswered = Box<dyn Error + Send + Sync>;
+
 /// One manager's part in a group. Clones are cheap.
 #[derive(Clone)]
 pub struct Group {
-    cluster: ClusterId,
-    raft: openraft::Raft<Types, StateMachine>,
+    raft: Raft,
     agreed: watch::Receiver<Agreed>,
     loaded: Loaded,
     observer: Arc<OnceLock<Arc<dyn KvObserver>>>,
-    log: LogStore,
-    snapshots: Snapshots,
-    transport: Arc<dyn Transport>,
-    election_timeout: ElectionTimeout,
-    /// The longest election timeout that another voter has reported, in ms.
-    reported: Arc<AtomicU64>,
+    store: Opened,
+    network: Network,
     /// Snapshots that are arriving.
     parts: Parts,
     /// Locked while a received snapshot is installed.
@@ -137,7 +140,7 @@ impl Group {
         let opened = match dir {
             Some(dir) => spawn_blocking(|| past.open(dir))
                 .await
-                .map_err(|gone| GroupError::Stopped(gone.to_string()))??,
+                .map_err(GroupError::stopped)??,
             None => store::in_memory(),
         };
         Self::start_on(cluster, me, opened, transport, floor).await
@@ -150,35 +153,26 @@ impl Group {
     pub async fn start_on(
         cluster: ClusterId,
         me: NodeId,
-        opened: store::Opened,
+        store: Opened,
         transport: Arc<dyn Transport>,
         floor: Duration,
     ) -> Result<Self, GroupError> {
-        let (log, snapshots) = (opened.log.clone(), opened.snapshots.clone());
-        let (machine, loading) = spawn_blocking(move || StateMachine::open(&log, snapshots))
-            .await
-            .map_err(|gone| GroupError::Stopped(gone.to_string()))??;
+        let Opened { log, snapshots } = store.clone();
+        let opening = spawn_blocking(move || StateMachine::open(&log, snapshots));
+        let (machine, loading) = opening.await.map_err(GroupError::stopped)??;
         let (agreed, loaded) = (machine.agreed.subscribe(), machine.loaded.clone());
         let observer = machine.observer.clone();
-        let sync = opened.log.metrics().fsync_time_last;
-        let election_timeout = ElectionTimeout::of(sync).at_least(floor);
-        let reported = Arc::new(AtomicU64::new(0));
+        let sync = store.log.metrics().fsync_time_last;
         let network = Network {
             cluster,
-            transport: transport.clone(),
-            election_timeout,
-            reported: reported.clone(),
+            transport,
+            election_timeout: ElectionTimeout::of(sync).at_least(floor),
+            reported: Arc::default(),
             sendings: Arc::default(),
         };
-        let raft = openraft::Raft::build(
-            RaftId(me),
-            Arc::new(config(election_timeout)),
-            network,
-            opened.log.clone(),
-            machine,
-        )
-        .await
-        .map_err(|fatal| GroupError::Stopped(fatal.to_string()))?;
+        let (config, log) = (config(network.election_timeout), store.log.clone());
+        let building = Raft::build(RaftId(me), config.into(), network.clone(), log, machine);
+        let raft = building.await.map_err(GroupError::stopped)?;
         // Load the state only after `Raft::build`. During `build`, openraft asks for the
         // current snapshot, and must get the snapshot on disk. If the state were already
         // loaded, openraft would get the newest state instead.
@@ -192,19 +186,14 @@ impl Group {
             tokio::spawn(spawn_blocking(read));
         }
         raft.run();
-        let (log, snapshots) = (opened.log.clone(), opened.snapshots.clone());
-        tokio::spawn(compaction::run(raft.clone(), log, snapshots));
+        tokio::spawn(compaction::run(raft.clone(), store.clone()));
         Ok(Self {
-            cluster,
             raft,
             agreed,
             loaded,
             observer,
-            log: opened.log,
-            snapshots: opened.snapshots,
-            transport,
-            election_timeout,
-            reported,
+            store,
+            network,
             parts: Parts::default(),
             installing: Arc::default(),
         })
@@ -220,7 +209,7 @@ impl Group {
         if loaded.is_err() {
             self.stop().await;
         }
-        loaded.map_err(|why| GroupError::Stopped(why.to_string()))
+        loaded.map_err(GroupError::stopped)
     }
 
     /// Stops a group without a disk, and starts it again with the log and the snapshot that
@@ -235,11 +224,8 @@ impl Group {
         // `shutdown` fails if openraft has panicked. Ignore this error, because the panic
         // was already reported.
         let _ = self.raft.shutdown().await;
-        let opened = store::Opened {
-            log: self.log,
-            snapshots: self.snapshots,
-        };
-        Self::start_on(self.cluster, me, opened, self.transport, floor).await
+        let (cluster, transport) = (self.network.cluster, self.network.transport);
+        Self::start_on(cluster, me, self.store, transport, floor).await
     }
 
     /// Writes the first Raft configuration, with these voters. Each of these voters writes
@@ -252,21 +238,20 @@ impl Group {
         let voters = voters.iter().map(|id| (RaftId(*id), kind));
         let voters: BTreeMap<RaftId, ManagerKind> = voters.collect();
         match self.raft.initialize(voters).await {
-            Ok(()) => Ok(()),
-            Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(error) => Err(GroupError::Stopped(error.to_string())),
+            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
+            Err(error) => Err(GroupError::stopped(error)),
         }
     }
 
     // --- getters ---
 
-    /// Checks that the files of the group still exist. If the disk does not answer,
-    /// this is not reported as an error.
+    /// Checks that the files of the group still exist. Other errors of the disk are
+    /// ignored.
     ///
     /// # Errors
     /// If a file is missing. Then no later write is durable.
     pub fn check_files(&self) -> std::io::Result<()> {
-        match self.log.check() {
+        match self.store.log.check() {
             Err(error) if Missing::of(&error).is_some_and(|missing| missing.here) => Err(error),
             // Ignore all other errors here, because the next write reports them.
             _ => Ok(()),
@@ -277,14 +262,14 @@ impl Group {
     /// can be restarted from these handles.
     pub fn stopped(&self) -> StoppedGroup {
         StoppedGroup {
-            log: self.log.clone(),
+            log: self.store.log.clone(),
             agreed: self.agreed.clone(),
         }
     }
 
     /// The cluster of this group.
     pub fn cluster(&self) -> ClusterId {
-        self.cluster
+        self.network.cluster
     }
 
     /// Returns a receiver that always has the current agreed state. The receiver is
@@ -296,8 +281,8 @@ impl Group {
     /// The metrics of the group's store.
     pub fn store_metrics(&self) -> StoreMetrics {
         StoreMetrics {
-            snapshot: self.snapshots.attempts().last(),
-            ..self.log.metrics()
+            snapshot: self.store.snapshots.attempts().last(),
+            ..self.store.log.metrics()
         }
     }
 
@@ -305,26 +290,26 @@ impl Group {
     /// so slow since the start that elections cannot succeed. A restart measures
     /// the disk again.
     pub fn elections(&self) -> Elections {
-        let store = self.log.metrics();
-        let ms =
-            |election_timeout: ElectionTimeout| Duration::from_millis(election_timeout.min_ms());
+        let store = self.store.log.metrics();
+        let ms = |timeout: ElectionTimeout| Duration::from_millis(timeout.min_ms());
+        let own = self.network.election_timeout;
         Elections {
-            timeout: ms(self.election_timeout),
-            reported: Duration::from_millis(self.reported.load(Ordering::Relaxed)),
-            outpaced: self.election_timeout.is_outgrown(store.fsync_time_last),
+            timeout: ms(own),
+            reported: self.network.reported(),
+            outpaced: own.is_outgrown(store.fsync_time_last),
             needed: ms(ElectionTimeout::of(store.fsync_time_max)),
         }
     }
 
     /// Whether the election timeout was raised because of slow disks.
     pub fn is_stretched(&self) -> bool {
-        self.election_timeout.is_stretched()
+        self.network.election_timeout.is_stretched()
     }
 
-    /// The longest election timeout. For this time, a leader that sends nothing counts as
-    /// alive.
+    /// The longest election timeout. A follower assumes for this long that a silent leader
+    /// is still alive.
     pub fn election_timeout(&self) -> Duration {
-        Duration::from_millis(self.election_timeout.max_ms())
+        Duration::from_millis(self.network.election_timeout.max_ms())
     }
 
     /// The end of this manager's log.
@@ -343,7 +328,7 @@ impl Group {
 
     // --- commands ---
 
-    /// Writes a record, and returns when it is applied here.
+    /// Writes a record, and returns when this manager has applied the record.
     ///
     /// # Errors
     /// [`GroupError`]: nothing was written, unless it is
@@ -371,7 +356,8 @@ impl Group {
         self.change(nobody_new, false).await
     }
 
-    /// Sends these managers all records, so that they can vote later.
+    /// Adds these managers as learners. A learner receives all records, so that it can
+    /// become a voter later.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -394,7 +380,8 @@ impl Group {
         self.change(voters.into(), false).await
     }
 
-    /// Sends no more records to these managers. None of them may be a voter.
+    /// Removes these learners, so that they receive no more records. The set must not
+    /// contain a voter.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -403,8 +390,8 @@ impl Group {
         self.change(ChangeMembers::RemoveNodes(ids), true).await
     }
 
-    /// Hands leadership over. [`Self::watch_status`] shows when that has
-    /// happened.
+    /// Starts to transfer the leadership to the manager `to`. [`Self::watch_status`] shows
+    /// when the transfer is complete.
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
@@ -415,7 +402,7 @@ impl Group {
             return Ok(());
         }
         let handed = self.raft.trigger().transfer_leader(RaftId(to)).await;
-        handed.map_err(|fatal| GroupError::Stopped(fatal.to_string()))
+        handed.map_err(GroupError::stopped)
     }
 
     /// Campaigns at once, even if the leader's lease has not expired. Call this
@@ -432,9 +419,7 @@ impl Group {
         let me = *self.raft.node_id();
         let request = TransferLeaderRequest::new(metrics.vote, me, None);
         let handed = self.raft.handle_transfer_leader(request).await;
-        handed
-            .map(drop)
-            .map_err(|fatal| GroupError::Stopped(fatal.to_string()))
+        handed.map(drop).map_err(GroupError::stopped)
     }
 
     /// Sets whether this manager campaigns when it has no contact with a leader. A
@@ -444,8 +429,8 @@ impl Group {
         self.raft.runtime_config().elect(campaigns);
     }
 
-    /// Waits until a majority has confirmed that this manager leads, and until all
-    /// earlier records are applied here. A read after this call is not stale.
+    /// Waits until a majority has confirmed that this manager leads, and until this
+    /// manager has applied all earlier records. A read after this call is not stale.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -456,15 +441,13 @@ impl Group {
         let policy = openraft::ReadPolicy::ReadIndex;
         match self.raft.ensure_linearizable(policy).await {
             Ok(_) => Ok(()),
-            Err(RaftError::APIError(error)) => match error {
-                openraft::errors::LinearizableReadError::ForwardToLeader(forward) => {
-                    Err(GroupError::NotLeader(forward.leader_id.map(|id| id.0)))
-                }
-                openraft::errors::LinearizableReadError::QuorumNotEnough(_) => {
-                    Err(GroupError::NoMajority)
-                }
-            },
-            Err(RaftError::Fatal(fatal)) => Err(GroupError::Stopped(fatal.to_string())),
+            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
+                Err(GroupError::NotLeader(forward.leader_id.map(|id| id.0)))
+            }
+            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
+                Err(GroupError::NoMajority)
+            }
+            Err(RaftError::Fatal(fatal)) => Err(GroupError::stopped(fatal)),
         }
     }
 
@@ -480,12 +463,12 @@ impl Group {
     /// [`GroupError::Stopped`]: the log cannot be read.
     pub async fn full_copy(&self) -> Result<FullCopy, GroupError> {
         self.loaded().await?;
-        let unreadable = |error: std::io::Error| GroupError::Stopped(error.to_string());
-        let mut log = self.log.clone();
+        let unreadable = GroupError::stopped;
+        let mut log = self.store.log.clone();
         let mut agreed = self.agreed.borrow().clone();
         let reported = log.read_committed().await.map_err(unreadable)?;
         let known = reported.max(agreed.applied);
-        let next = agreed.applied.map_or(0, |id| id.index + 1);
+        let next = agreed.applied.next_index();
         let behind = log.try_get_log_entries(next..).await.map_err(unreadable)?;
         let mut unknown = 0;
         for (index, entry) in (next..).zip(behind) {
@@ -505,7 +488,7 @@ impl Group {
         // `shutdown` fails if openraft has panicked. Ignore this error, because the panic
         // was already reported.
         let _ = self.raft.shutdown().await;
-        let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
+        let Opened { log, snapshots } = self.store.clone();
         let close = move || {
             snapshots.close();
             log.close();
@@ -517,68 +500,64 @@ impl Group {
     pub async fn answer(&self, from: NodeId, call: Request) -> Response {
         if let Err(why) = call.check(from) {
             tracing::warn!(target: "dui", event = "call_refused", %from, reason = why);
-            return Response::Other(rpc::Response::refused("bad_call", why));
+            return Response::refused("bad_call", why);
         }
-        let voted = |vote| Response::Vote(vote, self.election_timeout.min_ms());
-        let answered = match call {
-            Request::Append(append) => {
-                let answer = heartbeat::answer(&self.raft, append).await;
-                answer
-                    .map(Response::Append)
-                    .map_err(|error| error.to_string())
-            }
-            Request::Vote(vote) => {
-                let answer = self.raft.vote(vote).await;
-                answer.map(voted).map_err(|error| error.to_string())
-            }
-            Request::PreVote(vote) => {
-                let answer = self.raft.pre_vote(vote).await;
-                answer.map(voted).map_err(|error| error.to_string())
-            }
-            Request::Snapshot(vote, meta, bytes) => self.install(vote, meta, vec![bytes]).await,
-            Request::SnapshotPart(_, _, part)
-                if part.offset == 0 && self.snapshots.attempts().paused_until().is_some() =>
-            {
-                let why = "this manager could not save a snapshot, and tries again later";
-                Ok(Response::Other(rpc::Response::refused(NOT_SAVED, why)))
-            }
-            Request::SnapshotPart(vote, meta, part) => {
-                match self.parts.take(from, &vote, &meta, part) {
-                    Ok(Some(snapshot)) => self.install(vote, meta, snapshot).await,
-                    Ok(None) => Ok(Response::Other(rpc::Response::Done)),
-                    Err(why) => Ok(Response::Other(rpc::Response::refused("bad_part", why))),
-                }
-            }
-            Request::Transfer(transfer) => {
-                let handled = self.raft.handle_transfer_leader(transfer).await;
-                handled
-                    .map(|_| Response::Other(rpc::Response::Done))
-                    .map_err(|error| error.to_string())
-            }
-        };
-        answered.unwrap_or_else(|why| Response::Other(rpc::Response::refused("log_stopped", why)))
+        let answered = self.handle(from, call).await;
+        answered.unwrap_or_else(|why| Response::refused("log_stopped", why))
     }
 }
 
 impl Group {
+    /// Passes a checked request to openraft, and returns the response.
+    async fn handle(&self, from: NodeId, call: Request) -> Result<Response, Unanswered> {
+        let voted = |vote| Response::Vote(vote, self.network.election_timeout.min_ms());
+        let attempts = self.store.snapshots.attempts();
+        Ok(match call {
+            Request::Append(append) => {
+                Response::Append(heartbeat::answer(&self.raft, append).await?)
+            }
+            Request::Vote(vote) => voted(self.raft.vote(vote).await?),
+            Request::PreVote(vote) => voted(self.raft.pre_vote(vote).await?),
+            Request::Snapshot(vote, meta, bytes) => self.install(vote, meta, vec![bytes]).await?,
+            Request::SnapshotPart(_, _, part)
+                if part.offset == 0 && attempts.paused_until().is_some() =>
+            {
+                let why = "this manager could not save a snapshot, and tries again later";
+                Response::refused(NOT_SAVED, why)
+            }
+            Request::SnapshotPart(vote, meta, part) => {
+                match self.parts.take(from, &vote, &meta, part) {
+                    Ok(Some(snapshot)) => self.install(vote, meta, snapshot).await?,
+                    Ok(None) => Response::Other(rpc::Response::Done),
+                    Err(why) => Response::refused("bad_part", why),
+                }
+            }
+            Request::Transfer(transfer) => {
+                // The response is `Done` even if openraft declines the transfer.
+                let _ = self.raft.handle_transfer_leader(transfer).await?;
+                Response::Other(rpc::Response::Done)
+            }
+        })
+    }
+
+    /// Decodes a received snapshot, saves it to disk, and passes it to openraft.
     async fn install(
         &self,
         vote: Vote,
         meta: SnapshotMeta,
         pieces: Vec<Vec<u8>>,
-    ) -> Result<Response, String> {
-        let received = state_machine::receive(&meta, pieces).await;
-        let state = received.map_err(|error| error.to_string())?;
+    ) -> Result<Response, Unanswered> {
+        let snapshots = self.store.snapshots.clone();
+        let state = state_machine::receive(&meta, pieces).await?;
         let _turn = self.installing.lock().await;
         let is_news = state.applied > self.agreed.borrow().applied;
         // openraft stops if it cannot save a snapshot. So write the snapshot to disk before
         // passing it to openraft.
-        if is_news && let Err(error) = state_machine::prepare(&self.snapshots, &state).await {
+        if is_news && let Err(error) = state_machine::prepare(&snapshots, &state).await {
             state_machine::free(state).await;
-            let refused = rpc::Response::refused(NOT_SAVED, error.to_string());
-            return Ok(Response::Other(refused));
+            return Ok(Response::refused(NOT_SAVED, error));
         }
-        let snapshot = SnapshotOf::<Types, state_machine::Snapshot> {
+        let snapshot = Snapshot {
             meta,
             snapshot: Some(state.clone()),
         };
@@ -586,12 +565,10 @@ impl Group {
         // Clean up in case openraft did not install the snapshot, because it already had a
         // newer state. Then the prepared file is not needed, and `state` may be the last
         // reference to the received state.
-        let (snapshots, index) = (self.snapshots.clone(), state.index());
+        let index = state.index();
         let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
         state_machine::free(state).await;
-        answer
-            .map(Response::Snapshot)
-            .map_err(|error| error.to_string())
+        Ok(Response::Snapshot(answer?))
     }
 
     /// Changes the voters or the learners. If `retain` is set, a removed voter becomes a
@@ -608,8 +585,7 @@ impl Group {
         let reading = self
             .raft
             .with_raft_state(|state| state.membership_state.effective().clone());
-        let present = reading.await;
-        let present = present.map_err(|fatal| GroupError::Stopped(fatal.to_string()))?;
+        let present = reading.await.map_err(GroupError::stopped)?;
         if present.membership().get_node(self.raft.node_id()).is_none() {
             return Err(GroupError::NotLeader(None));
         }
@@ -639,7 +615,7 @@ impl Group {
 impl std::fmt::Debug for Group {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Group")
-            .field("cluster", &self.cluster)
+            .field("cluster", &self.cluster())
             .finish_non_exhaustive()
     }
 }

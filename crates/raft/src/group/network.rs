@@ -24,13 +24,12 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::type_config::alias::SnapshotOf;
 
 use super::transport::{Lane, Transport};
 use super::{commits, probes};
 use crate::rpc::{NOT_SAVED, REQUEST_BYTES, Request, Response, SnapshotPart};
 use crate::runtime::spawn_blocking;
-use crate::state_machine::{Snapshot, pieces};
+use crate::state_machine::{Snapshot, SnapshotData, pieces};
 use crate::store::SYNC_BYTES;
 use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 
@@ -38,15 +37,16 @@ use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 /// 300 ms. A slower disk raises the election timeout.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 
-/// If the other manager could not save a snapshot, the snapshot is sent again after this
-/// pause. The library would send it again at once, but a disk can stay full for hours.
+/// The pause before a snapshot is sent again, if the receiver could not save it. Without the
+/// pause, openraft would retry at once, although a disk can stay full for hours.
 const NOT_SAVED_PAUSE: Duration = Duration::from_secs(5);
 
+/// The result of a request to another manager.
+type RpcResult<T> = Result<T, RPCError<Types>>;
 /// The answers to a stream of requests with records.
-type Appending<'s> = BoxFuture<'s, Result<BoxStream<'s, Appended>, RPCError<Types>>>;
-type Appended = Result<StreamAppendResult<Types>, RPCError<Types>>;
+type Appending<'s> = BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>;
 
-/// Makes connections for the library.
+/// Creates the connections through which openraft sends requests to other managers.
 #[derive(Clone)]
 pub(super) struct Network {
     pub(super) cluster: ClusterId,
@@ -79,11 +79,15 @@ impl Network {
         }
     }
 
-    /// How long a request with records may take: at least four syncs of the
-    /// slowest disk, as for an election.
+    /// The longest election timeout that another voter has reported.
+    pub(super) fn reported(&self) -> Duration {
+        Duration::from_millis(self.reported.load(Ordering::Relaxed))
+    }
+
+    /// The timeout for a request with records. Like the election timeout, it is long enough
+    /// for four syncs of the slowest disk.
     fn append_timeout(&self) -> Duration {
-        let reported = Duration::from_millis(self.reported.load(Ordering::Relaxed));
-        let longest = self.election_timeout.at_least(reported);
+        let longest = self.election_timeout.at_least(self.reported());
         APPEND_TIMEOUT_MIN.max(Duration::from_millis(longest.min_ms()))
     }
 
@@ -112,17 +116,9 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 impl Link {
-    async fn ask(
-        &self,
-        call: &Request,
-        lane: Lane,
-        option: &RPCOption,
-    ) -> Result<Response, RPCError<Types>> {
-        let Network {
-            cluster, transport, ..
-        } = &self.network;
-        let call = call.encode(*cluster);
-        let bytes = transport.call(self.to, lane, call, option.hard_ttl()).await;
+    async fn ask(&self, call: &Request, lane: Lane, timeout: Duration) -> RpcResult<Response> {
+        let (transport, call) = (&self.network.transport, call.encode(self.network.cluster));
+        let bytes = transport.call(self.to, lane, call, timeout).await;
         let bytes = bytes.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
         Response::decode(&bytes).map_err(|bad| RPCError::Network(NetworkError::new(&bad)))
     }
@@ -130,12 +126,10 @@ impl Link {
     async fn append(
         &self,
         request: AppendEntriesRequest<Types>,
-        option: &RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        match self
-            .ask(&Request::Append(request), self.lane, option)
-            .await?
-        {
+        timeout: Duration,
+    ) -> RpcResult<AppendEntriesResponse<Types>> {
+        let call = Request::Append(request);
+        match self.ask(&call, self.lane, timeout).await? {
             Response::Append(answer) => Ok(answer),
             other => Err(unexpected(&other)),
         }
@@ -144,9 +138,9 @@ impl Link {
     async fn ask_for_vote(
         &self,
         call: Request,
-        option: &RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.ask(&call, Lane::Heartbeat, option).await? {
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse<Types>> {
+        match self.ask(&call, Lane::Heartbeat, option.hard_ttl()).await? {
             Response::Vote(answer, election_timeout_ms) => {
                 let reported = &self.network.reported;
                 reported.fetch_max(election_timeout_ms, Ordering::Relaxed);
@@ -164,7 +158,7 @@ impl Link {
         meta: SnapshotMeta,
         pieces: Box<dyn Iterator<Item = Vec<u8>> + Send>,
         option: &RPCOption,
-    ) -> Result<SnapshotResponse<Types>, RPCError<Types>> {
+    ) -> RpcResult<SnapshotResponse<Types>> {
         // An upper bound for the encoded size of the numeric fields of a part.
         const REST_BYTES: usize = 64;
         let empty = Request::Snapshot(vote, meta.clone(), Vec::new());
@@ -198,7 +192,7 @@ impl Link {
                 Some(_) => option.hard_ttl(),
                 None => option.hard_ttl() + self.network.save_timeout(end),
             };
-            let answer = self.ask(&call, Lane::Bulk, &RPCOption::new(limit)).await?;
+            let answer = self.ask(&call, Lane::Bulk, limit).await?;
             match (answer, rest, call) {
                 (Response::Snapshot(answer), None, _) => return Ok(answer),
                 (Response::Other(rpc::Response::Done), Some(rest), _) => {
@@ -217,20 +211,15 @@ impl Link {
                     };
                 }
                 (other, _, _) => {
-                    if is_not_saved(&other) {
+                    if let Response::Other(rpc::Response::Refused { code, .. }) = &other
+                        && code == NOT_SAVED
+                    {
                         tokio::time::sleep(NOT_SAVED_PAUSE).await;
                     }
                     return Err(unexpected(&other));
                 }
             }
         }
-    }
-}
-
-fn is_not_saved(answer: &Response) -> bool {
-    match answer {
-        Response::Other(rpc::Response::Refused { code, .. }) => code == NOT_SAVED,
-        _ => false,
     }
 }
 
@@ -242,7 +231,7 @@ struct Unsent {
 
 impl Unsent {
     /// Returns up to `room` of the next bytes, and the rest of the snapshot if bytes remain.
-    async fn split(mut self, room: usize) -> Result<(Vec<u8>, Option<Self>), RPCError<Types>> {
+    async fn split(mut self, room: usize) -> RpcResult<(Vec<u8>, Option<Self>)> {
         let splitting = spawn_blocking(move || {
             while self.bytes.len() <= room
                 && let Some(piece) = self.pieces.next()
@@ -267,26 +256,26 @@ fn unexpected(answer: &Response) -> RPCError<Types> {
 }
 
 impl RaftNetworkV2<Types> for Link {
-    type SnapshotData = Snapshot;
+    type SnapshotData = SnapshotData;
 
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let option = match self.lane {
-            Lane::Heartbeat => option,
-            Lane::Log | Lane::Bulk | Lane::Program => RPCOption::new(self.network.append_timeout()),
+    ) -> RpcResult<AppendEntriesResponse<Types>> {
+        let timeout = match self.lane {
+            Lane::Heartbeat => option.hard_ttl(),
+            Lane::Log | Lane::Bulk | Lane::Program => self.network.append_timeout(),
         };
         if !self.is_behind
             && let Some(shorter) = probes::without_old_records(&rpc)
         {
-            match self.append(shorter, &option).await? {
+            match self.append(shorter, timeout).await? {
                 AppendEntriesResponse::Conflict => self.is_behind = true,
                 answer => return Ok(answer),
             }
         }
-        self.append(rpc, &option).await
+        self.append(rpc, timeout).await
     }
 
     fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> Appending<'s>
@@ -300,22 +289,22 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         rpc: VoteRequest<Types>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_for_vote(Request::Vote(rpc), &option).await
+    ) -> RpcResult<VoteResponse<Types>> {
+        self.ask_for_vote(Request::Vote(rpc), option).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<Types>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_for_vote(Request::PreVote(rpc), &option).await
+    ) -> RpcResult<VoteResponse<Types>> {
+        self.ask_for_vote(Request::PreVote(rpc), option).await
     }
 
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: SnapshotOf<Types, Snapshot>,
+        snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
@@ -340,9 +329,9 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         req: TransferLeaderRequest<Types>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+    ) -> RpcResult<TransferLeaderResponse<Types>> {
         let call = Request::Transfer(req);
-        match self.ask(&call, Lane::Heartbeat, &option).await? {
+        match self.ask(&call, Lane::Heartbeat, option.hard_ttl()).await? {
             Response::Other(rpc::Response::Done) => Ok(Ok(())),
             other => Err(unexpected(&other)),
         }

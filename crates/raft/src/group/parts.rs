@@ -5,18 +5,19 @@
 //! the sender starts again.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dui_core::NodeId;
 use tokio::time::Instant;
 
+use crate::lock::lock;
 use crate::rpc::SnapshotPart;
 use crate::store::SNAPSHOT_BYTES_MAX;
 use crate::types::{SnapshotMeta, Vote};
 
-/// An incomplete snapshot is dropped if no part has arrived for this long. By then, the
-/// sender has given up, because it waits only 10 s for an answer.
+/// The longest time that an incomplete snapshot is kept after its latest part has arrived.
+/// After this time, the sender has given up, because it waits only 10 s for an answer.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// See the [module](self). Clones share the snapshots.
@@ -36,6 +37,7 @@ struct Arriving {
     pieces: Vec<Vec<u8>>,
     /// The length of all pieces together.
     length: u64,
+    /// The time when the latest part arrived.
     heard: Instant,
 }
 
@@ -61,7 +63,7 @@ impl Parts {
         meta: &SnapshotMeta,
         part: SnapshotPart,
     ) -> Result<Option<Vec<Vec<u8>>>, &'static str> {
-        let mut all = self.arriving();
+        let mut all = lock(&self.arriving);
         if part.offset == 0 {
             let arriving = Arriving {
                 vote: *vote,
@@ -100,7 +102,7 @@ impl Parts {
     async fn drop_when_idle(self, from: NodeId) {
         loop {
             let heard = {
-                let mut all = self.arriving();
+                let mut all = lock(&self.arriving);
                 all.retain(|id, arriving| *id != from || arriving.heard.elapsed() < IDLE_MAX);
                 match all.get(&from) {
                     Some(arriving) => arriving.heard,
@@ -109,12 +111,6 @@ impl Parts {
             };
             tokio::time::sleep_until(heard + IDLE_MAX).await;
         }
-    }
-
-    fn arriving(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arriving>> {
-        // A poisoned lock is safe to use, because no code can panic while the map is partly
-        // updated.
-        self.arriving.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Status: the state of a group, as one of its managers sees it.
 //!
-//! The library reports a state for each batch of records. Almost all of these
-//! reports differ only in numbers that the metrics show. A [`StatusWatch`] ignores
-//! these reports. So a thousand records a second do not wake it.
+//! The Raft library reports its state after each batch of records. In almost all of these
+//! reports, only counters have changed, such as the last index. A [`StatusWatch`] ignores
+//! such reports. So a task that waits for a change does not wake up for each record.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +10,9 @@ use dui_managers::status::RaftStatus;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::{RaftMetrics, RaftServerMetrics};
 use openraft::type_config::alias::WatchReceiverOf;
-use openraft::{Instant as _, Raft, ServerState};
+use openraft::{Instant as _, ServerState};
 
-use crate::state_machine::StateMachine;
+use crate::state_machine::Raft;
 use crate::types::{LogId, RaftId, Types};
 
 /// The state of a group, as one of its managers sees it.
@@ -25,7 +25,7 @@ pub struct StatusWatch {
 }
 
 impl StatusWatch {
-    pub(super) fn new(raft: &Raft<Types, StateMachine>) -> Self {
+    pub(super) fn new(raft: &Raft) -> Self {
         Self {
             all: raft.metrics(),
             server: raft.server_metrics(),
@@ -77,31 +77,23 @@ impl StatusWatch {
         let membership = metrics.membership_config.membership();
         let replication = metrics.replication.iter().flatten();
         let index = |id: &Option<LogId>| id.as_ref().map_or(0, |id| id.index);
+        let ids = |config: &BTreeSet<RaftId>| config.iter().map(|id| id.0).collect();
+        let ephemeral = membership.nodes().filter(|(_, kind)| kind.ephemeral);
+        let fatal = metrics.running_state.as_ref().err();
         RaftStatus {
             leader: metrics.current_leader.map(|id| id.0),
             leads: metrics.state == ServerState::Leader,
             term: metrics.current_term,
             voters: membership.voter_ids().map(|id| id.0).collect(),
-            configs: {
-                let configs = membership.get_joint_config().iter();
-                let ids = |config: &BTreeSet<RaftId>| config.iter().map(|id| id.0).collect();
-                configs.map(ids).collect()
-            },
+            configs: membership.get_joint_config().iter().map(ids).collect(),
             learners: membership.learner_ids().map(|id| id.0).collect(),
-            ephemeral: {
-                let nodes = membership.nodes().filter(|(_, kind)| kind.ephemeral);
-                nodes.map(|(id, _)| id.0).collect()
-            },
+            ephemeral: ephemeral.map(|(id, _)| id.0).collect(),
             last: metrics.last_log_index.unwrap_or(0),
             committed: index(&metrics.local_committed),
             applied: index(&metrics.last_applied),
             matched: replication.map(|(id, at)| (id.0, index(at))).collect(),
             quorum_heard: metrics.last_quorum_acked.map(|at| at.elapsed()),
-            stopped: metrics
-                .running_state
-                .as_ref()
-                .err()
-                .map(ToString::to_string),
+            stopped: fatal.map(ToString::to_string),
         }
     }
 }

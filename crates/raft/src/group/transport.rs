@@ -15,7 +15,7 @@ pub enum Lane {
     Log,
     /// Snapshots.
     Bulk,
-    /// Queries, which wait for programs on other nodes. The library sends none.
+    /// Queries, which wait for programs on other nodes. Raft does not use this lane.
     Program,
 }
 

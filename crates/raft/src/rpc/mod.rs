@@ -38,9 +38,9 @@ pub enum Request {
     /// Asks whether the manager would vote for the candidate, before an
     /// election.
     PreVote(VoteRequest<Types>),
-    /// The state up to some record, in one message.
+    /// A whole snapshot of the state, in one message.
     Snapshot(Vote, SnapshotMeta, Vec<u8>),
-    /// A part of a state that is too large for one message.
+    /// One part of a snapshot. A snapshot is split if it is too large for one message.
     SnapshotPart(Vote, SnapshotMeta, SnapshotPart),
     /// The leader hands leadership over.
     Transfer(TransferLeaderRequest<Types>),
@@ -59,8 +59,8 @@ pub struct SnapshotPart {
     pub bytes: Vec<u8>,
 }
 
-/// The highest term or index that a request may contain. No real value comes near this
-/// limit, and openraft relies on values that are not this large.
+/// The highest term or index that a request may contain. Real values stay far below this
+/// limit. Larger values are refused, because openraft assumes that they never occur.
 const NUMBER_MAX: u64 = 1 << 62;
 
 impl Request {
@@ -78,7 +78,7 @@ impl Request {
                     let next = last.map_or(0, |id| id.index.saturating_add(1));
                     // If there is no previous record, the first record may have any index,
                     // because the log may begin at this index.
-                    let follows = entry.log_id.index == next || (last.is_none() && next == 0);
+                    let follows = last.is_none() || entry.log_id.index == next;
                     if !follows || last.is_some_and(|id| *id > entry.log_id) {
                         return Err("its records do not follow one another");
                     }
@@ -116,7 +116,7 @@ impl Request {
     }
 }
 
-/// A response to the library.
+/// The response to a [`Request`].
 #[derive(Debug)]
 pub enum Response {
     /// The response to [`Request::Append`].
@@ -170,7 +170,7 @@ impl Request {
         out.encode_to_vec()
     }
 
-    /// Decodes a request. `None` if it is not a request of the library.
+    /// Decodes a request. Returns `None` if the request is not a Raft request.
     ///
     /// # Errors
     /// [`BadRecord`], if this version cannot read the request.
@@ -250,6 +250,11 @@ fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
 }
 
 impl Response {
+    /// Refuses a request with this error code and this reason.
+    pub(crate) fn refused(code: &str, why: impl ToString) -> Self {
+        Response::Other(rpc::Response::refused(code, why.to_string()))
+    }
+
     /// Encodes the response.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = wire::Response::default();
@@ -283,32 +288,23 @@ impl Response {
     /// [`BadRecord`], if this version cannot read the response.
     pub fn decode(bytes: &[u8]) -> Result<Self, BadRecord> {
         let answer = wire::Response::decode(bytes).map_err(|_| BadRecord("not readable"))?;
-        Ok(match &answer {
-            wire::Response { append: 1, .. } => Response::Append(AppendEntriesResponse::Success),
-            wire::Response { append: 2, .. } => Response::Append(AppendEntriesResponse::Conflict),
-            wire::Response {
-                partial: Some(partial),
-                ..
-            } => {
-                let last = maybe_log_id_in(&partial.last)?;
-                Response::Append(AppendEntriesResponse::PartialSuccess(last))
-            }
-            wire::Response {
-                higher: Some(vote), ..
-            } => Response::Append(AppendEntriesResponse::HigherVote(vote_in(vote)?)),
-            wire::Response {
-                vote: Some(voted), ..
-            } => {
-                let last = maybe_log_id_in(&voted.last)?;
-                let vote = wanted_vote_in(&voted.vote)?;
-                let response = VoteResponse::new(vote, last, voted.granted);
-                Response::Vote(response, voted.election_timeout_ms)
-            }
-            wire::Response {
-                snapshot: Some(vote),
-                ..
-            } => Response::Snapshot(SnapshotResponse::new(vote_in(vote)?)),
-            _ => Response::Other(rpc::Response::decode(bytes)?),
+        Ok(if answer.append == 1 {
+            Response::Append(AppendEntriesResponse::Success)
+        } else if answer.append == 2 {
+            Response::Append(AppendEntriesResponse::Conflict)
+        } else if let Some(partial) = &answer.partial {
+            let last = maybe_log_id_in(&partial.last)?;
+            Response::Append(AppendEntriesResponse::PartialSuccess(last))
+        } else if let Some(vote) = &answer.higher {
+            Response::Append(AppendEntriesResponse::HigherVote(vote_in(vote)?))
+        } else if let Some(voted) = &answer.vote {
+            let last = maybe_log_id_in(&voted.last)?;
+            let response = VoteResponse::new(wanted_vote_in(&voted.vote)?, last, voted.granted);
+            Response::Vote(response, voted.election_timeout_ms)
+        } else if let Some(vote) = &answer.snapshot {
+            Response::Snapshot(SnapshotResponse::new(vote_in(vote)?))
+        } else {
+            Response::Other(rpc::Response::decode(bytes)?)
         })
     }
 }

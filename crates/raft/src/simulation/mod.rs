@@ -1,5 +1,5 @@
-//! Simulation: groups in one thread and in virtual time. A seed decides everything that
-//! happens.
+//! Simulation: runs groups in one thread and in virtual time. Their behavior depends only
+//! on a random seed.
 //!
 //! This module replaces `runtime`. The caller provides a single-threaded tokio
 //! runtime with a paused clock. Usually, two things are random: the choices of the

@@ -4,14 +4,17 @@
 //! the log grows until a snapshot is saved. So the manager tries again. A disk often stays
 //! full for hours, and each attempt uses the disk. So the pauses between attempts grow.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 // Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::Instant;
 
-/// The pause after the first failure. Each further failure doubles it.
+use crate::lock::lock;
+
+/// The pause after the first failed attempt to save a snapshot. Each further failure doubles
+/// the pause, up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
@@ -38,7 +41,7 @@ struct State {
 
 impl Attempts {
     pub(super) fn note(&self, result: Result<(), String>) {
-        let mut state = self.state();
+        let mut state = lock(&self.0.state);
         if result.is_ok() {
             (state.failures, state.next_at) = (0, None);
         } else {
@@ -51,12 +54,12 @@ impl Attempts {
 
     /// The result of the last attempt; `None` before the first one.
     pub(crate) fn last(&self) -> Option<Result<(), String>> {
-        self.state().last.clone()
+        lock(&self.0.state).last.clone()
     }
 
     /// The end of the current pause; `None` if there is no pause now.
     pub(crate) fn paused_until(&self) -> Option<Instant> {
-        let next_at = self.state().next_at;
+        let next_at = lock(&self.0.state).next_at;
         next_at.filter(|at| *at > Instant::now())
     }
 
@@ -68,12 +71,6 @@ impl Attempts {
     /// Waits until `refuse` reports a failed snapshot.
     pub(crate) async fn refused(&self) {
         self.0.refused.notified().await;
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // A poisoned lock is safe to use, because no code can panic while the state is
-        // partly updated.
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

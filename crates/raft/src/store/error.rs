@@ -70,6 +70,14 @@ impl StoreError {
     }
 }
 
+/// Returns a function that converts an error of the disk at `path` to a [`StoreError`].
+pub(crate) fn failed_at(path: &Path) -> impl Fn(io::Error) -> StoreError + Copy {
+    move |source| StoreError::Io {
+        path: path.to_owned(),
+        source,
+    }
+}
+
 const GONE: &str = "put the data directory back or make it again, and it is written anew";
 
 /// What to do about an error of the disk.

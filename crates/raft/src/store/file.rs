@@ -22,7 +22,7 @@ use dui_disk::{
     is_out_of_files, prepare,
 };
 
-/// In version 1, the whole log was one file of the kind [`WHOLE`].
+/// The format of a log file. In version 1, the whole log was one file of the kind [`WHOLE`].
 pub(super) const FORMAT: Format = Format {
     magic: *b"duiraft\0",
     version: 2,
@@ -41,9 +41,9 @@ const FOLLOWED: &str = ".full";
 /// How much space is preallocated after the last frame.
 pub(super) const AHEAD_BYTES: usize = 256 << 10;
 
-/// If no file descriptor is free to sync the directory, the sync is retried. These
-/// are the pause between the attempts and the maximum number of retries.
+/// The pause before the directory is synced again, if no file descriptor was free for the sync.
 const SYNC_AGAIN: Duration = Duration::from_millis(100);
+/// The maximum number of retries for a sync of the directory.
 const SYNCS_MAX: usize = 50;
 
 /// A file that is complete and synced, but still has its temporary name.

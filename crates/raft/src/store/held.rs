@@ -10,7 +10,7 @@
 //!
 //! ```text
 //!   frame body   change · change · …
-//!   change       kind 1 · length 4 · bytes (Protocol Buffers, see `record`)
+//!   change       kind 1 · length 4 · bytes (Protocol Buffers, see `codec`)
 //! ```
 
 use std::collections::{VecDeque, vec_deque};
@@ -125,13 +125,7 @@ pub(super) struct Held {
 #[derive(Clone, Debug)]
 pub(super) struct Kept {
     entry: Arc<Entry>,
-    bytes: usize,
-}
-
-impl Kept {
-    pub(super) fn bytes(&self) -> usize {
-        self.bytes
-    }
+    pub(super) bytes: usize,
 }
 
 impl Held {

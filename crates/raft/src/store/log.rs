@@ -15,13 +15,14 @@ use openraft::type_config::TypeConfigExt;
 use openraft::{OptionalSend, RaftTypeConfig};
 
 use super::held::{Change, Held};
-use super::shared::{Shared, lock};
+use super::shared::Shared;
 use super::writer::Writer;
+use crate::lock::lock;
 use crate::rpc::REQUEST_BYTES;
 use crate::types::{Entry, LogId, Types, Vote};
 
-/// The records in a request have at most this many bytes, unless a single record is
-/// larger. This leaves space for the rest of the request.
+/// The maximum size in bytes of all records in one request, unless a single record is larger.
+/// The limit leaves space for the other fields of the request.
 const RECORDS_BYTES: usize = REQUEST_BYTES - 1024;
 
 /// A group's log and vote. Clones are handles of the same store. When the last
@@ -30,7 +31,7 @@ const RECORDS_BYTES: usize = REQUEST_BYTES - 1024;
 pub struct LogStore(Arc<Owner>);
 
 /// Stops the writer when the last handle is dropped.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Owner {
     shared: Arc<Shared>,
     /// `None` for an in-memory store, and after the thread has exited.
@@ -44,7 +45,7 @@ struct Owner {
 
 impl LogStore {
     pub(super) fn in_memory() -> Self {
-        Self::of(Shared::in_memory(), None)
+        Self(Arc::default())
     }
 
     /// Creates a store on disk and starts its writer. `sync` is the duration of the last
@@ -56,20 +57,15 @@ impl LogStore {
         disk: Arc<dyn Disk>,
         sync: Duration,
     ) -> io::Result<Self> {
-        let shared = Shared::on_disk(held, dir, sync);
-        let log = Self::of(shared, Some(disk));
-        log.0.start(writer)?;
-        Ok(log)
-    }
-
-    fn of(shared: Shared, disk: Option<Arc<dyn Disk>>) -> Self {
-        Self(Arc::new(Owner {
-            shared: Arc::new(shared),
+        let owner = Owner {
+            shared: Arc::new(Shared::on_disk(held, dir, sync)),
             thread: Mutex::new(None),
-            disk,
+            disk: Some(disk),
             #[cfg(feature = "simulation")]
             writer: Mutex::new(None),
-        }))
+        };
+        owner.start(writer)?;
+        Ok(Self(Arc::new(owner)))
     }
 
     /// Returns a copy of the log and the vote. The copy contains all acknowledged changes,

@@ -49,6 +49,7 @@ use dui_managers::election_timeout::ElectionTimeout;
 use tokio::time::Instant;
 
 pub use error::StoreError;
+pub(crate) use error::failed_at;
 use file::Prepared;
 use held::Held;
 pub use log::LogStore;
@@ -57,11 +58,11 @@ pub use snapshots::Snapshots;
 pub(crate) use snapshots::{Pieces, SNAPSHOT_BYTES_MAX, SYNC_BYTES};
 use writer::Writer;
 
-/// A file has at least this many bytes before the next file begins.
+/// The size in bytes that a log file must exceed before the store begins the next file.
 const FILE_BYTES_MIN: u64 = 1 << 20;
 
-/// The store of a group, opened or created.
-#[derive(Debug)]
+/// The open store of a group. Clones are handles of the same store.
+#[derive(Clone, Debug)]
 pub struct Opened {
     /// The log and the vote of the group.
     pub log: LogStore,
@@ -145,15 +146,8 @@ fn make(directory: &Directory) -> io::Result<()> {
     }
 }
 
-fn failed_at(dir: &Path) -> impl Fn(io::Error) -> StoreError {
-    let path = dir.to_owned();
-    move |source| StoreError::Io {
-        path: path.clone(),
-        source,
-    }
-}
-
-/// Writes the whole state to a directory whose old files are useless.
+/// Writes the log and the snapshot from memory to the directory. The new files replace the
+/// old files of the log.
 fn write_anew(
     disk: Arc<dyn Disk>,
     dir: &Path,
@@ -180,8 +174,8 @@ pub fn remove_unfinished(disk: &dyn Disk) -> io::Result<usize> {
     dui_disk::remove_unfinished(disk, is_own)
 }
 
-/// Creates a store that is lost when the process exits. Its node never returns with
-/// the same id, so no vote can be forgotten.
+/// Creates a store that is lost when the process exits. This is safe, because a node without
+/// a disk gets a new id at each start. So the same id never votes twice.
 pub fn in_memory() -> Opened {
     Opened {
         log: LogStore::in_memory(),
@@ -231,13 +225,13 @@ fn go_on(
     let failed = failed_at(dir);
     // Remove temporary files first. A crash may have left a large incomplete snapshot, and
     // on a full disk the log needs this space.
-    remove_unfinished(&*disk).map_err(&failed)?;
+    remove_unfinished(&*disk).map_err(failed)?;
     let name = file::name_of(log.number);
     // `measure` writes a small file, to find out how long a sync takes.
     let measure = || {
         let began = Instant::now();
         let written = prepare(&*disk, &name, &[0]);
-        written.map(|_| began.elapsed()).map_err(&failed)
+        written.map(|_| began.elapsed()).map_err(failed)
     };
     let mut sync = measure()?;
     if ElectionTimeout::of(sync).is_stretched() {
@@ -250,12 +244,12 @@ fn go_on(
     // just read.
     let newest = Prepared::write(&*disk, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
-    let newest = (log.number, newest.map_err(&failed)?);
+    let newest = (log.number, newest.map_err(failed)?);
     let needed = log.number - log.older.len() as u64..=log.number;
     let is_useless =
         |name: &str| file::number_of(name).is_some_and(|number| !needed.contains(&number));
     for name in names.iter().filter(|name| is_useless(name)) {
-        disk.remove(name).map_err(&failed)?;
+        disk.remove(name).map_err(failed)?;
     }
 
     let snapshots = Snapshots::on(Arc::clone(&disk), dir);

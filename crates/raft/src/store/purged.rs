@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use super::held::Kept;
 
-/// The task yields each time it has freed this many bytes of entries.
+/// The number of bytes that `free` frees before it yields to other tasks.
 const SLICE_BYTES: usize = 32 << 10;
 
 /// Frees the entries in a task of their own.
@@ -18,7 +18,7 @@ pub(super) fn free(entries: VecDeque<Kept>) {
     tokio::spawn(async move {
         let mut bytes = 0;
         for kept in entries {
-            bytes += kept.bytes();
+            bytes += kept.bytes;
             if bytes >= SLICE_BYTES {
                 bytes = 0;
                 tokio::task::yield_now().await;

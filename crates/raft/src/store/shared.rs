@@ -17,9 +17,10 @@ use dui_managers::status::StoreMetrics;
 use openraft::storage::IOFlushed;
 
 use super::error::remedy;
-use super::held::{Change, Held, Kept};
+use super::held::{Change, Held};
 use super::purged;
 use crate::bugs::Bug;
+use crate::lock::lock;
 use crate::types::{LogId, Types};
 
 /// The maximum size of a frame, unless a single change is larger. Further changes go into a
@@ -32,18 +33,20 @@ const CHANGE_BYTES_MAX: usize = BODY_BYTES_MAX - 1024;
 
 /// How many recent sync durations are stored.
 const RECENT_SYNCS: usize = 512;
-/// Number of recent syncs that predict the duration of the next sync. The longest one counts.
+/// The number of recent syncs that predict the duration of the next sync. The prediction is
+/// the longest duration among these syncs.
 const LAST_SYNCS: usize = 16;
 
-/// What the handles of a store and its writer share.
-#[derive(Debug)]
+/// The state that the handles of a store share with its writer. The default value is an empty
+/// store without a disk.
+#[derive(Debug, Default)]
 pub(super) struct Shared {
     state: Mutex<State>,
     /// Notified when the writer has something to do.
     work: Condvar,
     #[cfg(feature = "simulation")]
     simulated_work: tokio::sync::Notify,
-    /// The location of the store, for error messages.
+    /// The directory of the store, for the error messages of the writer.
     place: String,
     /// `false` if there is no disk. Then each change is complete at once.
     durable: bool,
@@ -81,7 +84,7 @@ impl fmt::Debug for Frame {
     }
 }
 
-/// Why the store has failed, for all callers.
+/// The reason why the store has failed. Every caller gets a copy as its error.
 #[derive(Clone, Debug)]
 pub(super) struct Failure {
     kind: io::ErrorKind,
@@ -99,9 +102,9 @@ struct Counts {
     records: u64,
     bytes: u64,
     syncs: Histogram,
-    last_sync: Duration,
     /// The duration of the sync that was made when the store was opened.
     first_sync: Duration,
+    /// The durations of the recent syncs, newest first.
     recent: VecDeque<Duration>,
 }
 
@@ -109,8 +112,8 @@ struct Counts {
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) frames: Vec<Frame>,
-    /// The state with which the next file begins. `None` if the current file is not
-    /// full after these frames.
+    /// The state with which the next file begins. `None` if the writer continues in
+    /// the current file after these frames.
     pub(super) next_file: Option<Held>,
     /// The index of the last entry that these or earlier frames purge.
     pub(super) purged: Option<u64>,
@@ -121,21 +124,9 @@ pub(super) struct Work {
 // --- the handles' side ---
 
 impl Shared {
-    pub(super) fn in_memory() -> Self {
-        Self {
-            state: Mutex::default(),
-            work: Condvar::new(),
-            #[cfg(feature = "simulation")]
-            simulated_work: tokio::sync::Notify::new(),
-            place: "memory".into(),
-            durable: false,
-        }
-    }
-
     /// Creates the state of a store on disk. `sync` is the duration of the last sync.
     pub(super) fn on_disk(held: Held, dir: &Path, sync: Duration) -> Self {
         let counts = Counts {
-            last_sync: sync,
             first_sync: sync,
             ..Counts::default()
         };
@@ -145,20 +136,18 @@ impl Shared {
                 counts,
                 ..State::default()
             }),
-            work: Condvar::new(),
-            #[cfg(feature = "simulation")]
-            simulated_work: tokio::sync::Notify::new(),
             place: dir.display().to_string(),
             durable: true,
+            ..Self::default()
         }
     }
 
-    /// Reads the contents, even if the disk has failed.
+    /// Passes the in-memory log to `look`, even if the store has failed.
     pub(super) fn look<T>(&self, look: impl FnOnce(&Held) -> T) -> T {
         look(&lock(&self.state).held)
     }
 
-    /// Reads the contents.
+    /// Passes the in-memory log to `look`.
     ///
     /// # Errors
     /// The store has failed.
@@ -176,7 +165,8 @@ impl Shared {
         let mut state = lock(&self.state);
         state.writable()?;
         state.committed_changed = true;
-        state.held.take(Change::Committed(committed), 0).map(drop)
+        let applied = state.held.apply(Change::Committed(committed), 0);
+        applied.map(drop).map_err(refused)
     }
 
     /// Applies the changes and queues them. The callback is called when they are durable.
@@ -231,7 +221,7 @@ impl Shared {
         let mut rest = bytes.as_slice();
         for (change, length) in changes.into_iter().zip(lengths) {
             let is_record = matches!(change, Change::Append(_));
-            purged::free(state.held.take(change, length)?);
+            purged::free(state.held.apply(change, length).map_err(refused)?);
             let (bytes, behind) = rest.split_at(length);
             rest = behind;
             if self.durable {
@@ -271,7 +261,7 @@ impl Shared {
             appended_bytes: counts.bytes,
             fsyncs: counts.syncs,
             fsync_time_p99: p99.map_or(Duration::ZERO, |at| recent[at]),
-            fsync_time_last: counts.last_sync,
+            fsync_time_last: counts.recent.front().copied().unwrap_or(counts.first_sync),
             fsync_time_max: slowest.unwrap_or_default(),
             failed: state.failed.as_ref().map(|failure| failure.reason.clone()),
             // The log knows nothing about snapshots. `Group::store_metrics` fills in this
@@ -315,10 +305,6 @@ impl State {
 }
 
 impl Held {
-    fn take(&mut self, change: Change, bytes: usize) -> io::Result<VecDeque<Kept>> {
-        self.apply(change, bytes).map_err(refused)
-    }
-
     /// Checks that the changes can be applied. Only appended entries can be
     /// invalid, and they never come together with other kinds of changes.
     fn check(&self, changes: &[Change]) -> io::Result<()> {
@@ -385,17 +371,14 @@ impl Shared {
     }
 
     /// Updates the metrics after a frame has become durable.
-    pub(super) fn note_written(&self, records: u64, bytes: u64, sync: Option<Duration>) {
+    pub(super) fn note_written(&self, records: u64, bytes: u64, sync: Duration) {
         let mut state = lock(&self.state);
         let counts = &mut state.counts;
         counts.records += records;
         counts.bytes += bytes;
-        if let Some(sync) = sync {
-            counts.syncs.note(sync);
-            counts.last_sync = sync;
-            counts.recent.truncate(RECENT_SYNCS - 1);
-            counts.recent.push_front(sync);
-        }
+        counts.syncs.note(sync);
+        counts.recent.truncate(RECENT_SYNCS - 1);
+        counts.recent.push_front(sync);
     }
 
     /// Marks the store as failed. From now on, it refuses all changes and reads.
@@ -423,10 +406,4 @@ impl Frame {
             callback.io_completed(failure.map_or(Ok(()), |failure| Err(failure.error())));
         }
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A poisoned lock is safe to use, because no code can panic while the value is partly
-    // updated.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -19,7 +19,7 @@ use std::io::{self, Cursor, Read};
 use std::iter;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use dui_disk::{
     Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Reader, SPARE_BYTES, Wrong, frame,
@@ -29,9 +29,10 @@ use dui_disk::{
 use super::attempts::Attempts;
 use super::error::{StoreError, remedy};
 use super::file::salt;
+use crate::lock::lock;
 
 pub(super) const NAME: &str = "snapshot";
-/// A prepared snapshot is in a temporary file whose name is derived from this name.
+/// The base name of the temporary file for a snapshot from another manager.
 const RECEIVED: &str = "received";
 const FORMAT: Format = Format {
     magic: *b"duisnap\0",
@@ -46,10 +47,10 @@ const CHECK: std::ops::Range<usize> = 24..56;
 const KIND: u32 = 0;
 const NUMBER: u64 = 0;
 
-/// A piece that is larger than this is split into several frames.
+/// The maximum size of a frame body, in bytes. A larger piece is split into several frames.
 const FRAME_BYTES: usize = 1 << 20;
-/// The file is synced each time this many bytes were written. Syncs of the log have
-/// to wait for such a sync, so several short syncs are better than a long one.
+/// The number of bytes that are written between two syncs of the snapshot file. Syncs of the
+/// log have to wait for such a sync, so several short syncs are better than a long one.
 pub(crate) const SYNC_BYTES: u64 = 4 << 20;
 /// The size limit for a snapshot from another manager. A snapshot contains all consistent
 /// entries. These entries must fit into memory, so any realistic storage quota is far below
@@ -426,9 +427,4 @@ fn body_of_version_1(mut file: Vec<u8>) -> Result<Vec<u8>, Wrong> {
         return Err(Wrong::Damaged { offset: 0, what });
     }
     Ok(file.split_off(CHECK.end))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    // A poisoned lock is safe to use, because a panic never leaves a partly updated value.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

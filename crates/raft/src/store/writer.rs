@@ -19,17 +19,19 @@ use super::file::{self, NEXT, Prepared};
 use super::held::Held;
 use super::shared::{Frame, Shared};
 
-/// If a whole state is written at once, a frame has at most this many bytes, unless a single
-/// change is larger.
+/// The maximum size in bytes of a frame that `bodies_of` creates, unless a single change is
+/// larger.
 const SEALED_BYTES: usize = 1 << 20;
+/// The approximate number of files into which a large log is split.
+///
 /// A file counts as full only if its size exceeds the total size of all entries divided by
 /// `FILES`. So a log has few files, and the writer can check after each sync that all files
 /// exist. But no single file holds most of a large log, so the newest file can be rewritten
 /// quickly at startup.
 const FILES: u64 = 8;
-/// If the check of the files fails, it is retried. These are the pause between the
-/// checks and the maximum number of retries.
+/// The pause before the writer checks again that its files exist, after a failed check.
 const CHECK_AGAIN: Duration = Duration::from_millis(100);
+/// The maximum number of retries after a failed check of the files.
 const CHECKS_MAX: usize = 20;
 
 /// See the [module](self).
@@ -41,10 +43,10 @@ pub(super) struct Writer {
     /// The sequence number of the current file.
     number: u64,
     file: Appender,
-    /// A file has more than this many bytes before the next file begins.
+    /// The size in bytes that a file must exceed before the writer begins the next file.
     file_bytes_min: u64,
-    /// Normally 0. If there was no space or no file descriptor for the next file,
-    /// the writer tries again when the current file reaches this size.
+    /// The size of the current file at which the writer tries again to create the next file.
+    /// It is 0, unless the last attempt found no space or no file descriptor.
     next_attempt: u64,
 }
 
@@ -67,7 +69,7 @@ impl Older {
 /// Why a frame is not durable.
 type Failed = (&'static str, io::Error);
 
-/// The changes that produce this state, as the bodies of frames.
+/// Encodes `held` as a sequence of changes, and splits the changes into frame bodies.
 pub(super) fn bodies_of(held: &Held) -> Vec<Vec<u8>> {
     let mut bodies = vec![Vec::new()];
     for change in held.changes() {
@@ -167,7 +169,7 @@ impl Writer {
         self.file.sync().map_err(|error| ("a sync failed", error))?;
         self.check()?;
         let bytes = self.file.end() - before;
-        shared.note_written(frame.records, bytes, Some(began.elapsed()));
+        shared.note_written(frame.records, bytes, began.elapsed());
         Ok(())
     }
 

@@ -132,7 +132,7 @@ async fn a_large_snapshot_arrives_in_small_requests() {
     let sizes = bo.sizes();
     assert_eq!(sizes.len(), 6, "{sizes:?}");
     assert!(sizes.iter().all(|size| *size <= REQUEST_BYTES), "{sizes:?}");
-    assert!(bo.parts.arriving().is_empty());
+    assert!(lock(&bo.parts.arriving).is_empty());
 }
 
 /// If the leader timed out before the follower has saved the snapshot, the leader would
@@ -240,12 +240,16 @@ async fn snapshots_under_way_are_bounded_in_bytes_and_time() {
     assert_eq!(take(ANN, part(1, 0, b"abcd")), Ok(None));
     assert_eq!(take(BO, part(1, 0, b"1234")), Ok(None));
     assert_eq!(take(BO, part(1, 4, b"5")), Err("the snapshot is too large"));
-    assert_eq!(parts.arriving().len(), 1, "what is too large is dropped");
+    assert_eq!(
+        lock(&parts.arriving).len(),
+        1,
+        "what is too large is dropped"
+    );
 
     tokio::time::sleep(IDLE_MAX / 2).await;
     assert_eq!(take(ANN, part(1, 4, b"efg")), Ok(None));
     tokio::time::sleep(IDLE_MAX / 2 + Duration::from_secs(1)).await;
-    assert_eq!(parts.arriving().len(), 1, "a part came in between");
+    assert_eq!(lock(&parts.arriving).len(), 1, "a part came in between");
     tokio::time::sleep(IDLE_MAX / 2).await;
-    assert!(parts.arriving().is_empty());
+    assert!(lock(&parts.arriving).is_empty());
 }
