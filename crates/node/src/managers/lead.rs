@@ -29,7 +29,7 @@ use crate::rpc::RpcClient;
 pub(crate) const ASK_MAX: Duration = Duration::from_secs(1);
 /// How much time a leaving manager has to hand over leadership and to give up its vote.
 const DEPART_MAX: Duration = Duration::from_secs(2);
-/// How long a leaving leader waits until another manager votes in its place.
+/// The longest time that a leaving leader waits for another manager to replace it as a voter.
 const PREPARE_MAX: Duration = Duration::from_millis(750);
 /// The timeout for a request that checks whether a manager has loaded its state. A manager that has
 /// loaded its state answers much sooner than this.
@@ -45,7 +45,7 @@ const CONFIRM_MAX: Duration = Duration::from_secs(2);
 /// How long an operator's command waits for the managers to abandon a bootstrap proposal.
 const ABANDON_MAX: Duration = Duration::from_secs(10);
 
-/// Writes a record, and reports the result.
+/// Writes a command to the Raft log, and reports the result to the runner.
 pub(crate) fn write(
     group: Group,
     command: Command,
@@ -95,9 +95,9 @@ pub(crate) fn take(group: Group, step: Step, term: u64, sender: mpsc::Sender<Mes
     });
 }
 
-/// Carries out an operator's request, and answers it. If no majority answers, a
-/// change is refused. If the majority is lost during a change, the change might
-/// never end. So the operator gets an error after ten seconds.
+/// Carries out an operator's request, and answers it. The request fails if no majority of the
+/// voters answers. If the majority is lost while a change is in progress, the change might never
+/// finish. So the operator gets an error after ten seconds.
 pub(crate) fn operate(group: Group, operation: Operation, reply: oneshot::Sender<Reply>) {
     tokio::spawn(async move {
         let doing = async {
@@ -167,29 +167,26 @@ pub(crate) fn back_up(
 ) {
     tokio::spawn(async move {
         let answer = match timeout(CONFIRM_MAX, group.confirm()).await {
-            Ok(Ok(())) => Ok(Backup {
+            Ok(Ok(())) => Reply::Backup(Box::new(Backup {
                 name,
                 cluster,
                 made_ms: clock::wall_ms(),
                 state: State::clone(&group.agreed().borrow().state),
-            }),
+            })),
             Ok(Err(error @ (GroupError::NotLeader(_) | GroupError::NoMajority))) => {
-                Err(refused(&error))
+                Reply::Response(refused(&error))
             }
-            Ok(Err(error)) => Err(Response::refused("not_done", error.to_string())),
-            Err(_) => Err(refused(&GroupError::NoMajority)),
+            Ok(Err(error)) => Reply::Response(Response::refused("not_done", error.to_string())),
+            Err(_) => Reply::Response(refused(&GroupError::NoMajority)),
         };
         // Ignore a send error. It only means that the caller has stopped waiting.
-        let _ = reply.send(match answer {
-            Ok(backup) => Reply::Backup(Box::new(backup)),
-            Err(refused) => Reply::Response(refused),
-        });
+        let _ = reply.send(answer);
     });
 }
 
 /// Repeatedly asks the group's leader to hand over leadership to this manager. Stops when the group
-/// has decided on the bootstrap proposal. So if the group has created the cluster, the leader is
-/// not asked again.
+/// has decided on the bootstrap proposal, so that these requests do not disturb the leader of a
+/// created cluster.
 pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClient) {
     let (mut watch, mut agreed) = (group.watch_status(), group.agreed());
     let asking = async {
@@ -238,8 +235,8 @@ pub(crate) struct Departure {
     pub(crate) ephemeral: bool,
     /// The other managers that are alive.
     pub(crate) others: Vec<NodeId>,
-    /// Notifies when another manager votes in place of this manager, or when that is
-    /// impossible.
+    /// Resolves when another manager has replaced this manager as a voter, or when no replacement
+    /// is possible.
     pub(crate) prepared: oneshot::Receiver<()>,
 }
 
@@ -250,13 +247,11 @@ impl Departure {
     pub(crate) async fn go(mut self, ticket: Option<Ticket>, sender: mpsc::Sender<Message>) {
         let by = Instant::now() + DEPART_MAX;
         let going = async {
-            let mut watch = self.group.watch_status();
-            let status = watch.status();
-            if status.leads {
+            if self.group.watch_status().status().leads {
                 if self.ephemeral {
                     // Another manager must become a voter before this manager hands over.
                     // Otherwise, the next leader might be the only voter.
-                    let _ = tokio::time::timeout(PREPARE_MAX, &mut self.prepared).await;
+                    let _ = timeout(PREPARE_MAX, &mut self.prepared).await;
                 }
                 self.hand_over(by).await?;
             }
@@ -300,10 +295,8 @@ impl Departure {
             let handed = async {
                 loop {
                     let status = watch.status();
-                    if !status.leads && status.leader.is_some_and(|leader| leader != self.me) {
-                        return;
-                    }
-                    if !watch.changed().await {
+                    let other_leads = status.leader.is_some_and(|leader| leader != self.me);
+                    if (other_leads && !status.leads) || !watch.changed().await {
                         return;
                     }
                 }

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use dui_core::{Member, NodeId};
+use dui_core::{Member, MemberState, NodeId};
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{NotDone, Reply};
 use dui_managers::rpc::{Operation, Request, Response};
@@ -31,10 +31,8 @@ impl Handle {
                 let own = peer.this().member.id;
                 let member = news.as_ref().and_then(|news| peer.member(news.leader));
                 let leads = |member: &Member| {
-                    matches!(
-                        member.state,
-                        dui_core::MemberState::Alive | dui_core::MemberState::Suspect
-                    ) && !(leaving && member.id == own)
+                    matches!(member.state, MemberState::Alive | MemberState::Suspect)
+                        && !(leaving && member.id == own)
                 };
                 let able = news.as_ref().map_or(0, |news| {
                     let voters = news.voters.iter().filter_map(|id| peer.member(*id));
@@ -94,51 +92,40 @@ impl Handle {
     /// [`NotDone`]. Nothing was changed, unless its code is `no_answer` or
     /// `outcome_unknown`.
     pub async fn operate(&self, operation: Operation) -> Result<(), NotDone> {
-        let leader = self.leader().await.map_err(|stopped| NotDone {
-            code: "stopped".into(),
-            why: stopped.to_string(),
-        })?;
+        let leader = self.leader().await;
+        let leader = leader.map_err(|gone| NotDone::new("stopped", gone.to_string()))?;
         let (Some(news), Some(leader)) = (leader.news, leader.leader) else {
-            return Err(NotDone {
-                code: "no_leader".into(),
-                why: leader.why.unwrap_or_default(),
-            });
+            return Err(NotDone::new("no_leader", leader.why.unwrap_or_default()));
         };
         let call = Request::Operate(ClusterId(news.cluster_id), operation);
-        let answer = self.request_of(leader.id, call).await?;
-        match answer {
+        match self.request_of(leader.id, call).await? {
             Response::Done => Ok(()),
             Response::Refused { code, why } => Err(NotDone { code, why }),
-            _ => Err(NotDone {
-                code: "no_answer".into(),
-                why: format!("{} answered another request", leader.name),
-            }),
+            _ => Err(no_answer(format!(
+                "{} answered another request",
+                leader.name
+            ))),
         }
     }
 
     /// Sends a request to the node `to`, which may be this node itself.
     async fn request_of(&self, to: NodeId, call: Request) -> Result<Response, NotDone> {
-        let no_answer = |why: String| NotDone {
-            code: "no_answer".into(),
-            why,
-        };
-        let own = self
-            .this()
-            .await
-            .map_err(|gone| no_answer(gone.to_string()))?;
+        let own = self.this().await.map_err(no_answer)?;
         if own.member.id == to {
             let request = ManagerRequest::Rpc(to, call);
             return match self.managers.request(request).await {
                 Some(Reply::Response(answer)) => Ok(answer),
-                _ => Err(no_answer("the node has stopped".into())),
+                _ => Err(no_answer("the node has stopped")),
             };
         }
-        let calls = self
-            .rpc
-            .as_ref()
-            .ok_or_else(|| no_answer("this node only examines".into()))?;
+        let Some(calls) = &self.rpc else {
+            return Err(no_answer("this node only examines"));
+        };
         let bytes = calls.call(to, Lane::Log, call.encode(), OPERATE_MAX).await;
-        let bytes = bytes.map_err(|unreached| no_answer(unreached.to_string()))?;
-        Response::decode(&bytes).map_err(|bad| no_answer(bad.to_string()))
+        Response::decode(&bytes.map_err(no_answer)?).map_err(no_answer)
     }
+}
+
+fn no_answer(why: impl ToString) -> NotDone {
+    NotDone::new("no_answer", why.to_string())
 }

@@ -54,8 +54,8 @@ impl LoopbackLock {
         Ok(self.successor.is_some())
     }
 
-    /// Whether this manager must create the cluster now. If so, it has bound the
-    /// name `founder`, and no manager belongs to a formed cluster.
+    /// Whether this manager must create the cluster now. Returns `true` if this manager has bound
+    /// the name `founder`, and no manager belongs to a formed cluster.
     ///
     /// # Errors
     /// If the system has no abstract sockets.

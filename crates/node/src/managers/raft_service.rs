@@ -1,6 +1,5 @@
 //! Raft service: answers the requests of other managers.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 

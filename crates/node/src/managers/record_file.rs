@@ -2,9 +2,9 @@
 //!
 //! The record is one small file next to the node's state file. Each change replaces the whole file.
 //! The file contains the id of the node that wrote it. At the start, the node may find the id of
-//! another node in the file. Or the file may be missing, although the state says that it must
-//! exist. In both cases, the files in the directory do not belong together, so the promises of this
-//! node are unknown. Then the node must get a new id, and start without promises.
+//! another node in the file. Or the record file may be missing, although the state file says that
+//! a record was written. In both cases, the files in the directory do not belong together, so the
+//! promises of this node are unknown. Then the node must get a new id, and start without promises.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -20,8 +20,8 @@ use prost::Message;
 
 use crate::storage::Store;
 
-/// The largest record that is read. A record has at most a few thousand ids, so it
-/// is much smaller.
+/// The largest size of a record file that this node reads, in bytes. A real record is much smaller,
+/// because it has at most a few thousand ids.
 const RECORD_BYTES_MAX: u64 = 16 << 20;
 
 const FILE: &str = "founding";
@@ -80,12 +80,17 @@ pub(crate) fn group_dir(dir: &Path, cluster: ClusterId) -> PathBuf {
     dir.join(group_name(cluster))
 }
 
+/// The directory of a group's data, as a `Directory` inside the data directory.
+pub(crate) fn group_directory(store: &Store, cluster: ClusterId) -> Directory {
+    Directory::inside(store.root(), group_name(cluster))
+}
+
 /// The directory of a group's data, relative to the data directory.
-pub(crate) fn group_name(cluster: ClusterId) -> PathBuf {
+fn group_name(cluster: ClusterId) -> PathBuf {
     Path::new(RAFT).join(cluster.to_string())
 }
 
-/// Writes the record. On return it is durable.
+/// Writes the bootstrap record. The record is durable when this function returns.
 ///
 /// # Errors
 /// An error of the file system. The previous record then still exists.
@@ -143,8 +148,7 @@ pub(crate) fn read(store: &Store, id: NodeId) -> io::Result<Result<Written, Lost
 /// # Errors
 /// An error of the file system.
 pub(crate) fn remove_unfinished(store: &Store, group: ClusterId) -> io::Result<usize> {
-    let directory = Directory::inside(store.root(), group_name(group));
-    store::remove_unfinished(&directory)
+    store::remove_unfinished(&group_directory(store, group))
 }
 
 /// Moves away the files that another node has left in this directory. They must not
@@ -153,13 +157,8 @@ pub(crate) fn remove_unfinished(store: &Store, group: ClusterId) -> io::Result<u
 /// # Errors
 /// An error of the file system.
 pub(crate) fn put_aside(dir: &Path, stamp_ms: u64) -> io::Result<()> {
-    for name in [FILE, RAFT] {
-        match std::fs::rename(dir.join(name), dir.join(format!("{name}.lost-{stamp_ms}"))) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-    }
-    Ok(())
+    rename_as_lost(dir, FILE, stamp_ms)?;
+    rename_as_lost(dir, RAFT, stamp_ms)
 }
 
 /// Renames the directory of a group to which this node no longer belongs. Does nothing if
@@ -168,8 +167,13 @@ pub(crate) fn put_aside(dir: &Path, stamp_ms: u64) -> io::Result<()> {
 /// # Errors
 /// An error of the file system.
 pub(crate) fn put_group_aside(dir: &Path, cluster: ClusterId, stamp_ms: u64) -> io::Result<()> {
-    let aside = dir.join(RAFT).join(format!("{cluster}.lost-{stamp_ms}"));
-    match std::fs::rename(group_dir(dir, cluster), aside) {
+    rename_as_lost(&dir.join(RAFT), &cluster.to_string(), stamp_ms)
+}
+
+/// Appends `.lost-STAMP` to the name of a file or directory in `dir`. Does nothing if `name` does
+/// not exist.
+fn rename_as_lost(dir: &Path, name: &str, stamp_ms: u64) -> io::Result<()> {
+    match std::fs::rename(dir.join(name), dir.join(format!("{name}.lost-{stamp_ms}"))) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
@@ -213,12 +217,7 @@ fn decode(bytes: &[u8]) -> Option<(NodeId, Written)> {
         [] => Some(None),
         bytes => cluster(bytes).map(Some),
     };
-    let many = |bytes: &[u8]| {
-        bytes
-            .chunks(16)
-            .map(cluster)
-            .collect::<Option<BTreeSet<_>>>()
-    };
+    let many = |bytes: &[u8]| bytes.chunks(16).map(cluster).collect::<Option<_>>();
     let slot = match one(&body.slot)? {
         None => None,
         Some(id) => {

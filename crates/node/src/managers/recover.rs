@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use dui_core::NodeId;
 use dui_managers::backup::Backup;
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{NewCluster, NotDone, Order, Reply};
@@ -18,9 +17,10 @@ use crate::handle::Handle;
 
 /// How long `recover_quorum` retries while the managers may still be electing a leader.
 const ELECTION_MAX: Duration = Duration::from_secs(4);
-/// How long an operator waits for a command that has begun.
+/// The longest time to wait for the result of an operator's command, after the manager has
+/// accepted the command.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-/// Time between two checks.
+/// The time between two attempts, or between two checks whether a command has finished.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// A new cluster that one manager has created from the state of another cluster.
@@ -149,7 +149,6 @@ impl Handle {
             let why = "this node does not lead: \"dui leader\" shows the leader";
             return Err(NotDone::new("not_leader", why));
         };
-        let stopped = || NotDone::new("stopped", "the node has stopped");
         let own = self.this().await.map_err(|_| stopped())?.member.id;
         let request = ManagerRequest::Rpc(own, Request::Backup(group.cluster()));
         match self.managers.request(request).await {
@@ -167,7 +166,7 @@ impl Handle {
             revision_before,
             unknown,
         } = new_cluster;
-        let own: Option<NodeId> = self.this().await.ok().map(|this| this.member.id);
+        let own = self.this().await.ok().map(|this| this.member.id);
         let began = Instant::now();
         while began.elapsed() < WAIT_MAX {
             let leader = self.leader().await;
@@ -203,9 +202,12 @@ impl Handle {
         reported: impl FnOnce(Reply) -> Option<T>,
     ) -> Result<T, NotDone> {
         let reply = self.managers.request(ManagerRequest::Order(order)).await;
-        let reported = reply.and_then(reported);
-        reported.ok_or_else(|| NotDone::new("stopped", "the node has stopped"))
+        reply.and_then(reported).ok_or_else(stopped)
     }
+}
+
+fn stopped() -> NotDone {
+    NotDone::new("stopped", "the node has stopped")
 }
 
 fn new_cluster(reply: Reply) -> Option<Result<NewCluster, NotDone>> {

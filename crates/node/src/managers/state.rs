@@ -106,7 +106,7 @@ pub(crate) struct ManagersState {
     pub(super) group: Mutex<Option<Group>>,
     pub(super) view_history: Mutex<ViewHistory>,
     pub(super) why: Mutex<String>,
-    /// Whether this manager doubts the news that there is a leader.
+    /// Whether this manager doubts that the leader in the gossiped news still leads.
     pub(super) doubt: AtomicBool,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
@@ -177,24 +177,13 @@ impl ManagersState {
         answer.await.ok()
     }
 
-    /// Lets the manager hand over its duties. Waits at most for `limit`.
+    /// Asks the manager to hand over its duties. Waits until the manager has finished, but no
+    /// longer than `limit`.
     pub(crate) async fn depart(&self, limit: Duration) {
         // The node leaves even if this times out.
         let _ = tokio::time::timeout(limit, self.request(ManagerRequest::Depart)).await;
     }
-}
 
-impl std::fmt::Debug for Message {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Message::Input(_) => "Input",
-            Message::Request(..) => "Request",
-            Message::Group(..) => "Group",
-        })
-    }
-}
-
-impl ManagersState {
     /// Updates what the rest of the node knows about the manager.
     pub(super) fn show(&self, manager: &Manager, seen: Seen) {
         consistent::see(&self.replica, seen.with(manager), self.group());

@@ -26,8 +26,9 @@ pub(super) struct Assembly {
     bytes: usize,
 }
 
+/// The bytes of one message that have arrived so far.
 #[derive(Debug)]
-struct Part {
+pub(super) struct Part {
     bytes: Buffer,
     account: Account,
     pace: Pace,
@@ -89,18 +90,14 @@ impl Assembly {
         }))
     }
 
-    /// Removes an incomplete message, because its caller has stopped waiting.
-    pub(super) fn drop_message(&mut self, number: u32) {
-        self.forget(number);
-    }
-
     /// The deadline after which the connection counts as too slow. Returns `None` if no message is
     /// incomplete.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.open.values().map(|part| part.pace.deadline()).min()
     }
 
-    fn forget(&mut self, number: u32) -> Option<Part> {
+    /// Removes the message with this number, and returns the part that has arrived so far.
+    pub(super) fn forget(&mut self, number: u32) -> Option<Part> {
         let part = self.open.remove(&number)?;
         self.bytes -= part.bytes.len();
         Some(part)
@@ -170,8 +167,8 @@ mod tests {
         let mut short = assembly();
         assert_eq!(short.take(&[1, 2, 3]).await.unwrap_err(), Unfit);
         for number in 0..OPEN_MAX as u32 {
-            let new_cluster = [&number.to_be_bytes()[..], &[0, 9]].concat();
-            assert!(short.take(&new_cluster).await.unwrap().is_none());
+            let first_frame = [&number.to_be_bytes()[..], &[0, 9]].concat();
+            assert!(short.take(&first_frame).await.unwrap().is_none());
         }
         assert!(short.take(&[255, 0, 0, 0, 0, 9]).await.is_err());
         let mut endless = assembly();

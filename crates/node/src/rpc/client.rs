@@ -70,8 +70,7 @@ impl RpcClient {
         }))
     }
 
-    /// How many requests this node has made. Requests without an answer count as
-    /// well.
+    /// The number of requests that this node has made, including those that got no response.
     pub(crate) fn made(&self) -> u64 {
         self.0.made.load(Ordering::Relaxed)
     }
@@ -88,8 +87,8 @@ impl RpcClient {
         lock(&self.0.slots).retain(|(to, _), _| *to != id);
     }
 
-    /// Opens a tunnel to another node. If no program accepts tunnels there, the
-    /// other node closes it.
+    /// Opens a tunnel to another node. If no program on that node accepts tunnels, that node closes
+    /// the tunnel.
     pub(crate) async fn tunnel(&self, to: NodeId) -> Result<Tunnel, Unreached> {
         let shared = self.0.clone();
         let hello = hello(Kind::Tunnel, &shared.cluster, shared.me, to);

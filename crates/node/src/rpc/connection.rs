@@ -87,7 +87,7 @@ impl Connection {
                     if let Some(number) = asked.filter(|number| !waits(number)) {
                         // No caller waits for this message. Either there was no
                         // such request, or the caller has given up.
-                        assembly.drop_message(number);
+                        assembly.forget(number);
                         continue;
                     }
                     match assembly.take(&frame).await {

@@ -3,9 +3,9 @@
 //!
 //! A connection for requests is a stream between peers, encrypted like all others. Its first frame
 //! begins with a zero byte. No packet of the peer protocol begins with this byte, so the receiver
-//! recognizes the connection by it. The first frame contains the ids of the caller and of the
-//! called node. If the frame reaches a different node, that node closes the connection. After that,
-//! each side sends frames:
+//! can tell the two protocols apart. The first frame contains the ids of the caller and of the
+//! called node. If the frame reaches a different node, that node closes the connection. The frames
+//! have these formats, with sizes in bytes:
 //!
 //! ```text
 //!   hello     0 · kind 1 · cluster name, caller's id, id of the called node
@@ -13,9 +13,9 @@
 //!   response  number 4 · last 1 · bytes     (in any order)
 //! ```
 //!
-//! So the caller knows for certain which node has answered, even if addresses have
-//! changed. If the connection has the kind [`Kind::Tunnel`], its frames are the
-//! bytes of a [`Tunnel`](crate::consistent::Tunnel).
+//! Because of the ids in the first frame, the caller knows which node has answered, even if
+//! addresses have changed. If the connection has the kind [`Kind::Tunnel`], its later frames are
+//! the bytes of a [`Tunnel`](crate::consistent::Tunnel).
 
 mod assembly;
 mod client;
@@ -39,16 +39,16 @@ const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// How many requests one connection can have at the same time.
 const OPEN_MAX: usize = 64;
-/// How many frames can wait in each direction of a connection. The queue is short because the
-/// budget does not count it. Further data waits in buffers that the budget counts.
+/// How many frames can wait in each direction of a connection. These queues are short, because the
+/// node's memory budget does not count them. Further data waits in buffers that the budget counts.
 const QUEUE_FRAMES_MAX: usize = 4;
-/// The bytes before the data of a frame: the message number, and whether this is the last
-/// frame.
+/// The size of a frame's header: 4 bytes for the message number, and 1 byte that marks the last
+/// frame of a message.
 const HEAD_BYTES: usize = 5;
 const PART_BYTES_MAX: usize = dui_core::wire::FRAME_BYTES_MAX - HEAD_BYTES;
 
-/// Messages up to this size do not count in the budget. So heartbeats and votes
-/// never have to wait for other messages.
+/// Messages up to this size in bytes are not counted in the node's memory budget. So heartbeats and
+/// votes never have to wait for free memory.
 const UNCOUNTED_BYTES: usize = 4 << 10;
 
 const MARK: u8 = 0;

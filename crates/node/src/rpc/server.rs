@@ -1,15 +1,14 @@
 //! Server: answers the requests of other nodes.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
-use dui_core::{ClusterName, NodeId, StreamId};
+use dui_core::{ClusterName, NodeId};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout_at;
 
-use super::assembly::{Assembly, Message};
+use super::assembly::Assembly;
 use super::tunnels::Tunnels;
 use super::{Kind, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, parts};
 use crate::budget::Budget;
@@ -87,24 +86,19 @@ impl RpcServer {
                     Some(deadline) => timeout_at(deadline, received.recv()).await,
                     None => Ok(received.recv().await),
                 };
-                let Ok(Some(StreamEvent::Frame(StreamId(_), frame))) = next else {
+                let Ok(Some(StreamEvent::Frame(_, frame))) = next else {
                     break;
                 };
-                let Ok(message) = assembly.take(&frame).await else {
-                    break;
+                let request = match assembly.take(&frame).await {
+                    Ok(Some(request)) => request,
+                    Ok(None) => continue,
+                    Err(_) => break,
                 };
-                let Some(Message {
-                    number,
-                    bytes,
-                    account,
-                }) = message
-                else {
-                    continue;
-                };
+                let (number, account) = (request.number, request.account);
                 let Ok(permit) = busy.clone().acquire_owned().await else {
                     break;
                 };
-                let (answering, frames) = (service.answer(from, bytes), frames.clone());
+                let (answering, frames) = (service.answer(from, request.bytes), frames.clone());
                 tokio::spawn(async move {
                     if let Some(answer) = answering.await {
                         if answer.len() > UNCOUNTED_BYTES {

@@ -15,8 +15,8 @@ const UNANSWERED_MAX: u32 = 3;
 #[derive(Debug)]
 pub(super) struct Silence {
     unanswered: u32,
-    /// The later of two times: when a caller last gave up an unanswered request, and when data last
-    /// arrived.
+    /// The time when `unanswered` was last increased or reset. Requests that began before this time
+    /// are not counted.
     since: Instant,
 }
 
@@ -32,8 +32,8 @@ pub(super) enum Standing {
 }
 
 impl Silence {
-    /// Creates a counter that starts at zero. A connection replaces its counter each time that data
-    /// arrives.
+    /// Creates a counter that starts at zero. Each time that data arrives, the connection replaces
+    /// its counter with a new counter.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             unanswered: 0,

@@ -85,26 +85,18 @@ impl Runner {
 
     /// Carries out an output for the group that this manager runs.
     pub(super) async fn act(&mut self, output: Output) {
-        if let Output::Prepared = output {
-            if let Some(prepared) = self.groups.prepared.take() {
-                // Ignore errors. Sending fails only if this leader has already handed over, and so
-                // no longer waits.
-                let _ = prepared.send(());
-            }
-            return;
-        }
         let Some(group) = self.groups.group().cloned() else {
             return;
         };
-        let sender = self.sender.clone();
+        let sender = self.managers.messages.clone();
         match output {
             Output::Configure(voters) => {
                 let kind = ManagerKind {
                     ephemeral: self.store.is_none(),
                 };
                 if let Err(error) = group.begin(&voters, kind).await {
-                    // Only log the error. The group has stopped because of it, and reports the stop
-                    // through its status.
+                    // Logging is enough. The error has stopped the group, and the manager sees this
+                    // in the status of the group.
                     tracing::error!(target: "dui", event = "group_not_started", reason = %error);
                 }
             }
@@ -153,11 +145,8 @@ impl Runner {
                 tokio::spawn(departure.go(ticket, sender));
             }
             Output::AskForLead => {
-                tokio::spawn(lead::ask_for_leadership(
-                    group,
-                    self.setup.me,
-                    self.calls.clone(),
-                ));
+                let calls = self.calls.clone();
+                tokio::spawn(lead::ask_for_leadership(group, self.setup.me, calls));
             }
             _ => {}
         }

@@ -18,13 +18,14 @@ use crate::rpc::RpcClient;
 
 /// The total time for asking other managers to confirm one claim of leadership.
 const CONFIRM_MAX: Duration = Duration::from_secs(4);
-/// How long to wait until a leader says whether it has a majority.
+/// The timeout for checking whether a majority of the voters still confirms a leader.
 const LED_MAX: Duration = Duration::from_secs(3);
 
 impl Runner {
     /// Sends a request to other managers. The answer arrives as an input.
     pub(super) fn ask(&self, question: Output) {
-        let (calls, sender, me) = (self.calls.clone(), self.sender.clone(), self.setup.me);
+        let (calls, me) = (self.calls.clone(), self.setup.me);
+        let sender = self.managers.messages.clone();
         tokio::spawn(async move {
             if let Some(input) = answer_to(question, &calls, me).await {
                 // This fails only if the runner has ended. Then nothing needs the
@@ -35,8 +36,8 @@ impl Runner {
     }
 
     /// Returns whether one of these leaders still has a majority. Also returns `true` if a remote
-    /// leader does not answer, because it might still have a majority. In that case, an operator
-    /// can use `--force`.
+    /// leader does not answer, because that leader might still have a majority. An operator can
+    /// override the result with `dui recover --quorum --force`.
     pub(super) async fn has_majority(&self, leaders: Vec<NodeId>) -> bool {
         let Some(group) = self.groups.group() else {
             return true;
@@ -67,13 +68,10 @@ async fn answer_to(question: Output, calls: &RpcClient, me: NodeId) -> Option<In
             let _ = calls.call(to, Lane::Log, call.encode(), ASK_MAX).await;
             None
         }
-        Output::AskStatus(id) => {
-            let status = match call(calls, id, &Request::Status).await {
-                Some(Response::Status(status)) => Some(status),
-                _ => None,
-            };
-            Some(Input::Status(id, status))
-        }
+        Output::AskStatus(id) => match call(calls, id, &Request::Status).await {
+            Some(Response::Status(status)) => Some(Input::Status(id, Some(status))),
+            _ => Some(Input::Status(id, None)),
+        },
         Output::AskViews(cluster, after, voters) => {
             for voter in voters {
                 if let Some(Response::Views(views)) =

@@ -1,5 +1,4 @@
-//! Files: writes the record of the manager, and manages the directories of its
-//! groups.
+//! Files: writes the manager's bootstrap record, and manages the directories of its Raft groups.
 
 use std::time::Duration;
 
@@ -20,9 +19,9 @@ use crate::storage::{GONE_REMEDY, remedy};
 const WRITE_AGAIN: Duration = Duration::from_secs(1);
 
 impl Runner {
-    /// Writes the record. The manager must wait for this before it does anything
-    /// that depends on the record. Returns `false` if the write has failed because
-    /// the node is stopping.
+    /// Writes the bootstrap record to disk, and retries until the write succeeds. Later outputs of
+    /// the manager depend on the record, so they must wait. Returns `false` if the node stops
+    /// before the record is written.
     pub(super) async fn write(&mut self, written: Written) -> bool {
         let Some(store) = self.store.clone() else {
             return true;
@@ -50,10 +49,7 @@ impl Runner {
     /// The directory of a group's data. Returns `None` if the data is only in memory.
     pub(super) fn place(&self, cluster: ClusterId) -> Option<Directory> {
         let store = self.store.as_ref()?;
-        Some(Directory::inside(
-            store.root(),
-            record_file::group_name(cluster),
-        ))
+        Some(record_file::group_directory(store, cluster))
     }
 
     pub(super) async fn make_place(&self, cluster: ClusterId) -> Result<(), String> {

@@ -16,8 +16,8 @@ pub(super) struct Groups {
     pub(super) running: Option<Running>,
     /// The last group that has stopped. Its log can still be read.
     last: Option<Group>,
-    /// The data of a group that has stopped. The group needs this data when it starts again: its
-    /// files may be missing then, and its votes must not be lost.
+    /// The data of a group that has stopped. The group needs this data for its next start. If its
+    /// files have been deleted by then, the group must still remember its votes.
     pub(super) stopped: Option<(ClusterId, StoppedGroup)>,
     /// A group without a data directory. It was created, but has not started yet.
     pub(super) created: Option<(ClusterId, Opened)>,
@@ -25,7 +25,8 @@ pub(super) struct Groups {
     /// refuses the backup. Freeing the last copy of a state takes time, so the runner then passes
     /// this copy to another thread.
     pub(super) restoring: Option<State>,
-    /// Tells the task of a leaving leader that another manager votes in its place.
+    /// Notifies the task of a leaving leader when another manager has replaced this leader as a
+    /// voter.
     pub(super) prepared: Option<oneshot::Sender<()>>,
 }
 

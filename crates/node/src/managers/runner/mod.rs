@@ -1,8 +1,8 @@
 //! Runner: passes events to this node's [`Manager`], and carries out its outputs.
 //!
-//! Some outputs need a fixed order, such as writing the record, and starting and stopping groups.
-//! The runner carries them out one after the other. If an output has to wait for other nodes, the
-//! runner starts a separate task for it. This task reports the result to the runner.
+//! Some outputs need a fixed order, such as writing the bootstrap record, and starting and stopping
+//! Raft groups. The runner carries out these outputs one after the other. If an output has to wait
+//! for other nodes, the runner usually starts a separate task, which reports its result later.
 
 mod act;
 mod ask;
@@ -19,8 +19,7 @@ use dui_managers::manager::{
     Done, Facts, Input, Lock, Manager, Order, Output, Reply, Setup, Ticket, Written,
 };
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinHandle;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
 use super::loopback_lock::LoopbackLock;
@@ -46,7 +45,6 @@ pub(crate) struct Runner {
     calls: RpcClient,
     managers: Arc<ManagersState>,
     messages: mpsc::Receiver<Message>,
-    sender: mpsc::Sender<Message>,
     history: Arc<History>,
     events: EventStream,
     loopback_lock: Option<LoopbackLock>,
@@ -57,16 +55,6 @@ pub(crate) struct Runner {
     began: Instant,
     /// The time of the next check that the files of the group exist.
     files_at: Instant,
-}
-
-enum Wake {
-    Message(Message),
-    Event(Sequenced),
-    Group,
-    Agreed,
-    Files,
-    Time,
-    Over,
 }
 
 impl Runner {
@@ -83,7 +71,6 @@ impl Runner {
         // this lock. The manager needs the lock to show other processes of this host that it
         // belongs to a cluster.
         let is_member = setup.manager && setup.loopback;
-        let manager = Manager::new(setup.clone(), written);
         let wanted: fn(&NodeEvent) -> bool = if setup.manager {
             |event| is_wanted(event, true)
         } else {
@@ -91,14 +78,13 @@ impl Runner {
         };
         let now = Instant::now();
         Self {
-            manager,
+            manager: Manager::new(setup.clone(), written),
             loopback_lock: is_member.then(|| LoopbackLock::new(setup.cluster.clone())),
             groups: Groups::default(),
             open: BTreeMap::new(),
             tickets: 0,
             began: now,
             files_at: now,
-            sender: managers.messages.clone(),
             events: history.subscribe_to(wanted),
             setup,
             store,
@@ -110,8 +96,8 @@ impl Runner {
         }
     }
 
-    /// Starts the runner's task. This function is not async, so that this crate compiles
-    /// the task. See `Driver::spawn`.
+    /// Starts the runner's task. This function is not async, so that the task is compiled in this
+    /// crate, which is optimized for speed. See `Driver::spawn`.
     #[inline(never)]
     pub(crate) fn spawn(self: Box<Self>) -> JoinHandle<()> {
         tokio::spawn(self.run())
@@ -121,40 +107,33 @@ impl Runner {
     async fn run(mut self: Box<Self>) {
         self.take(Input::Begin).await;
         while !self.core.is_stopped() {
-            match self.next().await {
-                Wake::Over => break,
-                Wake::Message(message) => self.take_message(message).await,
-                Wake::Event(event) => self.take_event(event).await,
-                Wake::Group => {
-                    if self
-                        .groups
-                        .status()
-                        .is_some_and(|status| self.manager.must_handle(&status))
-                    {
-                        self.take(Input::Group).await;
-                    }
+            let at = self.manager.deadline().map(|at| self.began + at);
+            let durable = self.store.is_some() && self.groups.runs();
+            // `select!` picks a ready source at random, so that a busy source cannot block the
+            // other sources. It cancels only the waiting, never the handler of a source.
+            tokio::select! {
+                () = self.core.stopped() => break,
+                Some(message) = self.messages.recv() => self.take_message(message).await,
+                agreed = self.groups.changed() => self.take_change(agreed).await,
+                event = self.events.next_event() => self.take_event(event).await,
+                () = sleep_until(self.files_at), if durable => self.look_for_files().await,
+                () = sleep_until(at.unwrap_or_else(Instant::now)), if at.is_some() => {
+                    self.take(Input::Time).await;
                 }
-                Wake::Agreed => self.take(Input::Agreed).await,
-                Wake::Files => self.look_for_files().await,
-                Wake::Time => self.take(Input::Time).await,
             }
         }
         self.managers.replica.stop();
         self.groups.stop().await;
     }
 
-    async fn next(&mut self) -> Wake {
-        let at = self.manager.deadline().map(|at| self.began + at);
-        let durable = self.store.is_some() && self.groups.runs();
-        // `select!` picks a ready source at random, so that a busy one cannot block
-        // the others.
-        tokio::select! {
-            () = self.core.stopped() => Wake::Over,
-            Some(message) = self.messages.recv() => Wake::Message(message),
-            agreed = self.groups.changed() => if agreed { Wake::Agreed } else { Wake::Group },
-            event = self.events.next_event() => Wake::Event(event),
-            () = sleep_until(self.files_at), if durable => Wake::Files,
-            () = sleep_until(at.unwrap_or_else(Instant::now)), if at.is_some() => Wake::Time,
+    /// Handles a change in the group. `agreed` is `true` if the agreed state has changed, and
+    /// `false` if the Raft status has changed.
+    async fn take_change(&mut self, agreed: bool) {
+        let must_handle = |status| self.manager.must_handle(&status);
+        if agreed {
+            self.take(Input::Agreed).await;
+        } else if self.groups.status().is_some_and(must_handle) {
+            self.take(Input::Group).await;
         }
     }
 
@@ -275,7 +254,8 @@ impl Runner {
         }
     }
 
-    /// Carries out one output. Returns the result if the manager waits for it.
+    /// Carries out one output. If the manager waits for the result of this output, returns that
+    /// result.
     async fn carry_out(&mut self, output: Output) -> Option<Done> {
         match output {
             Output::Write(written) => {
@@ -322,6 +302,11 @@ impl Runner {
                 }
             }
             Output::ShowMembership(is_member) => self.show_membership(is_member),
+            Output::Prepared => {
+                // Ignore a send error. It only means that this leader has already handed over
+                // leadership, and no longer waits.
+                let _ = self.groups.prepared.take()?.send(());
+            }
             Output::Configure(_)
             | Output::SetCampaigning(_)
             | Output::Campaign(_)
@@ -331,7 +316,6 @@ impl Runner {
             | Output::Operate(..)
             | Output::BackUp(..)
             | Output::Depart { .. }
-            | Output::Prepared
             | Output::AskForLead => self.act(output).await,
             Output::Send(..)
             | Output::AskStatus(_)
@@ -372,8 +356,8 @@ impl Runner {
 
     fn reply(&mut self, ticket: Ticket, reply: Reply) {
         if let Some(refused) = self.groups.restoring.take() {
-            // The manager has not used the state from the backup. Freeing its entries takes time,
-            // so free them on another thread.
+            // The manager has not used the state from the backup. Freeing the entries of this state
+            // takes time, so drop the state on another thread.
             spawn_blocking(move || drop(refused));
         }
         if let Some(open) = self.open.remove(&ticket) {
@@ -394,9 +378,9 @@ impl Runner {
     }
 }
 
-/// Whether the runner handles this event. `manager` is `true` if this node is a manager. Other
-/// events do not wake the runner, because there may be thousands of them. On a worker, the runner
-/// ignores other workers that join. No runner needs the events of entries.
+/// Whether this event must wake the runner. `manager` is `true` if this node is a manager. The
+/// filter saves work, because a node may have thousands of events. For example, the runner ignores
+/// all events about entries. On a worker, the runner also ignores other workers that join.
 fn is_wanted(event: &NodeEvent, manager: bool) -> bool {
     match event {
         NodeEvent::Core(Event::LeaderNews(_) | Event::LeaderClaimed(_)) | NodeEvent::Reset => true,
