@@ -20,7 +20,7 @@ SHELL := /bin/bash
 FUZZ_SECONDS ?= 60
 # This machine has the processor x86_64 or aarch64. The binary is built for it.
 STATIC_TARGET := $(shell uname -m)-unknown-linux-gnu
-# Entropy comes from the system call: an empty root has no /dev/urandom.
+# RUSTFLAGS replaces the flags of .cargo/config.toml, so the flag for entropy is here too.
 # Without the directory of this user's crates, two machines build the same binary.
 CRATES := $(or $(CARGO_HOME),$(HOME)/.cargo)/registry/src
 STATIC_FLAGS := -C target-feature=+crt-static -C relocation-model=static --cfg getrandom_backend="linux_getrandom" \
@@ -41,7 +41,7 @@ SHOWS := make-run promises rim outsider ten-terminals storm-100 weight arrivals 
 	etcd-e2e etcd-tools etcd-speed failover watch-exact million linearizable groups exclusion waiters programs rolling migrate patroni \
 	route-roles other-host api-flood rotate prometheus \
 	bootstrap bootstrap-200 leader-up leader-kill restarts manager-kills views-ten managers-35 \
-	many-lives upgrade times \
+	towns manager-lines many-lives upgrade times \
 	matrix compose swarm-one deploy-stories helm kubernetes deb docs
 
 run:
@@ -67,7 +67,7 @@ AT_ONCE = $(SUBMAKE) --old-file=stripped --jobs --output-sync=target
 IN_TURN = $(SUBMAKE) --jobs=1
 
 beside-unit:
-	@nice -n 19 $(IN_TURN) deny clippy stripped
+	@nice -n 19 $(IN_TURN) stripped deny clippy
 
 beside-stories:
 	@nice -n 19 $(IN_TURN) mistakes docs
@@ -131,12 +131,11 @@ python: binary
 pages: binary
 	@python3 tests/docs/commands.py
 
-# A static binary of the profile of tests: thin LTO would cost more than the stories
-# of containers do, and what they tell does not depend on it.
-STRIPPED = $${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/debug/dui-stripped
-stripped:
-	@RUSTFLAGS='$(STATIC_FLAGS)' cargo build --quiet --target $(STATIC_TARGET) -p dui-cli
-	@strip -o "$(STRIPPED)" "$(dir $(STRIPPED))dui"
+# A static binary of the profile of tests. A release build would take longer than the
+# stories of containers, and their results do not depend on it.
+STRIPPED = $${CARGO_TARGET_DIR:-target}/debug/dui-stripped
+stripped: binary
+	@xtask/static-test-binary "$(STRIPPED)"
 
 docker: stripped
 	@python3 tests/docker/stories.py "$(STRIPPED)"
