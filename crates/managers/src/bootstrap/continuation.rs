@@ -40,6 +40,19 @@ fn one_write_moves_a_manager_from_the_old_cluster_to_the_new_one() {
 }
 
 #[test]
+fn a_late_answer_does_not_delete_the_log_of_a_formed_cluster() {
+    // Bo has left the cluster, and answers an earlier query. Ann learns that the cluster
+    // was created before this answer arrives.
+    for late in [Message::Decided(Decision::Abandoned), Message::Veto] {
+        let mut ann = ann(None);
+        ann.decided(Decision::Created);
+        let formed = ann.record().clone();
+        assert_eq!(ann.handle(BO, &proposal(), late, true), [], "{late:?}");
+        assert_eq!(ann.record(), &formed, "{late:?}");
+    }
+}
+
+#[test]
 fn an_undecided_proposal_is_decided_first() {
     let mut ann = ann(None);
     assert!(ann.is_undecided());

@@ -328,7 +328,10 @@ impl Bootstrap {
                 outputs.push(send(from, proposal, answer));
             }
             Message::Veto | Message::Decided(Decision::Abandoned) => {
-                if self.holds(proposal) {
+                // A member keeps its slot, but the decision `Created` is final. A manager
+                // that has left the cluster, for example in a recovery, also sends these
+                // answers. A member that obeyed a late answer would lose its log and its vote.
+                if self.holds(proposal) && self.record.member.is_none() {
                     self.give_up(&mut outputs);
                 }
             }

@@ -193,7 +193,7 @@ pub struct Join {
     /// members whose address another node has taken over.
     departed: BTreeSet<NodeId>,
     superseded: BTreeSet<NodeId>,
-    /// The ids of failed members that were removed from the member list without proof of a
+    /// The ids of failed managers that were removed from the member list without proof of a
     /// crash. Their processes may only be suspended, and may run again later.
     unseen: BTreeSet<NodeId>,
     /// When to ask the other managers of the proposal again whether the proposal is decided.
@@ -446,11 +446,16 @@ impl Join {
         remember(&mut self.superseded, id);
     }
 
-    /// Handles the removal of a member from the member list. If the member has failed, but
-    /// its crash is not proven, remembers that the member may come back.
+    /// Handles the removal of a member from the member list. If a manager has failed, but
+    /// its crash is not proven, remembers that the manager may come back. A worker has no
+    /// log, so no manager waits for a worker.
     pub fn handle_reaped(&mut self, member: &Member) {
-        if member.state == MemberState::Failed && !member.crashed {
+        let silent = member.state == MemberState::Failed && !member.crashed;
+        if silent && member.role == Role::Manager {
             remember(&mut self.unseen, member.id);
+        } else {
+            // The member may have come back after an earlier removal, and exited since then.
+            self.unseen.remove(&member.id);
         }
     }
 

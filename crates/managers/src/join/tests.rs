@@ -487,3 +487,42 @@ fn a_silent_voter_that_is_no_longer_listed_may_come_back() {
         "another node has its address"
     );
 }
+
+#[test]
+fn a_silent_voter_that_comes_back_and_then_exits_has_ended() {
+    for exit in [MemberState::Left, MemberState::Failed] {
+        let (mut join, mut observed) = cy();
+        join.handle_reaped(&Member {
+            crashed: false,
+            ..member(ANN, MemberState::Failed)
+        });
+        observed.members = vec![member(ANN, exit)];
+        assert!(join.has_ended(ANN, &observed), "{exit:?}, still listed");
+        join.handle_reaped(&observed.members.remove(0));
+        assert!(join.has_ended(ANN, &observed), "{exit:?}, no longer listed");
+    }
+}
+
+#[test]
+fn the_last_voter_waits_for_a_silent_manager_but_not_for_a_silent_worker() {
+    let mut raft = raft_status(&BTreeSet::from([ANN, CY]));
+    raft.ephemeral = raft.voters.clone();
+    let group = OwnGroup {
+        runs: Some(&raft),
+        ..NOTHING
+    };
+    for (role, next) in [
+        (Role::Manager, JoinAction::Ask(vec![BO])),
+        (Role::Worker, JoinAction::ContinueAlone),
+    ] {
+        let (mut join, mut observed) = cy();
+        observed.members.push(member(ANN, MemberState::Failed));
+        join.handle_reaped(&Member {
+            role,
+            crashed: false,
+            ..member(BO, MemberState::Failed)
+        });
+        let actions = join.next_actions(&member_of(7), group, &observed);
+        assert_eq!(actions, [next, JoinAction::WakeIn(CHECK_AGAIN)], "{role:?}");
+    }
+}

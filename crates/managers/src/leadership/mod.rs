@@ -380,9 +380,13 @@ impl Leadership {
     ) -> BTreeMap<NodeId, Candidate> {
         let raft = facts.raft;
         let here: BTreeSet<NodeId> = observed.managers().collect();
-        self.gone.retain(|id, _| !here.contains(id));
         let known = raft.voters.union(&raft.learners);
         let everybody: BTreeSet<NodeId> = known.chain(&here).copied().collect();
+        // A term can last for months, and a manager without a data directory has a new id
+        // at each start. So forget the managers that are neither alive nor in the group.
+        self.statuses.retain(|id, _| everybody.contains(id));
+        self.gone
+            .retain(|id, _| everybody.contains(id) && !here.contains(id));
         let mut managers = BTreeMap::new();
         for id in everybody {
             let gone = (!here.contains(&id)).then(|| {

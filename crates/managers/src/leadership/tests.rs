@@ -437,6 +437,23 @@ fn a_voter_that_an_operator_removed_is_replaced_at_once() {
 }
 
 #[test]
+fn a_leader_forgets_a_manager_that_is_gone_and_no_longer_in_the_group() {
+    let mut fixture = Fixture::new();
+    fixture.settle(0);
+    fixture.raft.learners.insert(BO);
+    fixture.leadership.handle_status(BO, willing());
+    fixture.observed.members.push(member(2, MemberState::Left));
+    let dismiss = LeaderAction::Take(Step::RemoveLearners([BO].into()));
+    assert!(fixture.at(100).contains(&dismiss));
+    assert!(fixture.leadership.gone.contains_key(&BO));
+    fixture.raft.learners.clear();
+    fixture.leadership.handle_done(Round::Step, true);
+    fixture.at(200);
+    let Leadership { gone, statuses, .. } = &fixture.leadership;
+    assert_eq!((gone.len(), statuses.len()), (0, 0));
+}
+
+#[test]
 fn a_demoted_leader_hands_over_to_the_voter_with_the_longest_log() {
     let mut fixture = Fixture::new();
     fixture.settle(0);
