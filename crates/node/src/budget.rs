@@ -179,13 +179,15 @@ impl Account {
     /// The same as [`Self::take`], but waits until there are enough free bytes.
     /// Safe to cancel.
     pub async fn wait(&self, bytes: usize) {
-        let freed = &self.0.budget.freed;
-        while self.take(bytes).is_err() {
-            freed.notified().await;
+        loop {
+            // Create the future before the attempt. Otherwise, this task would miss bytes that
+            // another thread frees between the attempt and the wait.
+            let freed = self.0.budget.freed.notified();
+            if self.take(bytes).is_ok() {
+                return;
+            }
+            freed.await;
         }
-        // Dropping an account wakes only one waiting task. But the freed bytes may be enough for a
-        // second task as well, so wake the next waiting task.
-        freed.notify_one();
     }
 }
 
@@ -194,7 +196,9 @@ impl Drop for Holding {
         let held = *self.held.get_mut();
         if held > 0 {
             lock(&self.budget.held).give_back(self.consumer.as_ref(), held);
-            self.budget.freed.notify_one();
+            // Wake all waiting tasks. The freed bytes may be too few for the first task, but
+            // enough for a later task.
+            self.budget.freed.notify_waiters();
         }
     }
 }
@@ -323,5 +327,22 @@ mod tests {
                 .unwrap();
         }
         assert_eq!(budget.used(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_small_waiter_gets_freed_bytes_that_are_too_few_for_an_earlier_waiter() {
+        let budget = Budget::new(100);
+        let (staying, ending) = (budget.call(), budget.call());
+        staying.take(80).unwrap();
+        ending.take(20).unwrap();
+        let [large, small] = [90, 10].map(|bytes| {
+            let account = budget.call();
+            tokio::spawn(async move { account.wait(bytes).await })
+        });
+        tokio::task::yield_now().await;
+        drop(ending);
+        let served = timeout(Duration::from_secs(20), small).await;
+        served.expect("10 of the 20 free bytes").unwrap();
+        assert!(!large.is_finished());
     }
 }

@@ -40,6 +40,16 @@ pub enum HandleError {
         /// The error of the system.
         reason: String,
     },
+    /// The change is in effect, but the data directory has not stored it. The node repeats the
+    /// write. If the node restarts before a write succeeds, the change may be lost.
+    #[error(
+        "the change is in effect, but the data directory has not stored it: {reason}; repair the \
+         disk, and do not restart the node before it logs storage_recovered"
+    )]
+    NotDurable {
+        /// The error of the system.
+        reason: String,
+    },
     /// See [`NotParted`].
     #[error(transparent)]
     NotParted(#[from] NotParted),

@@ -297,7 +297,7 @@ impl Handle {
     /// [`Peer::recover_shared`] describes the choice for each side.
     ///
     /// # Errors
-    /// [`HandleError::NotParted`], [`HandleError::NotKept`],
+    /// [`HandleError::NotParted`], [`HandleError::NotKept`], [`HandleError::NotDurable`],
     /// [`HandleError::Stopped`].
     pub async fn recover_shared(&self, choice: SharedChoice) -> Result<usize, HandleError> {
         let (reply, recovered) = oneshot::channel();

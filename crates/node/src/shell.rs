@@ -206,7 +206,8 @@ impl Shell {
     }
 
     /// Decides which shared entries are kept after a long partition. The decision is durable when
-    /// this function returns. If the decision cannot be written to disk, nothing changes.
+    /// this function returns `Ok`. If the disk has already failed, nothing changes. If the disk
+    /// fails after the decision, the decision stays in effect, and the writer repeats the write.
     async fn recover_shared(&mut self, choice: SharedChoice) -> Result<usize, HandleError> {
         if let Some(dir) = &mut self.data_dir {
             let written = dir.state.write(self.peer.to_keep(true)).await;
@@ -214,6 +215,11 @@ impl Shell {
         }
         let recovered = self.peer.recover_shared(clock::now(), choice)?;
         self.carry_out().await;
+        // `carry_out` ignores a failed write. So write the decision again, and check the result.
+        if let Some(dir) = &mut self.data_dir {
+            let written = dir.state.write(self.peer.to_keep(true)).await;
+            written.map_err(|reason| HandleError::NotDurable { reason })?;
+        }
         Ok(recovered)
     }
 
@@ -402,3 +408,6 @@ impl Drop for Shell {
         self.history.close();
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,18 +2,24 @@
 
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use dui_core::{ClusterName, NodeId};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::timeout_at;
+use tokio::time::{timeout, timeout_at};
 
 use super::assembly::Assembly;
 use super::tunnels::Tunnels;
 use super::{Kind, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, parts};
-use crate::budget::Budget;
+use crate::budget::{Account, Budget};
 use crate::buffer::Buffer;
+use crate::query::QUERY_TIME_MAX;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry};
+
+/// How long an answer waits for free bytes in the budget. A query can take this long, so a shorter
+/// limit would drop answers that a caller still waits for.
+const BUDGET_WAIT_MAX: Duration = QUERY_TIME_MAX;
 
 /// Answers requests. If the answer is `None`, no response is sent.
 pub(crate) trait Service: Send + Sync + 'static {
@@ -101,16 +107,9 @@ impl RpcServer {
                 let (answering, frames) = (service.answer(from, request.bytes), frames.clone());
                 tokio::spawn(async move {
                     if let Some(answer) = answering.await {
-                        if answer.len() > UNCOUNTED_BYTES {
-                            account.wait(answer.len()).await;
-                        }
-                        for part in parts(number, &answer) {
-                            if frames.send(part).await.is_err() {
-                                break;
-                            }
-                        }
+                        respond(number, &answer, account, &frames).await;
                     }
-                    drop((permit, account));
+                    drop(permit);
                 });
             }
         };
@@ -132,4 +131,75 @@ impl std::fmt::Debug for RpcServer {
 /// Whether this is the first frame of a stream for requests.
 pub(crate) fn is_hello(frame: &[u8]) -> bool {
     frame.first() == Some(&MARK)
+}
+
+/// Sends the answer to the request `number`. `account` holds the bytes of that request. If the
+/// budget has no room for the answer in time, the answer is dropped.
+async fn respond(number: u32, answer: &[u8], mut account: Account, frames: &mpsc::Sender<Vec<u8>>) {
+    if answer.len() > UNCOUNTED_BYTES {
+        // Return the bytes of the request first, because the service no longer needs the request.
+        // If waiting answers kept these bytes, the answers could wait for each other.
+        account = account.another();
+        tokio::select! {
+            room = timeout(BUDGET_WAIT_MAX, account.wait(answer.len())) => if room.is_err() {
+                tracing::debug!(target: "dui", event = "answer_dropped", bytes = answer.len());
+                return;
+            },
+            () = frames.closed() => return,
+        }
+    }
+    for part in parts(number, answer) {
+        if frames.send(part).await.is_err() {
+            break;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    const SOON: Duration = Duration::from_secs(1);
+    const ANSWER: &[u8] = &[7; 30_000];
+
+    fn holding(budget: &Budget, bytes: usize) -> Account {
+        let account = budget.call();
+        account.take(bytes).unwrap();
+        account
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_requests_with_large_answers_do_not_wait_for_each_other() {
+        let budget = Budget::new(100_000);
+        let (frames, queue) = mpsc::channel(QUEUE_FRAMES_MAX);
+        let [one, two] = [1, 2].map(|n| respond(n, ANSWER, holding(&budget, 40_000), &frames));
+        let both = timeout(SOON, async { tokio::join!(one, two) }).await;
+        both.expect("both answers are sent");
+        assert_eq!((queue.len(), budget.used()), (2, 0));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_stops_waiting_for_the_budget_when_its_connection_ends() {
+        let budget = Budget::new(100_000);
+        let _other = holding(&budget, 100_000);
+        let (frames, queue) = mpsc::channel(QUEUE_FRAMES_MAX);
+        let mut responding = Box::pin(respond(1, ANSWER, budget.call(), &frames));
+        timeout(SOON, &mut responding).await.unwrap_err();
+        drop(queue);
+        timeout(SOON, responding).await.expect("the wait ends");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_is_dropped_if_the_budget_stays_full() {
+        let budget = Budget::new(100_000);
+        let _other = holding(&budget, 100_000);
+        let (frames, queue) = mpsc::channel(QUEUE_FRAMES_MAX);
+        let responding = respond(1, ANSWER, budget.call(), &frames);
+        timeout(120 * SOON, responding)
+            .await
+            .expect("the wait ends");
+        assert!(queue.is_empty());
+    }
 }

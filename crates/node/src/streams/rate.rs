@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -16,12 +17,20 @@ const PER_SECOND: f64 = 64.0;
 /// `PER_SECOND`, because all nodes of a host share the address.
 const LOOPBACK_PER_SECOND: f64 = 1_024.0;
 
-/// The number of stored addresses at which the addresses without recent streams are removed.
+/// The largest number of stored addresses. At this number, the addresses without recent streams are
+/// removed.
 const ADDRESSES_MAX: usize = 4_096;
+
+/// The shortest time between two scans for addresses without recent streams. A scan reads all
+/// stored addresses, and it runs on the driver.
+const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How many streams each address can open now.
 #[derive(Debug, Default)]
-pub(super) struct Rates(HashMap<IpAddr, Tokens>);
+pub(super) struct Rates {
+    tokens: HashMap<IpAddr, Tokens>,
+    scanned_at: Option<Instant>,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Tokens {
@@ -33,15 +42,16 @@ impl Rates {
     /// Whether `address` can open another stream now.
     pub(super) fn allow(&mut self, address: IpAddr) -> bool {
         let now = Instant::now();
-        if self.0.len() >= ADDRESSES_MAX {
-            self.0
-                .retain(|address, tokens| !tokens.is_full(*address, now));
+        if !self.tokens.contains_key(&address) && !self.make_room(now) {
+            // Allow the stream without counting it. Otherwise, a sender with many addresses could
+            // lock out all other peers. Admission still limits the number of open streams.
+            return true;
         }
         let full = Tokens {
             left: 2.0 * rate(address),
             at: now,
         };
-        let tokens = self.0.entry(address).or_insert(full);
+        let tokens = self.tokens.entry(address).or_insert(full);
         tokens.left = tokens.left_at(address, now);
         tokens.at = now;
         let allowed = tokens.left >= 1.0;
@@ -49,6 +59,18 @@ impl Rates {
             tokens.left -= 1.0;
         }
         allowed
+    }
+
+    /// Returns whether another address can be stored. If the map is full and a scan is due, first
+    /// removes the addresses without recent streams.
+    fn make_room(&mut self, now: Instant) -> bool {
+        let is_due = self.scanned_at.is_none_or(|at| now >= at + SCAN_INTERVAL);
+        if self.tokens.len() >= ADDRESSES_MAX && is_due {
+            self.scanned_at = Some(now);
+            self.tokens
+                .retain(|address, tokens| !tokens.is_full(*address, now));
+        }
+        self.tokens.len() < ADDRESSES_MAX
     }
 }
 
@@ -73,8 +95,6 @@ fn rate(address: IpAddr) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -94,7 +114,28 @@ mod tests {
         for n in 0..=u16::MAX {
             assert!(rates.allow(IpAddr::from([10, 2, (n >> 8) as u8, n as u8])));
             tokio::time::advance(Duration::from_millis(1)).await;
-            assert!(rates.0.len() <= ADDRESSES_MAX);
+            assert!(rates.tokens.len() <= ADDRESSES_MAX);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_of_addresses_neither_grows_the_map_nor_frees_a_limited_address() {
+        let mut rates = Rates::default();
+        let hasty = IpAddr::from([10, 0, 0, 1]);
+        while rates.allow(hasty) {}
+        for n in 0..ADDRESSES_MAX + 10 {
+            assert!(rates.allow(IpAddr::from([10, 2, (n >> 8) as u8, n as u8])));
+        }
+        assert_eq!(rates.tokens.len(), ADDRESSES_MAX);
+        assert!(!rates.allow(hasty));
+
+        // The flood's addresses are quiet now, but the last scan is too recent for another one.
+        tokio::time::advance(Duration::from_millis(50)).await;
+        let late = IpAddr::from([10, 0, 0, 2]);
+        assert!(rates.allow(late));
+        assert_eq!(rates.tokens.len(), ADDRESSES_MAX);
+        tokio::time::advance(Duration::from_millis(50)).await;
+        assert!(rates.allow(late));
+        assert_eq!(rates.tokens.len(), 2);
     }
 }
