@@ -51,7 +51,7 @@ func (e *Error) Error() string {
 	case Untrusted:
 		return fmt.Sprintf("no TLS connection to %s: %s", e.Address, e.Why)
 	default:
-		return fmt.Sprintf("%s answers, but not as a dui node does (%s): check the address and the port", e.Address, e.Why)
+		return fmt.Sprintf("%s answers, but not like a dui node (%s): check the address and the port", e.Address, e.Why)
 	}
 }
 

@@ -33,13 +33,13 @@ use tokio::task::yield_now;
 /// Substrings that identify the paths that need no token.
 const OPEN: [&str; 3] = ["/version", "/health", "/auth/"];
 
-/// The node must become the leader within this time.
+/// The longest time to wait until the node under test becomes the leader.
 const START_MAX: Duration = Duration::from_secs(9);
 
 /// How many times the input is repeated on the second connection.
 const AGAIN: usize = 16;
 
-/// The fuzz target logs the total number of responses after every `COUNTED` responses.
+/// The number of responses between two log lines. Each line reports the total number of responses.
 const COUNTED: usize = 10_000;
 
 /// The node under test. It exists until the process exits, but it runs only while the fuzz

@@ -70,7 +70,7 @@ class Stories(Story):
         cluster.wait_all_see_all(20)
         cluster.wait("the failure is told", lambda: all(
             self.provider(node, "dns")["state"] == "failing" for node in cluster.live), 20)
-        self.assertIn(f"'nobody.town' was asked of {hosts[0].ip}: there is no such name; mend",
+        self.assertIn(f"looking up 'nobody.town' at {hosts[0].ip}: there is no such name; correct",
                       self.provider(cluster.live[0], "dns")["error"])
 
     def test_garbage_instead_of_a_name_servers_answer_is_survived(self):
@@ -85,7 +85,7 @@ class Stories(Story):
         cluster.start_all("--discovery", "broadcast,dns:tasks.town")
         cluster.wait_all_see_all(20)
         error = cluster.wait("the failure is told", lambda: self.provider(cluster.live[0], "dns")["error"], 30)
-        self.assertIn(f"asked of {hosts[0].ip}: no answer that fits the question;", error)
+        self.assertIn(f"at {hosts[0].ip}: no matching answer in time;", error)
 
     def test_thirty_hosts_all_see_all(self):
         cluster = self.together(self.hosts(30))

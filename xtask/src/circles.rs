@@ -4,8 +4,8 @@
 //! that cycle. If a file only re-exports a name with `pub use`, an import of this name
 //! counts as an import from the file that defines the name. So a parent module can
 //! re-export names from its child files, and a child can import these names through the
-//! parent. But if a child imports a name that its parent defines, and the parent imports
-//! the child, that is a cycle.
+//! parent. But a child must not import a name that its parent defines if the parent also
+//! imports from the child. That would be a cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -68,7 +68,7 @@ const FOUNDATION: &[&str] = &[
 ];
 /// Modules of core that may use the modules in `FOUNDATION`, but must not use one another.
 const MIDDLE: &[&str] = &["membership", "gossip", "discovery", "entries"];
-/// The module that uses all others.
+/// The module of core that may use all other modules.
 const TOP: &str = "peer";
 
 /// Checks the Cargo.toml of one crate.

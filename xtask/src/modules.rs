@@ -171,8 +171,8 @@ impl Crate {
                         module.paths.push(path);
                     }
                 }
-                // Skip `..` in a range, a struct pattern or a struct update. A path can follow it,
-                // and the next arm would mistake that path for a field.
+                // Skip `..` in a range, a struct pattern or a struct update. A path can
+                // follow it, and the next match arm would mistake that path for a field.
                 [".", ".", ..] => at += 2,
                 // Skip a name after `.` or `::`. It is a field, a method, or the end of
                 // `<T as Trait>::name`. So it is not the name of a module.

@@ -43,8 +43,8 @@ const OBJECT: &str = "name what it is done to";
 const SET: &str = "a user sets or passes a flag";
 const VERB: &str = "say what it does, in a sentence with a verb";
 
-/// A clause must not end with one of these subjects and verbs, because its real
-/// verb is missing. Example: "one of them answers, or none does." After "if",
+/// Subjects that must not be followed by a word in `VERBS` at the end of a clause. Such a
+/// clause lacks its main verb. Example: "one of them answers, or none does." After "if",
 /// such a clause is allowed.
 const SUBJECTS: &[&str] = &["none", "nobody", "nothing", "neither"];
 const VERBS: &[&str] = &["does", "do", "is", "are", "has", "have", "can", "will"];
@@ -90,7 +90,8 @@ fn folder(path: &str) -> &str {
     end.map_or("", |(end, _)| &path[..end])
 }
 
-/// All forbidden phrases in a text. Each has its line and what to write instead.
+/// All forbidden phrases in a text. Each item has the line number, the phrase, and what to
+/// write instead.
 fn phrases(text: &str) -> Vec<(usize, &'static str, &'static str)> {
     let text = &prose(text);
     let mut found = Vec::new();

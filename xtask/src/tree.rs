@@ -4,7 +4,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Files that are not checked, because they are generated, measured or from other projects.
+/// The names of folders and files that are not checked. They contain generated files,
+/// measurements, or code from other projects.
 const SKIPPED: &[&str] = &[
     ".git",
     "target",
@@ -27,8 +28,8 @@ pub struct File {
 
 /// The folder of the repository that contains this crate.
 pub fn root() -> PathBuf {
-    // Read the variable at run time, not at compile time, because several checkouts can
-    // share one build.
+    // Read `CARGO_MANIFEST_DIR` at run time, not at compile time, because several checkouts
+    // can share one build.
     let crate_dir = std::env::var_os("CARGO_MANIFEST_DIR");
     crate_dir.map_or_else(|| PathBuf::from("."), |dir| Path::new(&dir).join(".."))
 }

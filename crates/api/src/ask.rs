@@ -29,7 +29,7 @@ pub(crate) async fn ask_within<T>(
         Err(_) => Err(Refusal::new(
             Code::Stalled,
             format!(
-                "the node's main loop did not answer within {timeout:?}: look at the load of its host, or ask another node"
+                "the node's main loop did not answer within {timeout:?}: check the load of its host, or ask another node"
             ),
         )),
     }

@@ -80,7 +80,7 @@ impl Parts {
                     }
                 }
                 Some(Err(error)) => {
-                    let detail = format!("the body broke off: {error}");
+                    let detail = format!("the body is incomplete: {error}");
                     return Err(Refusal::new(Code::BadRequest, detail));
                 }
             }
@@ -90,6 +90,6 @@ impl Parts {
 }
 
 fn too_large() -> Refusal {
-    let detail = "the body is larger than this route takes: store large data elsewhere and send a reference to it";
+    let detail = "the body is larger than this route accepts: store large data elsewhere and send a reference to it";
     Refusal::new(Code::BodyTooLarge, detail)
 }

@@ -60,7 +60,7 @@ fn places(list: &str) -> Result<Vec<PeerPlace>, Refusal> {
     let places = places.map_err(|error: dui_node::PlaceError| bad(error.to_string()))?;
     if places.len() > PLACES_MAX {
         return Err(bad(format!(
-            "at most {PLACES_MAX} places are examined at once"
+            "at most {PLACES_MAX} addresses or host names can be examined at once"
         )));
     }
     Ok(places)

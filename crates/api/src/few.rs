@@ -31,7 +31,7 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Few<T, MAX> {
         let mut items = Vec::new();
         while let Some(item) = all.next_element()? {
             if items.len() == MAX {
-                let more = format!("it has at most {MAX} items, and this one has more");
+                let more = format!("the list must have at most {MAX} items");
                 return Err(A::Error::custom(more));
             }
             items.push(item);

@@ -248,14 +248,14 @@ fn check_limits(app: &App, client: Option<&Consumer>, request: &Request) -> Resu
         && !connection.place.belongs_to(name)
     {
         let detail = format!(
-            "'{name}' has as many connections as one client may have, and the node works for all of them: close some, or use another node"
+            "'{name}' has reached the connection limit for one client, and all of these connections are busy: close some, or use another node"
         );
         return Err(Refusal::new(Code::Overloaded, detail));
     }
     match app.rates() {
         Some(rates) if !rates.admit(client, Instant::now()) => Err(Refusal::new(
             Code::TooManyRequests,
-            "this client sends more requests a second than the node allows (--requests-per-second): send fewer, or many operations in one (POST /v1/batch)",
+            "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or many operations in one (POST /v1/batch)",
         )),
         _ => Ok(()),
     }
@@ -437,7 +437,7 @@ fn check_origin(headers: &HeaderMap, scheme: &str, host: &str) -> Result<(), Ref
         if page.is_none_or(|page| !page.eq_ignore_ascii_case(host)) {
             return Err(Refusal::new(
                 Code::ForbiddenOrigin,
-                "a web page of another origin must not drive this node: call the API from a program, or from a page that the node serves",
+                "a web page of another origin must not control this node: call the API from a program, or from a page that the node serves",
             ));
         }
     }

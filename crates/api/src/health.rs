@@ -90,7 +90,7 @@ pub(crate) async fn ready(State(app): State<App>) -> Answer {
 /// Explains why a node that is not leaving is not ready. `others` is true if the node
 /// has found a peer.
 fn lacking(leadership: &LeaderStatus, others: bool) -> String {
-    let no_peer = "the node has seen no peer and no whole discovery window yet";
+    let no_peer = "the node has found no peer yet and is still in its first discovery window";
     let why = leadership
         .why
         .as_deref()

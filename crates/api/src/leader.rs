@@ -54,6 +54,7 @@ pub(crate) struct MoveQuery {
     post, path = "/v1/leader", operation_id = "moveLeader", tag = "leader", params(MoveQuery),
     responses(
         (status = 200, body = Leader, description = "The new leader"),
+        Always,
         Operated,
     )
 )]
@@ -90,7 +91,8 @@ fn not_moved(successor: &core::Member, leadership: &LeaderStatus) -> Refusal {
         None => "nobody leads".into(),
     };
     let detail = format!(
-        "{} was to lead, and {MOVE_MAX:?} later {now}: look at its log, and at GET /v1/leader",
+        "{} did not become the leader within {MOVE_MAX:?} ({now}): check that manager's log and \
+         GET /v1/leader",
         successor.name
     );
     Refusal::new(Code::NotMoved, detail)

@@ -24,7 +24,7 @@ pub(crate) fn limit(text: Option<&str>) -> Result<usize, Refusal> {
     let limit = text.map_or(Some(LIMIT), |text| text.parse().ok());
     let limit = limit.filter(|limit| (1..=LIMIT_MAX).contains(limit));
     limit.ok_or_else(|| {
-        let detail = format!("limit is a number from 1 to {LIMIT_MAX}");
+        let detail = format!("limit must be a number from 1 to {LIMIT_MAX}");
         Refusal::new(Code::BadParameter, detail)
     })
 }
@@ -35,7 +35,7 @@ pub(crate) fn refuse_any(parameters: [&Option<String>; 3]) -> Result<(), Refusal
     if parameters.iter().all(|parameter| parameter.is_none()) {
         return Ok(());
     }
-    let detail = "key names one entry: leave prefix, limit and cursor out, or key";
+    let detail = "key selects one entry: do not combine it with prefix, limit or cursor";
     Err(Refusal::new(Code::BadParameter, detail))
 }
 

@@ -49,7 +49,7 @@ pub(crate) async fn managers(State(app): State<App>) -> Result<Json<ManagerList>
 #[utoipa::path(
     post, path = "/v1/managers/{member}/promote", operation_id = "promoteManager", tag = "leader",
     params(("member" = String, Path, description = NAMED)),
-    responses((status = 200, body = Manager, description = "The current state of the manager"), Operated)
+    responses((status = 200, body = Manager, description = "The current state of the manager"), Always, Operated)
 )]
 pub(crate) async fn promote(
     State(app): State<App>,
@@ -67,7 +67,7 @@ pub(crate) async fn promote(
 #[utoipa::path(
     post, path = "/v1/managers/{member}/demote", operation_id = "demoteManager", tag = "leader",
     params(("member" = String, Path, description = NAMED)),
-    responses((status = 200, body = Manager, description = "The current state of the manager"), Operated)
+    responses((status = 200, body = Manager, description = "The current state of the manager"), Always, Operated)
 )]
 pub(crate) async fn demote(
     State(app): State<App>,
@@ -151,7 +151,7 @@ pub(crate) async fn operate(app: &App, operation: Operation) -> Result<(), Refus
         Err(_) => Err(Refusal::new(
             Code::NoAnswer,
             format!(
-                "the leader did not answer within {OPERATE_TIMEOUT:?}, and may have done it all the same: look at GET /v1/leader and GET /v1/managers"
+                "the leader did not answer within {OPERATE_TIMEOUT:?}, but may have made the change: check GET /v1/leader and GET /v1/managers"
             ),
         )),
     }

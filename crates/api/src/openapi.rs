@@ -202,11 +202,8 @@ impl IntoResponses for Operated {
         let unavailable = "`no_leader`, `no_answer`, `not_leader`, `not_done`, `not_moved`, `other_cluster`, `log_stopped`, `overloaded`, `tokens_not_read`, `stalled`, `stopped`; see Retry-After";
         [
             ("400", "`bad_parameter`, `bad_request`"),
-            UNAUTHORIZED,
-            FORBIDDEN,
             ("404", "`unknown_member`"),
             ("409", conflict),
-            TOO_MANY,
             ("503", unavailable),
             ("504", "`outcome_unknown`"),
         ]

@@ -227,7 +227,7 @@ impl Port {
     /// Refuses a client that uses plain HTTP on a port with TLS.
     pub(crate) fn refuse_plain(&self, peer: SocketAddr) -> Option<Accepted> {
         self.note_protocol(peer, "http");
-        let detail = "this port has TLS: use https://, and give a dui command the file with the node's authority (--ca-file or DUI_CA_FILE)";
+        let detail = "this port has TLS: use https://, and for a dui command pass the certificate of the node's authority (--ca-file or DUI_CA_FILE)";
         self.refuse(peer, || Refusal::new(Code::TlsNeeded, detail))
     }
 
@@ -239,7 +239,7 @@ impl Port {
             return;
         };
         let remedy = if spoken == "tls" {
-            "this port has no TLS: the client has to use http://; a client port has TLS with --tls-cert and --tls-key"
+            "this port has no TLS: the client has to use http://; to enable TLS on the client port, pass --tls-cert and --tls-key"
         } else {
             "this port has TLS: the client has to use https://"
         };
@@ -312,7 +312,7 @@ fn refusal_of(request: &Request, refusal: Refusal) -> Response {
 
 fn full() -> Refusal {
     let detail = format!(
-        "the node works for as many connections already as it may have: try again in a moment, close some, or {FILES_REMEDY}"
+        "the node has reached its connection limit, and all connections are busy: try again in a moment, close some, or {FILES_REMEDY}"
     );
     Refusal::new(Code::Overloaded, detail)
 }

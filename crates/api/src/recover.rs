@@ -129,7 +129,7 @@ pub(crate) async fn recover(
         ));
     }
     if force && !quorum {
-        return Err(bad("force is only for quorum"));
+        return Err(bad("force is allowed only with quorum=true"));
     }
     let handle = app.handle();
     Ok(Json(match query.shared {
@@ -175,6 +175,7 @@ async fn shared(app: &App, choice: &str) -> Result<Recovered, Refusal> {
     get, path = "/v1/backup", operation_id = "getBackup", tag = "leader",
     responses(
         (status = 200, body = inline(Octets), content_type = "application/octet-stream", description = "The backup"),
+        Always,
         (status = 503, body = Problem, content_type = "application/problem+json", description = "`no_leader`, `no_answer`, `overloaded`, `stalled`, `stopped`; see Retry-After"),
     )
 )]
@@ -188,7 +189,7 @@ pub(crate) async fn backup(
     }
     let pieces = app.etcd().backup().await.map_err(|status| {
         let detail = format!(
-            "the leader sends no backup ({}): try again, or send the request to the leader itself, which GET /v1/leader names",
+            "the leader did not send a backup ({}): try again, or send the request to the leader itself (see GET /v1/leader)",
             status.message()
         );
         Refusal::new(Code::NoAnswer, detail)
@@ -232,7 +233,7 @@ pub(crate) async fn restore(
     let permit = Permit::new(&app, client);
     let turn = timeout(TURN_TIMEOUT, app.restoring().acquire()).await;
     let _turn = turn.map_err(|_| {
-        let detail = "another backup arrives here already: try again once it is restored";
+        let detail = "this node is already receiving another backup: try again once it is restored";
         Refusal::new(Code::Overloaded, detail)
     })?;
     let allowed = app.handle().may_restore().await;
@@ -301,7 +302,8 @@ async fn within<T>(
         Err(_) => Err(Refusal::new(
             Code::NoAnswer,
             format!(
-                "it is not done after {limit:?}, and may still complete: look at GET /v1/leader"
+                "the operation did not finish within {limit:?}, but may still complete: check \
+                 GET /v1/leader"
             ),
         )),
     }

@@ -88,7 +88,7 @@ impl From<HandleError> for Refusal {
         let remedy = match code {
             Code::Stopped | Code::Leaving => ": ask another node",
             Code::MemberAlive | Code::UnknownMember => " (force=true)",
-            Code::StorageFailed => "; free some space or mend the disk, or ask another node",
+            Code::StorageFailed => "; free some space or repair the disk, or ask another node",
             Code::ClockAhead => ", or publish on another node",
             Code::NotParted => ": ask the node that has \"shared_parted\" in its log",
             Code::BodyTooLarge => ": store it elsewhere and publish a reference to it",
@@ -106,7 +106,7 @@ impl From<WriteFailure> for Refusal {
             WriteFailure::Lost(_) => (Code::StorageFailed, ", or write on another node"),
             WriteFailure::Timeout { .. } => (
                 Code::AckTimeout,
-                ": the write stays and goes on to the others",
+                ": the write is not undone, and still spreads to the other members",
             ),
             WriteFailure::Refused(error) => match error {
                 WriteError::TooLarge { .. } => (
@@ -117,7 +117,7 @@ impl From<WriteFailure> for Refusal {
                 WriteError::Full { .. } => (Code::EntriesFull, " (--shared-memory)"),
                 WriteError::TombstonesFull { .. } => (
                     Code::TombstonesFull,
-                    " (--tombstone-memory, --tombstone-life); puts without a ttl go on",
+                    " (--tombstone-memory, --tombstone-life); puts without a ttl still work",
                 ),
                 WriteError::ClockAhead { .. } => (Code::ClockAhead, ", or write on another node"),
                 WriteError::Busy { .. } => (Code::TooManyWrites, ""),

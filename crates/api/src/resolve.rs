@@ -88,7 +88,7 @@ pub(crate) async fn find_id(
 
 fn pick(members: Vec<Member>, text: &str, preference: Preference) -> Result<Found, Refusal> {
     if text.is_empty() {
-        let detail = "the member is not named: give its name or its id";
+        let detail = "no member was given: give its name or its id";
         return Err(Refusal::new(Code::BadParameter, detail));
     }
     let by_id = text.parse::<NodeId>().ok();
@@ -205,9 +205,9 @@ pub(crate) fn unknown(text: &str) -> Refusal {
     let hex = text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let of_id = match text.len() {
         ..PREFIX_DIGITS_MIN if hex => {
-            format!("and of an id the first {PREFIX_DIGITS_MIN} digits are needed")
+            format!("and an id prefix needs at least {PREFIX_DIGITS_MIN} digits")
         }
-        _ => "and no id begins so".into(),
+        _ => "and no id has this prefix".into(),
     };
     let detail = format!(
         "no member has the name '{shown}', {of_id}: \"dui members\" lists all (GET /v1/members)"
@@ -296,7 +296,7 @@ mod tests {
             "cy", "ANN", "ann ", "7f3b", "7f3g", "+7f3a", "0x7f3a", "7f3a-9c", &long, &huge, "ü7f3",
         ] {
             let said = refused(&members, text, Code::UnknownMember);
-            assert!(said.contains("no id begins so"), "{said}");
+            assert!(said.contains("no id has this prefix"), "{said}");
             assert!(said.len() < 200, "{said}");
         }
         let said = refused(&members, "7f3", Code::UnknownMember);

@@ -304,7 +304,8 @@ async fn no_probe(uri: Uri) -> Refusal {
 
 async fn wrong_method(method: Method, uri: Uri) -> Refusal {
     let path = short(uri.path());
-    let detail = format!("{path} does not take {method}: the Allow header lists what it takes");
+    let detail =
+        format!("{path} does not support {method}: the Allow header lists the supported methods");
     Refusal::new(Code::WrongMethod, detail)
 }
 

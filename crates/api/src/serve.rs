@@ -233,7 +233,7 @@ async fn connection(
         Some(()) = OptionFuture::from(refused) => {
             return tracing::trace!(%peer, "certificate no longer accepted");
         }
-        () = place.evicted() => return tracing::trace!(%peer, "connection gave way"),
+        () = place.evicted() => return tracing::trace!(%peer, "connection closed to make room for another"),
         ended = talk(begun.stream, session) => ended,
     };
     if let Err(error) = ended {

@@ -239,13 +239,13 @@ impl Socket {
 fn rejection(error: Option<&hyper::Error>) -> Refusal {
     if error.is_some_and(hyper::Error::is_parse_too_large) {
         let detail = format!(
-            "the head of a request has at most {} KiB and 100 header lines: send fewer cookies and headers, and large data in the body",
+            "the request line and headers can have at most {} KiB and 100 header lines: send fewer cookies and headers, and put large data in the body",
             HEAD_BYTES_MAX / 1024
         );
         return Refusal::new(Code::HeadTooLarge, detail);
     }
     let why = error.map_or_else(String::new, |error| format!(" ({error})"));
-    let detail = format!("this is no request of HTTP/1.1{why}: mend the client");
+    let detail = format!("this is not a valid HTTP/1.1 request{why}: fix the client");
     Refusal::new(Code::BadRequest, detail)
 }
 

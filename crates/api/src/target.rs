@@ -27,7 +27,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Target {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
         let MaybeTarget(key) = MaybeTarget::from_request_parts(parts, state).await?;
-        let missing = "say which key: at the end of the path, as in /v1/shared/KEY, or as ?key=KEY";
+        let missing = "the key is missing: pass it at the end of the path, as in /v1/shared/KEY, or as ?key=KEY";
         key.map(Self)
             .ok_or_else(|| Refusal::new(Code::BadKey, missing))
     }
@@ -59,7 +59,7 @@ impl<S: Send + Sync> FromRequestParts<S> for MaybeTarget {
         };
         let bytes = bytes.ok_or_else(|| {
             let detail =
-                "a % of the key is not followed by two hexadecimal digits: encode % itself as %25";
+                "a % in the key is not followed by two hexadecimal digits: encode % itself as %25";
             Refusal::new(Code::BadKey, detail)
         })?;
         key(&bytes).map(|key| Self(Some(key)))

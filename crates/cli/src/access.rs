@@ -36,8 +36,8 @@ pub(crate) fn foreign_owner(path: &Path, found: &Metadata) -> Option<String> {
     let is_foreign = permissions(found).is_some() && owner != us && owner != 0;
     is_foreign.then(|| {
         format!(
-            "{place} belongs to user {owner}, who can change it at any time: `chown {us} {place}` \
-             gives it to the user of this process"
+            "{place} belongs to user {owner}, who can change it at any time: run `chown {us} \
+             {place}`, so that the user of this process owns it"
         )
     })
 }
@@ -92,18 +92,18 @@ pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {
     let place = path.display();
     match fs::metadata(path) {
         Ok(file) if file.uid() == user.as_raw() => {
-            format!("its owner may not read it: `chmod u+r {place}` lets this process")
+            format!("its owner has no read permission: run `chmod u+r {place}`")
         }
         Ok(file) => format!(
             "this process runs as user {user}, and the file belongs to user {}, with mode {:04o}: \
-             give it to user {user} (`chown {user} {place}` as root; if it is mounted into a \
-             container, on the host)",
+             run `chown {user} {place}` as root (on the host, if the file is mounted into a \
+             container)",
             file.uid(),
             file.mode() & 0o7777,
         ),
         Err(_) => format!(
-            "this process runs as user {user}, which may not look into the directory of the file: \
-             let it, or put the file elsewhere"
+            "this process runs as user {user}, which has no access to the directory of the file: \
+             grant access, or move the file"
         ),
     }
 }
@@ -148,7 +148,7 @@ mod tests {
         let remedy = if user.is_root() {
             "`chmod u+r /etc/passwd`".to_owned()
         } else {
-            format!("belongs to user 0, with mode 0644: give it to user {user}")
+            format!("belongs to user 0, with mode 0644: run `chown {user} ")
         };
         let text = unreadable(path, &denied);
         assert!(text.contains(&remedy), "{text}");

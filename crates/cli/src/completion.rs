@@ -46,7 +46,8 @@ pub(crate) fn answer() {
 pub(crate) fn script(shell: Shell) -> io::Result<Vec<u8>> {
     let shells = Shells::builtins();
     let known = shells.completer(&shell.to_string());
-    let known = known.ok_or_else(|| io::Error::other(format!("there is none for {shell}")))?;
+    let known = known
+        .ok_or_else(|| io::Error::other(format!("there is no completion script for {shell}")))?;
     let mut script = Vec::new();
     known.write_registration(VARIABLE, "dui", "dui", "dui", &mut script)?;
     if shell == Shell::Zsh {

@@ -100,7 +100,7 @@ fn unusable(problems: Vec<String>) -> Diagnosis {
         code: "configuration".into(),
         subject: "the settings of this node".into(),
         detail,
-        remedy: "set that right; `dui run --print-config` shows what is in force".into(),
+        remedy: "correct the setting; `dui run --print-config` shows the current values".into(),
     };
     Diagnosis {
         healthy: false,
@@ -110,7 +110,7 @@ fn unusable(problems: Vec<String>) -> Diagnosis {
             name: "sockets".into(),
             subject: "this node".into(),
             state: CheckState::Wrong,
-            detail: "nothing else can be tried before".into(),
+            detail: "the other checks need valid settings".into(),
         }],
     }
 }
@@ -145,7 +145,8 @@ fn picture(found: &Diagnosis, layout: Layout) -> Text {
             .any(|check| check.name == "answers" && check.state == CheckState::Skipped);
         text.push(Text::line(""));
         text.push(Text::line(if nobody {
-            "Nothing is wrong here, and no other node was found to try the rest with."
+            "Nothing is wrong here. The remaining checks need another node, and no other node was \
+             found."
         } else {
             "Nothing is wrong, as far as was checked."
         }));
@@ -203,7 +204,7 @@ mod tests {
             assert!(line.chars().count() <= 80, "{line}");
         }
         assert!(text.contains("configuration: n02"), "{text}");
-        assert!(text.contains("  → set that right"), "{text}");
+        assert!(text.contains("  → correct the setting"), "{text}");
         assert!(!text.contains('\x1b'), "{text}");
     }
 
@@ -222,7 +223,7 @@ mod tests {
             checks: vec![check],
         };
         let text = picture(&found, pipe(80));
-        assert!(text.as_str().contains("no other node was found to try"));
+        assert!(text.as_str().contains("and no other node was found"));
     }
 
     #[test]

@@ -26,9 +26,8 @@ pub(crate) fn refusal() -> Option<&'static str> {
     // PID 1 must reap all orphaned processes. In doing so, it would also consume the
     // exit codes of the handler commands.
     (std::process::id() == 1).then_some(
-        "a node that answers queries by a command cannot be the first process of a container: \
-         start the container with an init, as docker run --init does (in Kubernetes \
-         shareProcessNamespace: true)",
+        "a node with --handler cannot be the first process of a container: use docker run --init, \
+         or shareProcessNamespace: true in Kubernetes",
     )
 }
 
@@ -85,7 +84,7 @@ async fn answer(command: String, query: Query, failures: Arc<Failures>) {
         }
         // The timeout differs for each query. Leave it out of the reason, because the rate limit
         // for log lines compares reasons.
-        Ok(End::Late(_)) => "it got SIGTERM, because the time of the query was over".into(),
+        Ok(End::Late(_)) => "it got SIGTERM, because the query timed out".into(),
         Ok(end) => format!("it ended with {end}"),
         Err(error) => format!("it cannot be started: {error}"),
     };

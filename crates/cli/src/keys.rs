@@ -47,13 +47,13 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     let place = path.display();
     let failed = |error: std::io::Error| match error.kind() {
         ErrorKind::NotFound => format!(
-            "there is no key file {place}: copy that of another node, or make the first one with \
-             \"dui keys generate --out {place}\""
+            "there is no key file {place}: copy the key file of another node, or make the first \
+             one with \"dui keys generate --out {place}\""
         ),
         // The file may be UTF-16, because PowerShell uses that encoding for `>`.
         ErrorKind::InvalidData => format!(
-            "the key file {place} is no UTF-8 text: save it as UTF-8, or make a key with \
-             \"dui keys generate\""
+            "the key file {place} is not UTF-8 text: save it as UTF-8, or make a key with \"dui \
+             keys generate\""
         ),
         _ => format!(
             "cannot read the key file {place}: {}",
@@ -92,8 +92,8 @@ fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     };
     if others_write(mode) {
         return Err(format!(
-            "other users can write the key file {place} (mode {mode:04o}), and so take this node \
-             into another cluster: chmod 600 {place}"
+            "other users can write the key file {place} (mode {mode:04o}), so they could move this \
+             node into another cluster: run chmod 600 {place}"
         ));
     }
     let owned = foreign_owner(path, found);
@@ -106,7 +106,7 @@ fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     } else {
         // This user cannot `chmod` the file. The file is probably a secret that an orchestrator has
         // mounted.
-        "give the secret the mode 0400 or 0440 where it is defined".into()
+        "set the mode 0400 or 0440 in the definition of the mounted secret".into()
     };
     let open = format!("everybody on this machine can read {place}: {remedy}");
     let all: Vec<String> = owned.into_iter().chain([open]).collect();

@@ -87,7 +87,7 @@ impl Mover {
                 if !std::mem::replace(told, true) {
                     tracing::warn!(
                         target: "dui", event = "move_failed", port = self.what, address = %ip,
-                        reason, remedy = "it is tried again every few seconds; on 127.0.0.1 the port goes on",
+                        reason, remedy = "the node retries every few seconds; the port still works on 127.0.0.1",
                     );
                 }
                 false

@@ -37,7 +37,7 @@ pub(crate) fn any() -> String {
     if TcpStream::connect_timeout(&place, ANSWER_MAX).is_err()
         && let Some(moved) = others(usual).first()
     {
-        let line = format!("dui: no node has port {usual}; asking the one at port {moved}");
+        let line = format!("dui: no node listens on port {usual}; asking the node at port {moved}");
         stderr::write(Text::line(line).as_str());
         return address(*moved);
     }

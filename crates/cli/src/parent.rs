@@ -69,11 +69,13 @@ pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsStrin
 /// Asks the system to send this process a signal when its parent dies.
 pub(crate) fn end_with(parent: i32, by: Signal) -> Result<(), Failure> {
     prctl::set_pdeathsig(by)
-        .map_err(|error| Failure::failed(format!("cannot follow the parent: {error}")))?;
+        .map_err(|error| Failure::failed(format!("cannot watch the parent process: {error}")))?;
     // If the parent died before `set_pdeathsig`, no signal will come. So check that the parent is
     // still there.
     match getppid().as_raw() {
         id if id == parent => Ok(()),
-        _ => Err(Failure::failed(format!("the parent {parent} is gone"))),
+        _ => Err(Failure::failed(format!(
+            "the parent process {parent} has ended"
+        ))),
     }
 }

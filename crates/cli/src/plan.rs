@@ -32,8 +32,8 @@ pub(crate) fn options(
         Some(_) if bind_decides && advertise.is_none() => None,
         Some(text) => Some(text.parse().map_err(|_| {
             format!(
-                "POD_IP: '{text}' is no IP address: pass status.podIP (fieldRef), or name the \
-                 address with --bind"
+                "POD_IP: '{text}' is not an IP address: set POD_IP from status.podIP (fieldRef), \
+                 or pass the address with --bind"
             )
         })?),
         None => None,

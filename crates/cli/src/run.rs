@@ -476,7 +476,8 @@ impl Running {
                 FAILED
             }
             Err(_) => {
-                let reason = "not done in time: look at the load and the disk of this host";
+                let reason =
+                    "the node could not leave in time: check the load and the disk of this host";
                 tracing::error!(target: "dui", event = "leave_failed", reason);
                 FAILED
             }

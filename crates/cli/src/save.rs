@@ -33,7 +33,7 @@ impl Draft {
         // the device with a regular file.
         match fs::metadata(file) {
             Ok(there) if !there.file_type().is_file() => {
-                let what = "it is no regular file; \"-\" is stdout";
+                let what = "it is not a regular file; pass \"-\" to write to stdout";
                 return Err(io::Error::other(what));
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -150,7 +150,7 @@ mod tests {
         std::os::unix::fs::symlink("/dev/null", &link).unwrap();
         for file in [dir.path(), &link] {
             let refused = save(file, b"one").unwrap_err().to_string();
-            assert!(refused.contains("no regular file"), "{refused}");
+            assert!(refused.contains("not a regular file"), "{refused}");
         }
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);

@@ -62,7 +62,7 @@ fn tell(state: &str) {
     if let Err(error) = send(&place, state) {
         tracing::warn!(
             target: "dui", event = "supervisor_not_told", state, %error,
-            remedy = "look at NOTIFY_SOCKET: systemd may restart this node, since it hears nothing",
+            remedy = "check NOTIFY_SOCKET: systemd gets no notifications, so it may restart this node",
         );
     }
 }

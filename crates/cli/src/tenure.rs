@@ -118,8 +118,8 @@ impl Task<'_> {
                 format!("the command was ended, since it took longer than {time:?} (--timeout)")
             }
             Why::Stopped | Why::Lost => format!(
-                "the command was ended, since no node has renewed '{name}' for too long: another \
-                 client may have it now"
+                "the command was ended, since no node has renewed the lock '{name}' in time: \
+                 another client may have it now"
             ),
         }))
     }

@@ -115,7 +115,7 @@ impl TlsFiles {
             }
             Err(reason) => tracing::error!(
                 target: "dui", event = "tls_not_read", reason,
-                remedy = "correct the files; until then the earlier ones stay in force",
+                remedy = "correct the files; until then the node uses the previous certificates",
             ),
         }
     }
@@ -137,7 +137,7 @@ impl TlsFiles {
             tracing::warn!(
                 target: "dui", event = "certificate_expires", at = written(at),
                 file = %self.paths.certificate.display(),
-                remedy = "renew it, with its key; the node reads the new files by itself",
+                remedy = "replace the certificate and its key; the node reloads the files automatically",
             );
         }
     }
@@ -193,8 +193,8 @@ fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
     let found = file.metadata().map_err(failed)?;
     if let Some(mode) = permissions(&found).filter(|mode| others_write(*mode)) {
         return Err(format!(
-            "other users can write {place} (mode {mode:04o}), and so decide which clients and \
-             nodes are believed: chmod go-w {place}"
+            "other users can write {place} (mode {mode:04o}), so they could decide which clients \
+             and nodes are trusted: run chmod go-w {place}"
         ));
     }
     warn_of_owner(path, &found);

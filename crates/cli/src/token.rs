@@ -48,7 +48,7 @@ pub(crate) fn of_environment() -> Result<Option<Secret>, Failure> {
 pub(crate) fn of_file(path: &Path) -> Result<Secret, Failure> {
     read(path)?.ok_or_else(|| {
         Failure::usage(format!(
-            "{} has no token: write the token there that \"dui token generate\" printed, not the \
+            "{} has no token: the file must contain the token from \"dui token generate\", not the \
              line role:name:hash, which is for nodes",
             path.display()
         ))

@@ -91,9 +91,9 @@ impl TokenFile {
             Err(problem) => {
                 if self.problem.as_ref() != Some(&problem) {
                     let remedy = if self.was_valid {
-                        "mend the file; until then the earlier tokens stay valid"
+                        "correct the file; until then the earlier tokens stay valid"
                     } else {
-                        "mend the file; until then the API serves nobody"
+                        "correct the file; until then the API refuses all clients"
                     };
                     tracing::error!(
                         target: "dui", event = "tokens_not_read", reason = problem, remedy,
@@ -134,8 +134,8 @@ fn read(path: &Path) -> Result<Tokens, String> {
     let found = file.metadata().map_err(failed)?;
     if let Some(mode) = permissions(&found).filter(|mode| others_write(*mode)) {
         return Err(format!(
-            "other users can write the token file {place} (mode {mode:04o}), and so give \
-             themselves tokens: chmod go-w {place}"
+            "other users can write the token file {place} (mode {mode:04o}), so they could give \
+             themselves tokens: run chmod go-w {place}"
         ));
     }
     warn_of_owner(path, &found);
@@ -150,10 +150,10 @@ fn failed(path: &Path, error: &io::Error) -> String {
     let place = path.display();
     match error.kind() {
         ErrorKind::NotFound => format!(
-            "there is no token file {place}: write the line there that \"dui token generate\" \
-             prints first"
+            "there is no token file {place}: create it with the first line that \"dui token \
+             generate\" prints"
         ),
-        ErrorKind::InvalidData => format!("the token file {place} is no UTF-8 text"),
+        ErrorKind::InvalidData => format!("the token file {place} is not UTF-8 text"),
         _ => format!(
             "cannot read the token file {place}: {}",
             unreadable(path, error)

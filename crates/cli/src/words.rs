@@ -8,21 +8,25 @@ const WORDS: &[(&str, &str)] = &[
     (" (GET /v1/members)", ""),
     (" (force=true)", ""),
     ("or use force if", "or use --force if"),
-    (", or many operations in one (POST /v1/batch)", ""),
     (
-        ", in the header \"Authorization: Bearer TOKEN\": give a dui command the file that holds it, by ",
-        ": pass the file that holds it, by ",
+        ", or combine many operations in one request (POST /v1/batch)",
+        "",
     ),
     (
-        "the Host header must be an IP address or localhost, so that no web page can drive this node through a name of its own: address the node by IP",
-        "this node has no tokens, and a web page could drive it through a name: address it by IP",
+        " in the header \"Authorization: Bearer TOKEN\": for a dui command, pass the token's file with ",
+        ": pass the token's file with ",
     ),
     (
-        "; reads with stale=true need none",
-        "; reads with --stale need none",
+        "the Host header must be an IP address or localhost, so that no web page can control this node through its own domain name: address the node by IP",
+        "this node has no tokens, so it refuses host names to block attacks from web pages: use \
+         its IP address",
     ),
     (
-        ": this client keeps its place; send the same request again to wait on, or release it",
+        "; reads with stale=true need no leader",
+        "; reads with --stale need no leader",
+    ),
+    (
+        ": this client keeps its place in the queue; send the same request again to keep waiting, or release the place",
         "",
     ),
     ("GET /v1/consistent", "\"dui list --consistent\""),

@@ -660,9 +660,7 @@ fn base_url(given: &str) -> Result<String, Error> {
     let scheme = match uri.scheme() {
         Some(scheme) if *scheme == Scheme::HTTPS && cfg!(feature = "tls") => "https",
         Some(scheme) if *scheme != Scheme::HTTP => {
-            return Err(bad(
-                "it begins with http://, or https:// where TLS is built in",
-            ));
+            return Err(bad("use http://, or https:// if this build supports TLS"));
         }
         _ => "http",
     };

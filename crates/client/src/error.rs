@@ -21,7 +21,7 @@ pub enum Error {
     },
     /// The token is not valid. The client has sent nothing.
     #[error(
-        "the token is empty, or has characters that no token has: use one that \"dui token generate\" has made"
+        "the token is empty, or has invalid characters: use a token from \"dui token generate\""
     )]
     BadToken,
     /// A certificate or a key is not valid. The client has sent nothing.
@@ -37,7 +37,7 @@ pub enum Error {
     },
     /// No node answers at this address. The request was not executed.
     #[error(
-        "no node answers at {address} ({why}): start one with \"dui run\", or give the address of one that runs"
+        "no node answers at {address} ({why}): start one with \"dui run\", or give the address of a running node"
     )]
     Unreachable {
         /// The base URL.
@@ -81,9 +81,7 @@ pub enum Error {
     },
     /// The answer does not come from a node, or comes from a version that this
     /// client does not understand.
-    #[error(
-        "{address} answers, but not as a dui node does ({why}): check the address and the port"
-    )]
+    #[error("{address} answers, but not like a dui node ({why}): check the address and the port")]
     NotUnderstood {
         /// The base URL.
         address: String,

@@ -92,7 +92,7 @@ impl Messages {
             }
             self.searched = self.received.len();
             if self.searched > MESSAGE_BYTES_MAX {
-                return Err(not_understood(&self.address, "an endless message"));
+                return Err(not_understood(&self.address, "a message that is too long"));
             }
             match self.body.frame().await {
                 None => return Ok(None),

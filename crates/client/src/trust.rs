@@ -50,11 +50,11 @@ impl Trust {
         // Do not show the error of the parser, because it might contain a part of
         // the key.
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| {
-            bad("there is no key: it needs a PEM text that begins with BEGIN PRIVATE KEY, without a password")
+            bad("there is no key: expected PEM text that begins with BEGIN PRIVATE KEY, without a password")
         })?;
         let identity = CertifiedKey::from_der(chain, key, self.0.crypto_provider());
         let identity = identity.map_err(|why| {
-            bad(format!("the certificate and the key do not fit each other ({why}): give the two files that were made together"))
+            bad(format!("the certificate and the key do not match ({why}): give the two files that were made together"))
         })?;
         let mut config = ClientConfig::clone(&self.0);
         config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
@@ -88,7 +88,7 @@ fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
     match all {
         Ok(all) if !all.is_empty() => Ok(all),
         _ => Err(bad(
-            "there is no certificate: it needs a PEM text that begins with BEGIN CERTIFICATE",
+            "there is no certificate: expected PEM text that begins with BEGIN CERTIFICATE",
         )),
     }
 }
@@ -130,7 +130,7 @@ fn explained(error: &rustls::Error) -> String {
             | AlertDescription::CertificateUnknown
             | AlertDescription::UnknownCA),
         ) => format!(
-            "the node refuses the client's certificate ({alert:?}): give one that is valid and that its authority has signed (--client-cert, --client-key)"
+            "the node refuses the client's certificate ({alert:?}): pass a valid certificate from an authority that the node trusts (--client-cert, --client-key)"
         ),
         other => other.to_string(),
     }
@@ -142,19 +142,19 @@ fn certificate(why: &CertificateError) -> String {
         // A bad signature can also mean an unknown CA that has the same name as a
         // trusted CA. This is common if the same program has created both CAs.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "this client does not know the authority that has signed the node's certificate: give the file with it (--ca-file or DUI_CA_FILE)".into()
+            "this client does not know the authority that has signed the node's certificate: pass the authority's certificate (--ca-file or DUI_CA_FILE)".into()
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            format!("{why}: use a name that the certificate has, or make one for this name")
+            format!("{why}: use a name that is in the certificate, or create a certificate for this name")
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "the node's certificate has expired: renew it there".into()
+            "the node's certificate has expired: renew it on the node".into()
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             "the node's certificate is not valid yet: compare the clocks of both hosts".into()
         }
         other if other.to_string().contains("CaUsedAsEndEntity") => {
-            "the node has the certificate of an authority: give it one that an authority has signed; \"dui tls self-signed\" makes both".into()
+            "the node uses the certificate of an authority as its own: give the node a certificate that an authority has signed; \"dui tls self-signed\" makes both".into()
         }
         other => format!("the node's certificate cannot be used ({other})"),
     }

@@ -139,7 +139,7 @@ pub enum NameError {
         got: String,
     },
     /// The name is empty, or longer than 63 bytes.
-    #[error("a {what} has 1 to {max} bytes, this one has {got}")]
+    #[error("a {what} must have 1 to {max} bytes, this one has {got}")]
     Length {
         /// The kind of name.
         what: &'static str,
@@ -149,7 +149,7 @@ pub enum NameError {
         got: usize,
     },
     /// The name has a character that could break a table, a log line or a URL.
-    #[error("a {what} holds letters, digits, '.', '_' and '-' only, this one has {got:?}")]
+    #[error("a {what} can contain letters, digits, '.', '_' and '-' only, this one has {got:?}")]
     Character {
         /// The kind of name.
         what: &'static str,

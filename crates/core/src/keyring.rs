@@ -53,14 +53,14 @@ pub enum KeyError {
         got: usize,
     },
     /// All bytes are zero. Perhaps the file was never written.
-    #[error("this cluster key has 32 zero bytes: it is no secret")]
+    #[error("this cluster key has 32 zero bytes: it is not secret")]
     Zero,
     /// There are more keys than a keyring can hold.
     #[error("a keyring holds at most {KEYS_MAX} keys")]
     TooMany,
     /// The change would turn encryption on or off: it adds the first key of a node, or
     /// removes all keys. Such a change needs a restart.
-    #[error("a node cannot begin or stop to encrypt while it runs: restart it")]
+    #[error("a node cannot turn encryption on or off while it runs: restart it")]
     Restart,
 }
 
@@ -212,7 +212,7 @@ fn decode(line: &str) -> Result<Key, String> {
     let bytes = STANDARD
         .decode(line)
         .map(Zeroizing::new)
-        .map_err(|_| format!("this is no base64 text of 44 characters: {REMEDY}"))?;
+        .map_err(|_| format!("this is not base64 text of 44 characters: {REMEDY}"))?;
     Key::from_slice(&bytes).map_err(|error| format!("{error}: {REMEDY}"))
 }
 

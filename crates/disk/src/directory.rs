@@ -46,10 +46,10 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// An error of the disk. It is then unknown which names are durable.
     fn sync_names(&self) -> io::Result<()>;
-    /// Checks that no file that was created or read through this `Disk` has been removed
-    /// or replaced. Files that were removed through this `Disk` are not checked. If
-    /// another process removes a file, all later writes to the file are lost, but their
-    /// syncs succeed. So call this before you acknowledge a write.
+    /// Checks that every file is still in place. This covers the files that were created or
+    /// read through this `Disk`, unless this `Disk` itself has removed them. If another
+    /// process removes a file, all later writes to the file are lost, but their syncs
+    /// succeed. So call this before you acknowledge a write.
     ///
     /// # Errors
     /// An error of the disk. It contains a [`Missing`](crate::Missing) if a file was
@@ -100,7 +100,7 @@ pub fn is_full(error: &io::Error) -> bool {
     )
 }
 
-/// How much free space [`leave_space`] reserves for the logs.
+/// The number of free bytes that [`leave_space`] reserves for the logs.
 pub const SPARE_BYTES: u64 = 8 << 20;
 
 /// Checks that there is still enough space for the logs. Call this repeatedly while you
@@ -124,7 +124,7 @@ pub fn leave_space(disk: &dyn Disk) -> io::Result<()> {
     }
 }
 
-/// The remedy for [`is_out_of_files`].
+/// The advice for the user if [`is_out_of_files`] is true for an error.
 pub const FILES_REMEDY: &str = "raise the limit of open files (ulimit -n)";
 
 /// Whether the process or the whole system has no file descriptor left. The disk

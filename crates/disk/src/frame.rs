@@ -12,13 +12,13 @@
 
 use crate::header::array;
 
-/// Bytes before each body.
+/// The size of the head of a frame, in bytes. The head has the body's length and the checksums.
 pub(crate) const HEAD_BYTES: usize = 16;
 
-/// Largest body.
+/// The largest size of the body of a frame, in bytes.
 pub const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// Largest frame.
+/// The largest size of a frame (head and body), in bytes.
 pub const FRAME_BYTES_MAX: usize = HEAD_BYTES + BODY_BYTES_MAX;
 
 /// Encodes a frame for this offset of the file that has this salt.
@@ -49,7 +49,7 @@ pub(crate) fn body_in(bytes: &[u8], salt: u128, place: u64) -> Option<&[u8]> {
     head.is_of(salt, place, body).then_some(body)
 }
 
-/// The head before each body.
+/// The first bytes of a frame: the length of the body, and two checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Head {
     length: u32,

@@ -8,10 +8,10 @@
 //! A file is renamed to its final name only after its header is complete. So a crash
 //! cannot cause an invalid header; only damage can.
 
-/// Bytes of a header.
+/// The size of a file header, in bytes.
 pub const HEADER_BYTES: usize = 56;
 
-/// Bytes that the check covers.
+/// The number of bytes at the start of a header that the header's checksum covers.
 const CHECKED_BYTES: usize = 48;
 
 /// What all files of one log have in common.
@@ -19,7 +19,7 @@ const CHECKED_BYTES: usize = 48;
 pub struct Format {
     /// The first bytes of each file.
     pub magic: [u8; 8],
-    /// The newest version that this dui can read. It also writes this version.
+    /// The newest format version that this build of dui can read. New files get this version.
     pub version: u32,
     /// The error message for a file that begins with other bytes.
     pub mismatch: &'static str,

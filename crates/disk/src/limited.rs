@@ -1,7 +1,8 @@
 //! A reader that fails if its input is larger than a limit.
 //!
-//! `Read::take` ends a large input without an error. The first part of a file can be valid
-//! and have another meaning than the whole file. For example, it can lack the last key.
+//! `Read::take` ends a large input without an error. That is dangerous: the first part of a
+//! file can look valid, but mean something different from the whole file. For example, a
+//! truncated key file can lack its last key.
 
 use std::io::{self, ErrorKind, Read, Take};
 

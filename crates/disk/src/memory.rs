@@ -15,7 +15,8 @@ use std::time::Duration;
 use crate::directory::{Disk, DiskFile, Reader};
 use crate::missing::Missing;
 
-/// A crash tears a write into pieces of this size.
+/// The size of a sector, in bytes. In a crash, each sector of an unsynced write either
+/// survives or is lost.
 const SECTOR: usize = 512;
 
 /// A disk in memory. Clones share one disk.

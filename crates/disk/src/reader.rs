@@ -1,9 +1,9 @@
 //! Reader: reads the frames of a file in order, and the bytes after the last valid
 //! frame.
 //!
-//! If a frame is unreadable, a crash may have torn it, or the disk may have damaged it.
-//! The frame itself does not show the cause. The cause can be derived from the bytes
-//! after the frame, and from the caller's knowledge of the file. So the caller decides.
+//! If a frame is unreadable, a crash may have torn it, or the disk may have damaged it. The
+//! frame itself does not show the cause. The caller determines the cause. It uses the bytes
+//! after the frame, and its own knowledge of the file.
 
 use std::io::{self, BufReader, Read};
 

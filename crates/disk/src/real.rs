@@ -200,17 +200,17 @@ impl Disk for Directory {
         fs::rename(self.path.join(from), self.path.join(to))?;
         let moved = held.remove(from);
         let replaced = moved.and_then(|file| held.insert(to.into(), file));
-        // Release the lock before closing the replaced file. Closing makes the system
-        // free the file's blocks, which takes a long time for a large snapshot. The log
-        // must not wait for that, and it needs the lock after each sync.
+        // Release the lock before closing the replaced file. Closing makes the system free
+        // the file's blocks, which takes a long time for a large snapshot. The log needs
+        // this lock after each sync, and must not be blocked for so long.
         drop(held);
         drop(replaced);
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        // Stop watching the file first. It is no longer needed, even if its removal
-        // fails.
+        // Stop checking the file before you remove it. The file is no longer needed, even
+        // if its removal fails.
         self.held().remove(name);
         fs::remove_file(self.path.join(name))
     }
@@ -250,7 +250,8 @@ impl Disk for Directory {
     }
 }
 
-/// The device and the inode to which a name leads. A symbolic link is not followed.
+/// Returns the device number and the inode number of the file at `path`. A symbolic link is
+/// not followed.
 ///
 /// This function avoids requesting the timestamps of the file. After such a request,
 /// Linux 6.13 and later update the file's timestamp at the next write. Then the next sync

@@ -24,12 +24,13 @@ pub struct Appender {
     end: u64,
     /// The end of the last frame that was written.
     written: u64,
-    /// The end of the zeros that were written ahead.
+    /// The offset at which the preallocated zeros end.
     ahead: u64,
 }
 
 impl Appender {
-    /// Continues a file at `end`. Everything before `end` must be synced.
+    /// Creates a writer that appends frames to `file`, starting at the offset `end`.
+    /// Everything before `end` must be synced.
     pub fn new(file: Box<dyn DiskFile>, salt: u128, end: u64) -> Self {
         Self {
             file,
@@ -80,17 +81,17 @@ impl Appender {
         Ok(())
     }
 
-    /// Removes the synced frames from the page cache. Call this from time to time if the
-    /// frames are not read before the next start. Then further frames reuse the same
-    /// memory. This matters in a virtual machine, where the first use of fresh memory
+    /// Removes the synced frames from the page cache. If the frames are not read until the
+    /// next start of the process, call this regularly. Later frames can then reuse the
+    /// freed memory. This matters in a virtual machine, where the first use of fresh memory
     /// takes longer than a sync.
     pub fn uncache(&mut self) {
         self.file.uncache(self.end);
     }
 
-    /// Preallocates space: appends `bytes` zeros if less than a quarter of that amount is
-    /// left. Returns whether there are enough zeros. A full disk is not an error, because
-    /// writes also work without zeros.
+    /// Preallocates space: appends `bytes` zeros if fewer than `bytes / 4` preallocated
+    /// bytes are left. Returns whether there are enough zeros. A full disk is not an error,
+    /// because writes also work without zeros.
     ///
     /// # Errors
     /// Any error of the disk except that it is full.

@@ -15,8 +15,8 @@ use crate::service::{Etcd, apart};
 /// this method.
 pub(crate) const PATH: &str = "/dui.Managers/Backup";
 
-/// Sends the backup file as a stream of responses. Before that, a majority of the voters
-/// confirms that the leader's state is up to date.
+/// Sends the backup file as a stream of responses. Before the transfer starts, a majority
+/// of the voters confirms that the leader's state is up to date.
 pub(crate) async fn backup(etcd: &Etcd, _request: Bytes) -> Result<Responses, Status> {
     let backup = etcd.handle().backup().await;
     let backup = backup.map_err(|refused| Status::unavailable(refused.why))?;

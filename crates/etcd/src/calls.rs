@@ -7,10 +7,10 @@
 //!                └────────────┘ repeat for up to 5 s
 //! ```
 //!
-//! A failed request is retried in three cases: the failed attempt has changed nothing, or
-//! the request only reads or renews a lease, or the request has an id that lets the
-//! managers detect duplicates. In all other cases, the client gets an error that says that
-//! the result is unknown.
+//! A failed request is retried if the failed attempt has changed nothing. It is also
+//! retried if a repetition is harmless. This is true for reads, lease renewals, and
+//! requests with an id that lets the managers detect duplicates. In all other cases, the
+//! client gets an error that says that the result is unknown.
 
 use std::time::Duration;
 
@@ -31,12 +31,12 @@ use crate::service::{Etcd, TIME_MAX};
 /// The longest wait before a request is sent again. The wait ends early if a new leader
 /// becomes known.
 const PAUSE: Duration = Duration::from_millis(20);
-/// After a new leader becomes known, a node waits this long for the response of the old
-/// leader. This limit applies only to requests that can be retried.
+/// The longest time that a node still waits for a response from the old leader after a new
+/// leader becomes known. This limit applies only to requests that can be retried.
 const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
-/// If an attempt of a long-running request fails after more than this time, the deadline is
-/// reset. The request then has the full [`TIME_MAX`] again to find a node for the next
-/// attempt.
+/// The time that an attempt of a long-running request must exceed to reset the request's
+/// deadline. If such an attempt fails, the request has the full [`TIME_MAX`] again to find
+/// a node for the next attempt.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// The largest number of requests of one stream that run concurrently. Concurrent requests
@@ -89,8 +89,8 @@ impl Etcd {
     }
 
     /// Waits before the next attempt. `asked` is the node that got the failed attempt.
-    /// `is_first` is true if the attempt before that did not go to the same node. In that
-    /// case, the wait ends as soon as another node leads.
+    /// `is_first` is true if that attempt was the first in a row to go to `asked`. If
+    /// `is_first` is true, the wait ends as soon as another node leads.
     async fn pause(&self, asked: Option<Place>, is_first: bool) {
         tokio::select! {
             () = sleep(PAUSE) => {}
@@ -178,8 +178,8 @@ impl Etcd {
         }
         let limit = match origin {
             Origin::Client => until.saturating_duration_since(Instant::now()),
-            // The sender may have learned of this node's election before this node did. So
-            // wait briefly.
+            // Another node has forwarded the request. That node may already know that this
+            // node was elected, while this node does not know it yet. So wait briefly.
             Origin::Node => PAUSE,
         };
         match self.consistent().leader(limit).await.map_err(failed)? {
@@ -212,9 +212,9 @@ fn is_harmless(method: &Method) -> bool {
 }
 
 /// Waits for `response` from the leader. The future `replaced` completes when another node
-/// becomes the leader. Shortly after that, this function stops waiting and returns an
-/// error. The reason is that a connection needs seconds to detect that the host of the old
-/// leader has vanished.
+/// becomes the leader. Shortly after `replaced` completes, this function returns an error.
+/// Otherwise the request could wait for seconds, because a connection needs that long to
+/// detect that the old leader's host has vanished.
 async fn unless(
     replaced: impl Future<Output = ()>,
     response: impl Future<Output = Result<Bytes, Status>>,

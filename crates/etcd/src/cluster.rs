@@ -17,7 +17,8 @@ use crate::service::{Etcd, stopped};
 
 /// The name of the query that asks a node for the address of its client port.
 const QUERY: &str = "dui/client-url";
-/// If a member does not answer within this time, it is listed without its client address.
+/// The longest time to wait for the members to report their client addresses. A member that
+/// does not answer in time is listed without its client address.
 const QUERY_TIME: Duration = Duration::from_secs(1);
 
 /// Converts a node id to the member id that etcd's clients see: the upper 64 bits of the

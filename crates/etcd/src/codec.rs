@@ -16,13 +16,13 @@ pub(crate) type Requests = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Se
 /// All responses that a client receives on one stream.
 pub type Responses = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
-/// The buffer size for each request or response. Most messages are smaller than this.
-/// Tonic's default is 8 KiB.
+/// The initial size of the buffer for each request or response, in bytes. Most messages are
+/// smaller than this. Tonic's default is 8 KiB.
 const BUFFER_BYTES: usize = 512;
-/// Responses on a stream are batched up to this size.
+/// The size, in bytes, at which a batch of responses on a stream is complete and is sent.
 const TOGETHER_BYTES: usize = 32 << 10;
 
-/// Neither encodes nor decodes messages.
+/// A gRPC codec that passes the bytes of each message through unchanged.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Raw;
 

@@ -77,7 +77,7 @@ pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 /// Sends the client each new leader, and each value that a leader announces.
 pub(crate) async fn observe(etcd: &Etcd, request: Bytes) -> Result<Responses, Status> {
     let LeaderRequest { name } = decode(request)?;
-    // This read waits until this node's copy has all earlier changes.
+    // This read waits until this node's copy of the store has all earlier changes.
     etcd.consistent().read().await.map_err(status)?;
     let mut observer = Observer {
         feed: etcd.feeds().open(etcd.consumer())?,

@@ -29,12 +29,14 @@ use crate::service::Etcd;
 use crate::tunnels::WINDOW_MAX;
 use crate::unary::{self, BodyError, REQUEST_BYTES_MAX, too_long};
 
-/// If a client sets this header to `true`, the client gets an error when there is no leader.
+/// The request header with which a client requires a leader. If the value is `true` and the
+/// cluster has no leader, the client gets an error.
 const WANTS_LEADER: &str = "hasleader";
 
-/// How often this node pings each node that forwards requests to this node. Without pings,
-/// requests from a dead node could stay pending for ever.
+/// The time between two pings on a connection from another node. Without pings, requests
+/// from a dead node could stay pending for ever.
 const PING_EVERY: Duration = Duration::from_secs(30);
+/// The longest time to wait for the answer to a ping. After this time, the connection is closed.
 const PING_TIME: Duration = Duration::from_secs(20);
 /// How many requests another node may cancel at the same time. The limit is high, because
 /// all clients of that node can time out together.

@@ -12,7 +12,8 @@ use crate::error::{refused, status};
 use crate::memory;
 use crate::service::{Etcd, apart};
 
-/// If a range has more keys than this, another thread reads it.
+/// The largest number of keys in a range that the current thread reads. Another thread
+/// reads larger ranges.
 const KEYS_HERE_MAX: usize = 1_000;
 
 /// Whether any manager can answer this `RangeRequest` from its own copy, even if that copy
@@ -133,8 +134,9 @@ pub(crate) fn is_read_only(txn: &TxnRequest) -> bool {
 }
 
 /// Whether `txn` has at least one operation, and all its operations are serializable reads.
-/// Unlike in etcd, a transaction without operations is not serializable, because its client
-/// wants to know whether the conditions hold now.
+/// A transaction without operations is not serializable here, although it is serializable
+/// in etcd. Its client wants to know whether the conditions are true now, so a stale copy
+/// must not answer.
 fn has_only_serializable_reads(txn: &TxnRequest) -> bool {
     let mut operations = txn.success.iter().chain(&txn.failure).peekable();
     operations.peek().is_some()

@@ -11,8 +11,8 @@ use futures_util::stream;
 use crate::codec::Responses;
 use crate::error::Problem;
 
-/// If there is no leader for this long, the stream is closed. This is three times the
-/// election timeout of etcd.
+/// The longest time that a stream stays open without a leader, if its client requires a
+/// leader. This time is three times the election timeout of etcd.
 const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 
 /// Forwards responses as long as there is a leader.

@@ -38,8 +38,9 @@ pub(crate) async fn revoke(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 pub(crate) async fn keep_alive(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaseKeepAliveRequest { id } = decode(request)?;
     let header = etcd.header().await?;
-    // Read the revision for the response before the renewal. In a later revision, the lease
-    // may already be gone.
+    // Get the revision for the response first, and renew the lease afterwards. If the
+    // revision were read after the renewal, the lease might no longer exist at that
+    // revision.
     let revision = etcd.copy()?.revision();
     let renewed = etcd.consistent().keep_alive(id).await.map_err(status)?;
     let body = Body::Lease(renewed);

@@ -9,7 +9,8 @@ use dui_kv::{Body, Header, Response};
 use dui_node::{Account, Budget, BudgetFull};
 use tonic::Status;
 
-/// Messages up to this size are not counted. So a busy node can still renew leases.
+/// The size of the largest message that is exempt from the memory budget, in bytes. Lease
+/// renewals are smaller, so they still work when the budget is used up.
 const FREE_BYTES: usize = 16 << 10;
 
 /// Reserves memory for a message in the budget. Returns `None` if the message is too small
@@ -76,7 +77,8 @@ impl AsRef<[u8]> for Held {
 }
 
 /// Creates the error for a client if the node has no memory for the client's request. The
-/// error code tells the client to retry, unless the request is too large to ever fit.
+/// error code normally tells the client to retry. If the request can never fit, the code
+/// tells the client to give up.
 pub fn overloaded(full: BudgetFull) -> Status {
     let why = format!("dui: {full}: read and write less at once, or raise --request-memory");
     match full {

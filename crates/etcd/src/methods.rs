@@ -57,7 +57,8 @@ pub(crate) enum Needs {
     Copy,
     /// The leader.
     Leader,
-    /// The leader, or any manager if this function returns `true` for the request.
+    /// Normally only the leader. If this function returns `true` for the request, any
+    /// manager can carry it out.
     LeaderUnless(fn(&Bytes) -> bool),
 }
 

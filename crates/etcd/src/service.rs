@@ -103,7 +103,7 @@ impl Etcd {
         self.1.as_ref()?.address
     }
 
-    /// The node.
+    /// The handle of the node that serves this API.
     pub(crate) fn handle(&self) -> &Handle {
         &self.0.handle
     }

@@ -36,11 +36,11 @@ use crate::error::Problem;
 
 /// How often a node pings the other node while it waits for a response.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// If a ping gets no answer within this time, the connection is closed. The time is short
-/// because the leader's host can vanish. A pending request then still has time to reach the
-/// next leader.
+/// The longest time to wait for the answer to a ping. After this time, the connection is
+/// closed. The time is short, so that a pending request can still reach the next leader if
+/// the host of the old leader vanishes.
 const PING_TIME: Duration = Duration::from_secs(2);
-/// The largest window that HTTP/2 allows.
+/// The largest flow-control window that HTTP/2 allows, in bytes.
 pub(crate) const WINDOW_MAX: u32 = (1 << 31) - 1;
 /// The flow-control window of a stream: how many bytes this node buffers until the client
 /// reads them.
@@ -122,7 +122,8 @@ impl Tunnels {
     ) -> Result<Responses, Status> {
         let path = PathAndQuery::from_static(path);
         let mut node = self.node(to, Kind::Streams).await?;
-        // If the client's stream of requests yields an error, end the forwarded stream there.
+        // If the client's stream of requests yields an error, end the forwarded stream at
+        // that error.
         let requests = requests.scan((), |_, request| std::future::ready(request.ok()));
         let requests = request_for(client, requests);
         let responses = node.streaming(requests, path, Raw).await?;

@@ -18,10 +18,11 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
 
-/// The longest request that a node reads. Etcd has the same limit. The store has a lower
-/// limit of 1.5 MiB.
+/// The size of the largest request that a node reads, in bytes. Etcd has the same limit.
+/// The store has a lower limit of 1.5 MiB.
 pub(crate) const REQUEST_BYTES_MAX: usize = 2 << 20;
-/// Each message has a prefix: one byte for the compression flag, and four bytes for the length.
+/// The size of the prefix of each gRPC message: one byte for the compression flag, and four
+/// bytes for the length.
 const PREFIX_BYTES: usize = 5;
 
 /// The error type that the HTTP libraries use for bodies.

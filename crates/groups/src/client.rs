@@ -14,8 +14,8 @@ use crate::world::World;
 pub(crate) const KEYS: [&str; 3] = ["a", "b", "c"];
 /// Longest pause of a client between two operations.
 const THINK_MS: u64 = 100;
-/// Longest pause while there is no leader. It is short, so that requests reach
-/// a new leader at once.
+/// The longest pause before a client retries an operation, in ms. The pause is short, so
+/// that requests reach a new leader at once.
 const RETRY_MS: u64 = 8;
 
 /// What a client wants to do with a key.

@@ -11,13 +11,14 @@ use tokio::time::{Instant, timeout};
 use crate::process::Process;
 use crate::world::{MANAGERS, Trouble, World};
 
-/// `TROUBLE` is the duration of the phase with faults. `EVERY_MS` is the longest pause
-/// between two faults.
+/// The duration of the phase in which faults happen.
 const TROUBLE: Duration = Duration::from_secs(15);
+/// The longest pause between two faults, in ms.
 const EVERY_MS: u64 = 900;
-/// When a disk is chosen to fail, it fails within this many disk operations.
+/// The upper limit for the number of operations that a disk still completes after it is
+/// chosen to fail.
 const CALLS: u64 = 12;
-/// When a disk is made full, it keeps at most this much free space. A log often
+/// The upper limit for the free space on a disk that is made full, in bytes. A log often
 /// fits into this space, but a snapshot does not fit.
 const SPACE_BYTES: u64 = 64 << 10;
 /// The longest time to wait for a change of the voters.

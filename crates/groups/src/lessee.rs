@@ -17,10 +17,11 @@ const TTL_S: u64 = 4;
 const TTL: Duration = Duration::from_secs(TTL_S);
 /// The maximum number of renewals of one lease.
 const RENEWALS: u64 = 3;
-/// The time between two checks of a lease.
+/// The longest time between two checks of a lease, in ms.
 const LOOK_MS: u64 = 500;
-/// A lease may expire this much too early, because a replaced leader might still believe
-/// that it leads, and its clock can be ahead.
+/// The longest time by which a lease is allowed to expire too early. This tolerance is
+/// needed because a replaced leader might still believe that it leads, and its clock can be
+/// ahead.
 const EARLY_MAX: Duration = Duration::from_millis(500);
 
 /// Takes one lease after another, until the trial is over. The lease ids start at

@@ -24,7 +24,8 @@ use crate::time::AgreedTime;
 
 const CLUSTER: ClusterId = ClusterId(7);
 pub(crate) const KIND: ManagerKind = ManagerKind { ephemeral: false };
-/// This limit is small, so that the logs of the managers have several files.
+/// The size limit for one file of a manager's log, in bytes. The limit is small, so that
+/// each log has several files.
 const FILE_BYTES: u64 = 32 << 10;
 /// How long a client waits for an answer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);

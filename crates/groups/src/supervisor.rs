@@ -11,15 +11,15 @@ use crate::process::Process;
 use crate::wire::Wire;
 use crate::world::World;
 
-/// The upper limits for the delay before a restart. Half of the restarts use `SOON_MS`.
-/// With this short delay, a leader can return before the other managers have elected a new
-/// leader.
+/// The longest delay before a fast restart, in ms. Half of the restarts are fast. After a
+/// fast restart, a leader can return before the other managers have elected a new leader.
 const SOON_MS: u64 = 150;
+/// The longest delay before a slow restart, in ms.
 const LATER_MS: u64 = 3_000;
 /// On average, one in this many processes gets a disk that will fail.
 const ONE_FAILS_OF: u64 = 4;
-/// A disk that is chosen to fail does so within this many disk operations. The first
-/// operations happen while the process starts.
+/// The upper limit for the number of operations that a disk still completes after it is
+/// chosen to fail. The first operations happen while the process starts.
 const CALLS: u64 = 300;
 
 /// Runs the manager until the end of the simulation.

@@ -8,7 +8,8 @@ use super::range;
 use super::trial::{Mistake, play};
 
 const SEEDS: std::ops::Range<u64> = 0..12;
-/// Each mistake must break a rule within this number of seeds.
+/// The number of seeds that are tried for each deliberate mistake. At least one of these
+/// seeds must lead to a broken rule.
 const MISTAKE_SEEDS: u64 = 100;
 
 #[test]

@@ -26,11 +26,11 @@ use crate::world::{MANAGERS, World};
 const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const CLIENTS: usize = 4;
 const LESSEES: i64 = 2;
-/// Each lessee has this many ids for its leases.
+/// The number of lease ids that are reserved for each client that takes leases (*lessee*).
 const LEASES_EACH: i64 = 1_000;
-/// After the faults, no step may take longer than this.
+/// The longest time that a trial waits for a condition, such as the election of a leader.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How often a condition is checked.
+/// The time between two checks while a trial waits for a condition.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// A deliberate mistake of the managers, with its name on the command line.

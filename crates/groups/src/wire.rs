@@ -12,10 +12,11 @@ use tokio::time::timeout;
 use crate::life::Life;
 use crate::world::World;
 
-/// The longest normal delay of a heartbeat, and of a request with records. Heartbeats are
-/// faster on purpose. So a majority can confirm a leader before the leader knows which
+/// The longest normal delay of a heartbeat, in ms. Heartbeats are deliberately faster than
+/// requests with records. So a majority can confirm a leader before the leader knows which
 /// records this majority has.
 const HEARTBEAT_MS: u64 = 3;
+/// The longest normal delay of a request with log records, in ms.
 const RECORDS_MS: u64 = 25;
 /// The longest delay before the duplicate of a request arrives.
 const REPEATED_MS: u64 = 1_000;

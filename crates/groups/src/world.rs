@@ -18,10 +18,11 @@ pub(crate) const MANAGERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeI
 
 /// The longest delay of a late message.
 const LATE_MS: u64 = 300;
-/// The longest duration of a sync, on a normal disk and on a slow one. A sync often
-/// takes longer than a message. So if a manager answers before its sync has
-/// finished, a power failure exposes this mistake.
+/// The longest duration of a sync on a normal disk, in ms. A sync often takes longer than a
+/// message. So if a manager answers before its sync has finished, a power failure exposes
+/// this mistake.
 const SYNC_MS: u64 = 40;
+/// The longest duration of a sync on a slow disk, in ms.
 const SLOW_SYNC_MS: u64 = 300;
 /// How many messages per million are late, lost or duplicated while faults are active.
 const LATE_PPM: u32 = 20_000;

@@ -19,15 +19,16 @@ use crate::request::RequestId;
 use crate::response::{Body, Response};
 use crate::sequence::Sequence;
 
-/// The store keeps a response for this long. So a client may retry a request only within this time.
+/// The time for which the store keeps a response, in ms. A client can safely retry a
+/// request only within this time.
 const KEPT_MS: u64 = 600_000;
 /// The memory limit for all responses together. If the limit is exceeded, the oldest
 /// responses are dropped.
 const BYTES_MAX: usize = 32 << 20;
 /// The memory overhead of each response, in addition to its body.
 const OVERHEAD_BYTES: usize = 160;
-/// A response that is larger than this is not stored. The store then records only that the
-/// request was applied.
+/// The size of the largest response that is stored, in bytes. For a larger response, the
+/// store records only that the request was applied.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// The last response of a series. Snapshots store it in this form.

@@ -93,8 +93,9 @@ impl TxnRequest {
         Ok(())
     }
 
-    /// Checks that the transaction has at most `most` operations. The operations of a
-    /// nested transaction also count towards the limit of the outer transaction.
+    /// Checks that each branch and the list of conditions have at most `most` items. The
+    /// operations of a nested transaction also count towards the limit of the outer
+    /// transaction.
     fn check_operations(&self, most: usize) -> Result<(), Error> {
         let longest = self.success.len().max(self.failure.len());
         let operations = longest.max(self.compare.len());

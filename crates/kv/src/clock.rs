@@ -1,9 +1,10 @@
 //! Clock: the time that all managers agree on. Lease expiry is based on this time.
 //!
 //! Each command contains a timestamp from the leader, but the local clocks of the managers
-//! differ. So a new leader does not use its local time directly. It starts with the
-//! timestamp of the last command that it has applied, and adds the time that has passed on
-//! its local clock since that command. The local clock also runs while the machine sleeps.
+//! differ. So a new leader does not use its local time directly. The new leader starts with
+//! the timestamp of the last command that it has applied. It then adds the time that has
+//! passed on its local clock since that command. The local clock also runs while the
+//! machine sleeps.
 
 use std::time::Duration;
 

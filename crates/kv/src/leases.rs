@@ -10,9 +10,10 @@ use crate::error::Error;
 use crate::response::LeaseTtl;
 use crate::sequence::Sequence;
 
-/// The shortest time to live. A lease must last longer than an election. Etcd has the same limit.
+/// The shortest time to live of a lease, in seconds. A lease must last longer than an
+/// election. Etcd has the same limit.
 const TTL_MIN_S: i64 = 2;
-/// The longest lease, as in etcd.
+/// The longest time to live of a lease, in seconds. Etcd has the same limit.
 const TTL_MAX_S: i64 = 9_000_000_000;
 
 /// A lease. Snapshots store it in this form.
@@ -106,8 +107,8 @@ impl Leases {
     }
 
     /// Resets a lease to its full time to live. This also works for an expired lease that
-    /// was not removed yet. Such a lease still has its keys, and slow disks may be the only
-    /// reason why the renewal is late.
+    /// was not removed yet. Such a lease still has its keys. Its client may have sent the
+    /// renewal in time, and slow disks may have delayed the renewal.
     pub(crate) fn keep_alive(&mut self, id: i64, now_ms: u64) -> LeaseTtl {
         let Some(lease) = self.get(id) else {
             return LeaseTtl { id, ttl: 0 };

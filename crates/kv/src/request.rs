@@ -19,7 +19,8 @@ pub struct Command {
     /// The leader's time, from [`Clock`](crate::Clock), in ms.
     #[prost(uint64, tag = "1")]
     pub now_ms: u64,
-    /// The change. `None` if a newer version wrote a change that this version does not know.
+    /// The change. `None` if a newer version of dui wrote a kind of change that this
+    /// version does not know.
     #[prost(oneof = "Change", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub change: Option<Change>,
 }
@@ -450,7 +451,7 @@ pub struct WatchCreateRequest {
     /// The watch id that the client requests. 0 means that the node chooses the id.
     #[prost(int64, tag = "7")]
     pub watch_id: i64,
-    /// Whether a large revision may be split into several responses.
+    /// Whether the events of one revision may be split into several responses if they are large.
     #[prost(bool, tag = "8")]
     pub fragment: bool,
 }
@@ -459,9 +460,9 @@ pub struct WatchCreateRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum FilterType {
-    /// Writes.
+    /// The client does not want events for writes.
     NoPut = 0,
-    /// Deletions.
+    /// The client does not want events for deletions.
     NoDelete = 1,
 }
 

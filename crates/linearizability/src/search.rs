@@ -1,10 +1,10 @@
 //! Search: looks for an order of the operations on one key that explains all answers.
 //!
-//! The search adds one operation after another to the order. An operation can be
-//! next if no remaining operation was answered before its call. If an answer cannot
-//! be explained, the search removes the last operation from the order and tries
-//! another one. It caches each combination of an operation set and a register value
-//! that it has tried, and never tries the same combination twice.
+//! The search adds one operation after another to the order. An operation can be next only
+//! if it was called no later than the earliest answer of the remaining operations. If an
+//! answer cannot be explained, the search removes the last operation from the order and
+//! tries another one. The search caches each combination of a set of operations and a
+//! register value. So it never tries the same combination twice.
 //!
 //! Source: Wing and Gong, "Testing and Verifying Concurrent Objects" (1993).
 //! The cache of combinations is from Lowe, "Testing for Linearizability" (2017).
@@ -326,8 +326,8 @@ mod tests {
         assert_eq!(check(&undone), Verdict::Violated(2));
     }
 
-    /// A thousand writes without an answer must not slow down the search if no
-    /// client has seen them.
+    /// The history has a thousand unanswered writes whose values no client has read. These
+    /// writes must not slow down the search.
     #[test]
     fn writes_that_nobody_has_seen_cost_nothing() {
         let lost = (10..1_010).map(|value| unanswered(value, Write(Some(value))));

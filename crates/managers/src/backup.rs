@@ -26,7 +26,8 @@ use crate::state::format::{BadRecord, cluster_in, clusters_out};
 use crate::state::{self, State};
 
 const MAGIC: &[u8; 8] = b"duibckup";
-/// The newest format that this dui can read. It also writes this format.
+/// The newest version of the backup format that dui can read. New backups are written in
+/// this version.
 pub const VERSION: u32 = 1;
 const CHECK: std::ops::Range<usize> = 24..56;
 /// The Protobuf field number of the state. The state is the last field of the body.
@@ -34,7 +35,7 @@ const STATE: u32 = 5;
 /// An encoded Raft configuration without voters. A backup encodes the state in the snapshot
 /// format, and this format requires a configuration.
 const NO_VOTERS: &[u8] = &[0x12, 6, 0x12, 4, 0x12, 0, 0x1a, 0];
-/// The state begins within this many bytes from the start of the file.
+/// The largest offset, in bytes, at which the state can begin in a backup file.
 const HEAD_BYTES_MAX: usize = 4 << 10;
 
 /// A copy of what the managers of a cluster agreed on.
@@ -73,7 +74,7 @@ pub enum BadBackup {
     /// The checksum does not match.
     #[error("this backup is damaged: its checksum is wrong; take another copy")]
     Damaged,
-    /// The file is undamaged, but this dui does not know a part of it.
+    /// The checksum is correct, but this version of dui cannot decode a part of the file.
     #[error("this backup cannot be read: {}", .0.0)]
     Unknown(BadRecord),
 }

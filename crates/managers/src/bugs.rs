@@ -12,7 +12,7 @@ pub(crate) enum Bug {
     MajorityBootstraps,
     /// A manager that holds a proposal joins another cluster.
     JoinsWhileHolding,
-    /// A stand-by manager never leaves a cluster whose voters are gone for good.
+    /// A stand-by manager stays in its cluster even if all voters are gone permanently.
     StaysWithoutVoters,
     /// A manager assumes that the leader news lists all voters.
     TrustsNews,

@@ -1,15 +1,16 @@
 //! Claims: which managers a node asks to confirm news of a leader, and which
 //! answers confirm the news.
 //!
-//! Any node with the cluster key can send news of a leader. So if the news differs
-//! too much from what a node knows, the node first asks managers
-//! ([`Request::News`](crate::rpc::Request::News)). Each manager answers with its
-//! own confirmed news.
+//! Any node with the cluster key can send news of a leader. So if the news differs too
+//! much from a node's current news, the node first asks managers to confirm it
+//! ([`Request::News`](crate::rpc::Request::News)). Each manager answers with its own
+//! confirmed news.
 //!
 //! A claim is leader news that is not confirmed yet. If a claim is about the cluster that
-//! the node knows, the managers in the claim may be forged. So the node asks only the
-//! voters that it already knows, if at least one of them is alive. If the claim is about
-//! another cluster, the node can only ask the managers that the claim lists.
+//! the node knows, the list of managers in the claim may be forged. So the node asks only
+//! the voters that it already knows. If none of these voters is alive, it asks the
+//! managers in the claim. If the claim is about another cluster, the node can only ask
+//! the managers that the claim lists.
 
 use dui_core::{LeaderNews, NodeId};
 

@@ -21,15 +21,16 @@
 //! manager's timeout to the longest timeout that another voter has reported. If there is
 //! still no leader, or if no answer has arrived, the timeout doubles.
 //!
-//! A voter's timeout starts when it votes. The new leader sends nothing before it has saved
-//! its leadership to disk. So the voter waits for two more syncs, or for three if both
-//! managers were candidates. The timeout allows for a fourth sync, because the network
-//! takes time and some syncs take longer than the measured one.
+//! A voter's election timeout starts when the voter votes. The new leader sends nothing
+//! until it has saved its leadership to disk. So the voter must wait for two more syncs, or
+//! for three syncs if it was a candidate too. The timeout is long enough for four syncs,
+//! because the network adds a delay, and because some syncs are slower than the measured
+//! sync.
 //!
-//! A slow disk may become fast again. Suppose that another manager leads, and that for a
-//! long time this manager's disk has needed at most half of the timeout. Then this manager
-//! restarts its Raft instance, and drops the raised lower limit of the timeout (the
-//! *floor*). If another voter's disk is still slow, the next election raises this limit
+//! A slow disk may become fast again. Suppose that another manager leads, and that this
+//! manager's disk has needed at most half of the timeout for five minutes. Then this
+//! manager resets the lower limit of the timeout (the *floor*), and restarts its Raft
+//! instance. If another voter's disk is still slow, the next election raises the floor
 //! again.
 
 use std::time::Duration;
@@ -65,23 +66,25 @@ impl ElectionTimeout {
         Self(self.0.max(floor.min(MAX)))
     }
 
-    /// Whether this timeout is longer than managers with fast disks need.
+    /// Whether this timeout is longer than the default timeout, which managers with fast
+    /// disks use.
     pub fn is_stretched(self) -> bool {
         self > Self(MIN)
     }
 
-    /// Whether this timeout is too short for syncs of the duration `sync`, and a restart
-    /// with this measurement would give a longer timeout.
+    /// Whether the disk has become too slow for this timeout. `sync` is the time that one
+    /// sync takes now. Returns `false` if the timeout is already at its maximum.
     pub fn is_outgrown(self, sync: Duration) -> bool {
         !self.suffices(sync) && Self::of(sync) > self
     }
 
-    /// The shortest election timeout.
+    /// The lower end of the range from which Raft picks a random election timeout, in ms.
     pub fn min_ms(self) -> u64 {
         u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The longest election timeout. A silent leader counts as alive for this long.
+    /// The upper end of the range from which Raft picks a random election timeout, in ms.
+    /// A follower assumes for this long that a silent leader is alive.
     pub fn max_ms(self) -> u64 {
         self.min_ms() + self.min_ms() / 6
     }
@@ -91,7 +94,7 @@ impl ElectionTimeout {
     }
 }
 
-/// The elections of a group, as one of its managers sees them.
+/// The election timeouts of a Raft group, as one of its managers sees them.
 #[derive(Clone, Copy, Debug)]
 pub struct Elections {
     /// This manager's shortest election timeout.
@@ -105,7 +108,8 @@ pub struct Elections {
 }
 
 impl Elections {
-    /// The longest election timeout. A silent leader counts as alive for this long.
+    /// The upper end of the range from which Raft picks a random election timeout. A
+    /// follower assumes for this long that a silent leader is alive.
     pub fn longest(&self) -> Duration {
         self.timeout + self.timeout / 6
     }
@@ -115,7 +119,8 @@ impl Elections {
         self.timeout > MIN
     }
 
-    /// Whether the election timeout is at least twice as long as this manager's disk needs.
+    /// Whether the election timeout is at least twice the timeout that this manager's disk
+    /// needs.
     pub fn are_stretched(&self) -> bool {
         self.needed * 2 <= self.timeout
     }
@@ -129,17 +134,17 @@ pub enum Lead {
     /// There is no leader, but a majority of the voters is alive and could elect
     /// one.
     Wanted,
-    /// This manager leads, or there is neither a leader nor a majority that could
-    /// elect one.
+    /// All other cases: this manager leads, or too few voters are alive to elect a
+    /// leader.
     Other,
 }
 
 /// How long a group must have no leader before the election timeout is raised.
 const LEADERLESS_MAX: Duration = Duration::from_secs(3);
-/// The timeout is raised only after this many election timeouts without a leader. In
-/// addition, [`LEADERLESS_MAX`] must have passed.
+/// The number of election timeouts that must pass without a leader before the timeout is
+/// raised. In addition, [`LEADERLESS_MAX`] must have passed.
 const CAMPAIGNS: u32 = 3;
-/// A disk counts as fast again after it has been fast for this long.
+/// How long a disk must stay fast before a raised election timeout is lowered again.
 const EASED_AFTER: Duration = Duration::from_secs(300);
 
 /// The lower limit of a manager's own election timeout. It rises while there is no
@@ -148,8 +153,8 @@ const EASED_AFTER: Duration = Duration::from_secs(300);
 pub struct TimeoutFloor {
     floor: Duration,
     leaderless: Option<Duration>,
-    /// The start of the current period in which another manager leads, and this manager's
-    /// disk needs at most half of the timeout.
+    /// The time since which the election timeout could be lowered. This is the case while
+    /// another manager leads and this manager's disk needs at most half of the timeout.
     eased: Option<Duration>,
 }
 

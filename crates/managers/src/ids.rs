@@ -12,7 +12,7 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// What the managers know about each manager, in addition to its id.
+/// The kind of a manager: whether it has a data directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ManagerKind {
     /// Whether the manager has no data directory. Its id is then new at each start.

@@ -1,10 +1,10 @@
 //! Polling: how often a manager asks others for their status.
 //!
-//! A manager may have to wait for another manager, for example until an expected
-//! manager has started. This can take a moment, or for ever. So the manager asks
-//! often at first, and then less and less often: the wait between two requests is a
-//! quarter of the time since the last change, within limits. In a minute without a
-//! change, the manager sends about 80 requests.
+//! A manager may have to wait for another manager, for example until an expected manager
+//! has started. The wait can be very short, or endless. So the manager asks often at
+//! first, and then less and less often: the wait between two requests is a quarter of the
+//! time since the last change, within limits. In a minute without a change, the manager
+//! sends about 80 requests.
 //!
 //! ```text
 //!   change · 10 · 20 · 30 · 40 · 50 · 62 · 78 · … · 4,000 · 5,000 · 6,000 ms
@@ -23,11 +23,10 @@ use crate::rpc::ManagerStatus;
 const WAIT_MIN: Duration = Duration::from_millis(10);
 /// Time between two requests to one manager, after a long time without a change.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The time between two requests is the time since the last change, divided by this
-/// number.
+/// The divisor for the polling interval. The interval is the time since the last change,
+/// divided by this number.
 const PART: u32 = 4;
-/// The stored answer of a manager is deleted if that manager is not asked again for this
-/// long.
+/// How long the answer of a manager is stored after the last request to that manager.
 const KEPT: Duration = Duration::from_secs(60);
 
 /// The requests of one manager to others, and their answers.

@@ -1,10 +1,11 @@
 //! Readiness: uses the status of the other managers to decide when a manager
 //! proposes a cluster.
 //!
-//! The rules in [`bootstrap`](crate::bootstrap) make sure that there is only one
-//! cluster. This module only avoids useless proposals. N fresh managers create the
-//! cluster, namely those with the lowest ids. When all N see one another and
-//! nothing has changed for a moment, the one with the lowest id makes the proposal.
+//! The rules in [`bootstrap`](crate::bootstrap) make sure that there is only one cluster.
+//! This module only avoids useless proposals. A manager is *fresh* if it belongs to no
+//! cluster and holds no proposal. With `--expect N`, the N fresh managers with the lowest
+//! ids create the cluster. They must all see one another, and this set must be stable for
+//! a moment. Then the manager with the lowest id makes the proposal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::rpc::ManagerStatus;
 /// How long the same managers must be ready before one of them makes the proposal.
 const STEADY: Duration = Duration::from_millis(300);
 
-/// What a fresh manager has to do.
+/// The next action of a manager that belongs to no cluster yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Advice {
     /// Wait, and report this reason to the user.
@@ -28,7 +29,7 @@ pub enum Advice {
     Join(ClusterId),
 }
 
-/// Decides when a fresh manager makes a proposal.
+/// Decides when a manager without a cluster proposes to create one.
 #[derive(Debug)]
 pub struct Readiness {
     me: NodeId,
@@ -51,14 +52,15 @@ impl Readiness {
         }
     }
 
-    /// Selects the managers to ask for their status. These are the other managers with the
-    /// lowest ids, at most twice as many as expected.
+    /// Selects the managers to ask for their status: the other managers with the lowest
+    /// ids. The result has at most `2 * expect` ids.
     pub fn to_ask(&self, managers: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let others = managers.iter().copied().filter(|id| *id != self.me);
         others.take(2 * self.expect as usize).collect()
     }
 
-    /// Whether at least twice as many managers are alive as expected.
+    /// Whether the number of managers that are ready to bootstrap is at least twice
+    /// `expect`.
     pub fn is_crowded(&self, answers: &BTreeMap<NodeId, Option<ManagerStatus>>) -> bool {
         let fresh = answers.values().flatten();
         let fresh = fresh.filter(|status| status.fresh && status.expect == self.expect);

@@ -17,7 +17,7 @@ pub struct LogEnd {
     /// The term of the leader that wrote the record.
     #[prost(uint64, tag = "1")]
     pub term: u64,
-    /// The index of the record. It is roughly the number of records before it.
+    /// The index of the record in the log.
     #[prost(uint64, tag = "2")]
     pub index: u64,
 }
@@ -71,8 +71,8 @@ impl RaftStatus {
     }
 
     /// Whether this status is so similar to `before` that the manager does not have to
-    /// react. New records count as a difference only if they change whether a learner has
-    /// caught up.
+    /// react. New records are ignored, unless a learner has caught up or fallen behind
+    /// because of them.
     pub fn is_like(&self, before: &Option<RaftStatus>) -> bool {
         let what = |raft: &RaftStatus| {
             let lead = (raft.leader, raft.leads, raft.term, raft.stopped.clone());
@@ -89,8 +89,8 @@ impl RaftStatus {
 pub struct FullCopy {
     /// The state after all of the manager's records.
     pub state: State,
-    /// How many records are not known to be committed. This manager cannot know
-    /// whether a majority has agreed on them.
+    /// The number of records that might not be committed. This manager does not know
+    /// whether a majority has stored them.
     pub unknown: u64,
 }
 
@@ -103,7 +103,7 @@ pub struct StoreMetrics {
     pub appended_bytes: u64,
     /// How often the log was synced, and how long the syncs took.
     pub fsyncs: Histogram,
-    /// 99 % of the last 512 syncs took less time than this.
+    /// The 99th percentile of the durations of the last 512 syncs.
     pub fsync_time_p99: Duration,
     /// How long the latest sync took. Initially, this is the sync that was made
     /// when the log was opened.

@@ -4,10 +4,10 @@
 //! managers are stand-bys, and cause no work for the leader. Before a manager
 //! votes, it gets all records as a learner.
 //!
-//! A voter is replaced if it is gone for too long. A voter without a data directory
-//! is replaced at once if its process has exited, because its id never comes back.
-//! One change can replace several voters. But the voters that stay must be enough
-//! to decide on the change alone.
+//! A voter is replaced if it is gone for too long. A voter without a data directory is
+//! replaced at once if its process has exited, because its id never comes back. One
+//! change can replace several voters. But the voters that stay must be a majority, so
+//! that they can commit the change alone.
 //!
 //! When a leader without a data directory leaves, it first makes another manager a
 //! voter, and keeps its own vote until then. So there is one more voter for a
@@ -23,7 +23,7 @@ use dui_core::NodeId;
 
 use crate::ids::ManagerKind;
 
-/// A learner may vote if it lacks at most this many records.
+/// The largest number of records that a learner may lack when it becomes a voter.
 const CAUGHT_UP: u64 = 64;
 
 /// The limits that decide how many managers vote, and when a voter is replaced. They are
@@ -157,9 +157,9 @@ impl Situation<'_> {
     }
 
     /// The desired number of voters. It is odd, and at most the number of available
-    /// managers. If there is no replacement for lost voters, they are removed in
-    /// pairs. Removing only one of three voters would not help, because the
-    /// remaining two would both have to agree.
+    /// managers. If lost voters cannot be replaced, they are removed two at a time.
+    /// Removing only one of three voters would not help, because the remaining two would
+    /// both have to agree.
     fn target(&self) -> usize {
         let stays = |id: NodeId| !(self.leaving && id == self.me);
         let voters = self.voters.iter().filter(|id| stays(**id));
@@ -262,7 +262,8 @@ impl Situation<'_> {
     }
 }
 
-/// Whether a learner that has all records up to `matched` may vote.
+/// Whether a learner has enough records to become a voter. `matched` is the index of its
+/// last record, and `last` is the index of the leader's last record.
 pub(crate) fn has_caught_up(matched: Option<&u64>, last: u64) -> bool {
     matched.is_some_and(|matched| *matched > 0 && matched + CAUGHT_UP >= last)
 }

@@ -34,16 +34,16 @@ pub(crate) fn check(
         return Err(StartError::BindUnusable { bind, why });
     }
     let why = if advertise.to_canonical().is_unspecified() {
-        Some("it stands for every address of a host and names none")
+        Some("it is a wildcard, not the address of one host")
     } else if advertise.is_loopback() && !bind.is_loopback() {
         Some(LOOPBACK)
     } else if advertise != bind && matches!(advertise, IpAddr::V6(v6) if v6.is_unicast_link_local())
     {
-        Some("only nodes that live on its interface reach a link-local address: bind it, too")
+        Some("a link-local address can be advertised only if the node is also bound to it")
     } else if let Some(why) = no_host(advertise, &for_all) {
         Some(why)
     } else if advertise.is_ipv4() != bind.is_ipv4() {
-        Some("of IPv4 and IPv6 it has to be the one that is bound")
+        Some("both addresses must be IPv4, or both must be IPv6")
     } else {
         None
     };
@@ -61,20 +61,18 @@ pub(crate) fn check(
 }
 
 /// Why a node cannot advertise a loopback address to other hosts.
-pub(crate) const LOOPBACK: &str = "a loopback address leads every other host to itself";
+pub(crate) const LOOPBACK: &str = "other hosts cannot reach a loopback address";
 
 /// Returns why an address does not identify a single host. Returns `None` if it identifies
 /// one.
 fn no_host(ip: IpAddr, for_all: impl Fn(IpAddr) -> bool) -> Option<&'static str> {
     let plain = ip.to_canonical();
     if plain.is_multicast() {
-        Some("it is a multicast address: that of a group, and of no host")
+        Some("it is a multicast address, not the address of one host")
     } else if plain == IpAddr::V4(std::net::Ipv4Addr::BROADCAST) || for_all(plain) {
-        Some("it is a broadcast address: that of a whole network, and of no host")
+        Some("it is a broadcast address, not the address of one host")
     } else if plain != ip {
-        Some(
-            "it is an IPv4 address in IPv6 form, which no socket of ours is bound to: write it as IPv4",
-        )
+        Some("it is an IPv4 address in IPv6 form, which dui does not bind to: write it as IPv4")
     } else {
         None
     }

@@ -52,7 +52,7 @@ struct Holding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BudgetFull {
     /// All accounts together have used up the budget.
-    #[error("requests and answers under way hold {used} bytes already, of {limit}")]
+    #[error("requests and answers in progress already use {used} of {limit} bytes")]
     ForAll {
         /// The bytes of all accounts.
         used: usize,
@@ -61,7 +61,7 @@ pub enum BudgetFull {
     },
     /// The accounts of this client have used up its share.
     #[error(
-        "this client's requests and answers under way hold {used} bytes already, and the rest is for others"
+        "this client's requests and answers in progress already use {used} bytes, and the rest is reserved for other clients"
     )]
     ForOne {
         /// The bytes of this client's accounts.
@@ -69,7 +69,9 @@ pub enum BudgetFull {
     },
     /// The data is larger than the limit for all accounts. Such data is accepted only while
     /// no other account holds bytes.
-    #[error("it has {bytes} bytes, and requests and answers under way may have {limit} together")]
+    #[error(
+        "it has {bytes} bytes, and the limit for all requests and answers in progress is {limit}"
+    )]
     TooLarge {
         /// The size of the data.
         bytes: usize,

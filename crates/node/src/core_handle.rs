@@ -35,7 +35,7 @@ pub enum HandleError {
     Forget(#[from] ForgetError),
     /// The data directory cannot store a change that must survive a restart.
     /// Nothing was changed.
-    #[error("nothing was changed, since the data directory does not keep it: {reason}")]
+    #[error("nothing was changed, because the data directory cannot store the change: {reason}")]
     NotKept {
         /// The error of the system.
         reason: String,

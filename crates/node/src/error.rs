@@ -42,16 +42,17 @@ pub enum StartError {
     /// [`Options::clock_ahead_max`](crate::Options::clock_ahead_max) is too
     /// small.
     #[error(
-        "clock_ahead_max is {0:?}, and clocks differ by more: give it 1 s at least, 60 s is usual"
+        "clock_ahead_max is {0:?}, but clocks normally differ by more: set it to at least 1 s; \
+         60 s is usual"
     )]
     ClockAheadMax(Duration),
     /// The tags are not allowed.
-    #[error("{0}: mend them, or leave them out")]
+    #[error("{0}: fix the tags, or leave them out")]
     Tags(TagError),
     /// The node could not decide which address of this host to use.
     #[error(
-        "bound to {bind}, this node does not know which address to use: {why}; name one with \
-         --bind, or with --advertise where others reach it at another"
+        "bound to {bind}, this node does not know which address to use: {why}; pass an address \
+         with --bind, or with --advertise if other nodes reach this node at a different address"
     )]
     AddressUnsettled {
         /// The configured value.
@@ -74,8 +75,8 @@ pub enum StartError {
     },
     /// The address does not identify a single host.
     #[error(
-        "{bind} is no address that a node can live at: {why}; pass --bind with an address of this \
-         host (`ip address` lists them), an interface, or auto"
+        "a node cannot bind to {bind}: {why}; pass --bind with an address of this host (`ip \
+         address` lists them), an interface, or auto"
     )]
     BindUnusable {
         /// The configured address.
@@ -105,7 +106,7 @@ pub enum StartError {
         last: u16,
     },
     /// The address does not belong to this host.
-    #[error("{ip} is no address of this host (`ip address` lists them): pass another --bind")]
+    #[error("{ip} is not an address of this host (`ip address` lists them): pass another --bind")]
     AddressNotLocal {
         /// The configured address.
         ip: IpAddr,
@@ -138,7 +139,7 @@ pub enum StartError {
     },
     /// The system returns no random bytes.
     #[error(
-        "the system gives no random bytes ({0}): a node without them would be predictable; make \
+        "the system gives no random bytes ({0}): a node needs them for security; make \
          /dev/urandom or the getrandom system call available"
     )]
     Entropy(getrandom::Error),

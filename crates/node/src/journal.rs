@@ -36,7 +36,7 @@ pub(crate) fn tell(event: &Event) {
         Event::RefusedAgain { refusal, times } => {
             let reason = match refusal {
                 Some(refusal) => refusal.to_string(),
-                None => "others, from too many addresses or for too many reasons to name".into(),
+                None => "other refusals, with too many addresses or reasons to list".into(),
             };
             tracing::warn!(target: "dui", event = "refused", reason, times);
         }
@@ -48,15 +48,15 @@ pub(crate) fn tell(event: &Event) {
         Event::PathChanged { member, udp: true } => tell_member("udp_restored", member),
         Event::SharedParted(member) => tracing::warn!(
             target: "dui", event = "shared_parted", member = %member.name, id = %member.id,
-            remedy = "the last contact is longer ago than tombstones live: \"dui recover --shared keep\" here keeps the shared entries of both sides, \"dui recover --shared discard\" on every node of one side gives up that side's",
+            remedy = "the two nodes had no contact for longer than tombstones are kept: \"dui recover --shared keep\" here keeps the shared entries of both sides, \"dui recover --shared discard\" on every node of one side discards the shared entries of that side",
         ),
         Event::SharedFull { bytes, bytes_max } => tracing::warn!(
             target: "dui", event = "shared_full", bytes, bytes_max,
-            remedy = "this node does not hold all shared entries: give it as much memory for them as the others",
+            remedy = "this node does not hold all shared entries: give it as much memory for them as the other nodes have",
         ),
         Event::TombstonesFull { bytes, bytes_max } => tracing::warn!(
             target: "dui", event = "tombstones_full", bytes, bytes_max,
-            remedy = "deletes are remembered for --tombstone-life, and there is no room for more: raise --tombstone-memory on every node, or lower --tombstone-life on every node; puts without a ttl go on",
+            remedy = "deletes are remembered for --tombstone-life, and there is no room for more: raise --tombstone-memory on every node, or lower --tombstone-life on every node; puts without a ttl still work",
         ),
         Event::MemberUnreachable { member, from } => {
             let from = from.map(tracing::field::display);

@@ -420,14 +420,14 @@ fn promises(store: &Store, state: &mut State) -> Result<Written, StartError> {
         let old = std::mem::replace(&mut state.id, fresh_id()?);
         tracing::warn!(
             target: "dui", event = "new_id", old = %old, id = %state.id,
-            reason = "it was reset: it promised nothing, and is a new node",
+            reason = "this manager was reset: it starts as a new node, without its earlier votes",
         );
     } else if state.founding {
         let old = std::mem::replace(&mut state.id, fresh_id()?);
         tracing::warn!(
             target: "dui", event = "new_id", old = %old, id = %state.id, lost = lost.word(),
-            reason = "a part of the data directory is missing, damaged or another node's: what \
-                      this manager promised is not known any more, so it starts as a new node",
+            reason = "a part of the data directory is missing, damaged or from another node: \
+                      this manager no longer knows how it voted, so it starts as a new node",
         );
     }
     record_file::put_aside(dir, clock::wall_ms()).map_err(failed)?;

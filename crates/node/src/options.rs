@@ -79,7 +79,7 @@ const LABEL_BYTES_MAX: usize = 63;
 /// The string is not a valid [`PeerPlace`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{0}' is no place of a peer: give HOST or HOST:PORT, such as 10.0.0.7, [fd00::7]:7781 or seed.example"
+    "'{0}' is not a valid peer address: give HOST or HOST:PORT, such as 10.0.0.7, [fd00::7]:7781 or seed.example"
 )]
 pub struct PlaceError(String);
 

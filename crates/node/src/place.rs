@@ -43,8 +43,8 @@ pub enum Place {
 /// The string is not a valid [`Place`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{0}' is no place: give an IP address, a subnet such as 10.77.0.0/24, an interface name, a \
-     host name, or auto"
+    "'{0}' is not a valid address: give an IP address, a subnet such as 10.77.0.0/24, an \
+     interface name, a host name, or auto"
 )]
 pub struct NoPlace(String);
 

@@ -235,7 +235,7 @@ impl Shell {
             let wanted = self.others_alive();
             tracing::warn!(
                 target: "dui", event = "leave_timeout", wanted,
-                remedy = "peers find out by themselves; raise --leave-timeout for a slow network",
+                remedy = "peers will detect that this node is gone; raise --leave-timeout for a slow network",
             );
             self.leave.finish(LeaveOutcome { acked: 0, wanted });
         }

@@ -14,13 +14,15 @@ const VALUE_BYTES_MAX: usize = 1_024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TagError {
     /// There are too many tags.
-    #[error("a node has at most {TAGS_MAX} tags")]
+    #[error("a node can have at most {TAGS_MAX} tags")]
     TooMany,
     /// The key is not allowed.
-    #[error("the key of a tag has 1 to {KEY_BYTES_MAX} bytes and no control characters")]
+    #[error("the key of a tag must have 1 to {KEY_BYTES_MAX} bytes and no control characters")]
     Key,
     /// The value is not allowed.
-    #[error("the value of a tag has at most {VALUE_BYTES_MAX} bytes and no control characters")]
+    #[error(
+        "the value of a tag must have at most {VALUE_BYTES_MAX} bytes and no control characters"
+    )]
     Value,
 }
 

@@ -1,4 +1,5 @@
-//! Bugs: deliberate mistakes that show that the simulation can find such mistakes.
+//! Bugs: deliberate mistakes. Tests switch them on, to show that the simulation finds
+//! such mistakes.
 //!
 //! The code of each mistake is next to the correct code. Without the feature `simulation`,
 //! [`Bug::is_made`] is always `false`, and the compiler removes the mistakes.
@@ -19,7 +20,8 @@ thread_local! {
 pub enum Bug {
     /// Before a read, a leader does not ask the other voters whether it still leads.
     SkippedReadIndex,
-    /// A leader that was restarted continues in its own term.
+    /// A leader that was restarted continues to lead in its old term, without a new
+    /// election.
     LeaderRestore,
     /// A change counts as durable before it is synced.
     EarlyAcknowledgement,

@@ -1,10 +1,10 @@
 //! Initial snapshot: a group that begins with a state instead of an empty log.
 //!
-//! After a cluster is lost, a single manager creates a new cluster from its own
-//! copy of the agreed state, or from a backup. The state is written as a snapshot,
-//! and the log begins after the snapshot. Later members get the snapshot in the
-//! usual way. All this data is synced before the manager records that it belongs to
-//! the new cluster. Until then, no node uses the data.
+//! After a cluster is lost, a single manager creates a new cluster from its own copy of
+//! the agreed state, or from a backup. The state is written as a snapshot, and the log
+//! begins after the snapshot. Later members get the snapshot in the usual way. All this
+//! data is synced before the manager records that it belongs to the new cluster. No node
+//! uses the data before that write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,9 +1,9 @@
 //! Past: whether a manager has run a group before. The manager needs this information when
 //! it starts the group.
 //!
-//! A manager that forgets its vote can vote twice. So a log that once existed must
-//! still exist. If a group is restarted in the same process and its files are
-//! missing, the group continues from the data in memory.
+//! A manager that forgets its vote can vote twice. So if a manager has written a log
+//! before, it must not start with an empty log. If a group is restarted in the same
+//! process and its files are missing, the group continues from the data in memory.
 
 use dui_disk::Directory;
 use tokio::sync::watch;
@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use crate::state_machine::{Agreed, pieces};
 use crate::store::{self, LogStore, Opened, StoreError};
 
-/// See the [module](self).
+/// Whether a manager has run a Raft group before. See the [module](self).
 #[derive(Clone, Debug)]
 pub enum Past {
     /// The manager knows of no earlier run, so this start may create the group.

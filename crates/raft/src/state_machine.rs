@@ -4,11 +4,11 @@
 //! The state is in memory. The log is durable, and from time to time a snapshot replaces
 //! its beginning. Readers watch [`Agreed`], which changes once for each batch of records.
 //! There can be thousands of records a second for the consistent entries. So these records
-//! wake only a [`KvObserver`].
+//! notify only a [`KvObserver`], and do not wake the other readers.
 //!
-//! A state can have a million entries, and it takes up to a second to read, write
-//! or free them. Other threads do this, so the node does not have to wait. After a
-//! start, a manager votes and accepts records while it is still reading its state.
+//! A state can have a million entries, and it takes up to a second to read, write or free
+//! them. This work runs on other threads, so it does not block the node. After a start, a
+//! manager votes and accepts records while it is still reading its state.
 
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
@@ -36,7 +36,7 @@ use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
 /// larger batch, `apply` yields, so that other tasks can run.
 const BATCH_MAX: usize = 64;
 
-/// The agreed state, and the last record in it.
+/// The agreed state, together with the id of the last record that was applied to it.
 #[derive(Clone, Debug, Default)]
 pub struct Agreed {
     /// The state after all records up to `applied`.
@@ -103,8 +103,8 @@ impl Agreed {
 /// An observer that is notified of each batch of records for the consistent
 /// entries. The node provides it.
 pub trait KvObserver: Debug + Send + Sync + 'static {
-    /// Reports that the commands up to this agreed time are applied. `is_visible` is
-    /// `false` if they have only renewed leases.
+    /// Reports that all commands up to the time `agreed_ms` are applied. `is_visible` is
+    /// `false` if these commands have only renewed leases.
     fn applied(&self, agreed_ms: u64, is_visible: bool);
 }
 
@@ -143,7 +143,7 @@ type Read = Option<Result<(), String>>;
 pub(crate) struct Loaded(WatchReceiverOf<Types, Read>);
 
 impl Loaded {
-    /// Waits until the state is in memory.
+    /// Waits until the state has been loaded into memory.
     pub(crate) async fn wait(&mut self) -> io::Result<()> {
         loop {
             let read = self.0.borrow_watched().clone();

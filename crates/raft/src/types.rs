@@ -1,8 +1,8 @@
 //! Types: the type parameters of the Raft library.
 //!
-//! A Raft id is a node id, so it is never used twice: a manager with a fresh
-//! data directory, or without one, is a new node. Addresses are not part of the
-//! configuration: requests go to the current address of an id.
+//! A Raft id is a node id. An id is never reused: a manager that starts without its old
+//! data gets a new id. The Raft configuration contains no addresses. Each request is sent
+//! to the current address of the node with that id.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
 //! Liar: a malicious host that sends well-formed packets with forged content. If the
-//! cluster has a key, this host knows it.
+//! cluster has a key, this host knows the key.
 
 use std::net::SocketAddr;
 

@@ -77,7 +77,7 @@ enum Step {
     },
     Write {
         key: u8,
-        /// The length of the value. 0 means a delete.
+        /// The length of the value, in bytes. 0 means that the entry is deleted.
         value_bytes: u32,
         acks: u8,
     },
@@ -116,8 +116,8 @@ struct Stage {
     now: Now,
     wake: Option<Duration>,
     streams: Vec<StreamId>,
-    /// The id of the last batch of entries that the node has asked to store, until the test
-    /// reports the result to the node.
+    /// The id of the last batch of entries that the node has asked to store. The field
+    /// becomes `None` when the test reports the result to the node.
     stored: Option<u64>,
     /// The last packet to each address.
     sent: BTreeMap<SocketAddr, Vec<u8>>,
@@ -291,8 +291,8 @@ impl Stage {
                     true => SharedChoice::Keep,
                     false => SharedChoice::Discard,
                 };
-                // Ignore the error. It only means that the node is not parted, so that there is
-                // nothing to recover.
+                // Ignore the error. It only means that the node is not in the state
+                // *parted*, so the node has nothing to recover.
                 let _ = self.peer.recover_shared(self.now, choice);
                 self.drain();
                 self.store();

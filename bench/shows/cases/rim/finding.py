@@ -115,7 +115,7 @@ def no_names(show):
     host = net.hosts(show, 1)[0]
     for name in ("tasks..web", "a" * 64 + ".town", "-web", "[seed]", "10.0.0", "fe80::1%"):
         code, said = start(show, host, f"--join={name}")
-        show.must(code == 2 and f"'{name}' is no place of a peer" in said, f"--join={name}: exit {code}, {said[:200]}")
+        show.must(code == 2 and f"'{name}' is not a valid peer address" in said, f"--join={name}: exit {code}, {said[:200]}")
 
 
 # --- 12: interfaces ---

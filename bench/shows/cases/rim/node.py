@@ -396,7 +396,7 @@ def small_things(case):
     case.end_processes()
 
     code, page, _ = said(case.binary, "run", "--print-config", env={"DUI_CLUSTR": "blue", "DUI_ADDR": "127.0.0.1:7777"})
-    told = [line for line in page.splitlines() if "is no setting" in line]
+    told = [line for line in page.splitlines() if "is not a setting" in line]
     case.must(code == 0 and len(told) == 1 and "DUI_CLUSTER?" in told[0], f"DUI_CLUSTR=blue: {told}")
 
     began = time.monotonic()

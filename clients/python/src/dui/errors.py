@@ -56,7 +56,7 @@ class BadAddress(NoAnswer):
 class Unreachable(NoAnswer):
     """No node answers at this address. Nothing has changed."""
 
-    text = 'no node answers at {address} ({why}): start one with "dui run", or give the address of one that runs'
+    text = 'no node answers at {address} ({why}): start one with "dui run", or give the address of a running node'
 
 
 class Untrusted(NoAnswer):
@@ -83,7 +83,7 @@ class Broken(NoAnswer):
 class NotUnderstood(NoAnswer):
     """The answer does not come from a node, or comes from a version that is not supported."""
 
-    text = "{address} answers, but not as a dui node does ({why}): check the address and the port"
+    text = "{address} answers, but not like a dui node ({why}): check the address and the port"
 
 
 @dataclass(eq=False)

@@ -107,9 +107,9 @@ impl Policy {
                 })
             }
             (Self::Tokens(tokens), None, None) => {
-                let mut detail = "this node wants a token, in the header \"Authorization: Bearer TOKEN\": give a dui command the file that holds it, by --token-file or DUI_TOKEN_FILE".to_owned();
+                let mut detail = "this node requires a token, in the header \"Authorization: Bearer TOKEN\": give a dui command the file that holds it, by --token-file or DUI_TOKEN_FILE".to_owned();
                 if tokens.take_certificates() {
-                    detail += "; or a client certificate, by --client-cert and --client-key";
+                    detail += "; or pass a client certificate with --client-cert and --client-key";
                 }
                 Err(Refusal::new(Code::NoToken, detail))
             }
@@ -129,7 +129,7 @@ impl Policy {
 /// The refusal while the token file is not valid. The message is short, because any
 /// user of this host can read it. The log has the details.
 fn tokens_not_read() -> Refusal {
-    let detail = "this node's token file is missing or has a mistake, so it serves nobody: the node's log says what to mend";
+    let detail = "this node's token file is missing or invalid, so the node refuses all clients: the node's log says what to fix";
     Refusal::new(Code::TokensNotRead, detail)
 }
 

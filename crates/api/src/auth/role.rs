@@ -37,7 +37,7 @@ impl fmt::Display for Role {
 
 /// The word is not the name of a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the role is read, write or admin")]
+#[error("the role must be read, write or admin")]
 pub struct UnknownRole;
 
 impl FromStr for Role {

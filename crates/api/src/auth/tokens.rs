@@ -72,23 +72,23 @@ pub enum BadToken {
     #[error(transparent)]
     Role(#[from] UnknownRole),
     /// The second part is not a valid name.
-    #[error("the name has 1 to {NAME_BYTES_MAX} letters, digits, '.', '_' and '-'")]
+    #[error("the name must have 1 to {NAME_BYTES_MAX} letters, digits, '.', '_' and '-'")]
     Name,
     /// The third part is not a valid hash.
     #[error(
-        "the hash has 64 hexadecimal digits: it is the SHA-256 of the token; for a client certificate, write cert in its place"
+        "the hash must have 64 hexadecimal digits (the SHA-256 of the token); for a client certificate, write cert instead of the hash"
     )]
     Hash,
     /// An earlier line has the same name.
     #[error(
-        "line {0} has the same name: give each token its own, so that the log shows which one was used"
+        "line {0} has the same name: give each token its own name, so that the log shows which one was used"
     )]
     NameTwice(usize),
     /// An earlier line has the same token.
     #[error("line {0} has the same token: make another one with \"dui token generate\"")]
     TokenTwice(usize),
     /// There are too many lines.
-    #[error("a node knows at most {TOKENS_MAX} tokens")]
+    #[error("a node accepts at most {TOKENS_MAX} tokens")]
     TooMany,
     /// The file has no tokens.
     #[error("there is no token: make one with \"dui token generate\"")]

@@ -24,7 +24,7 @@ const REFUSED: &[(Error, Code, &str)] = &[
     (
         Error::Compacted,
         Code::Compacted,
-        "nodes no longer keep this revision: read the entries as they are now",
+        "nodes no longer keep this revision: read the current entries",
     ),
     (
         Error::FutureRevision,
@@ -34,7 +34,7 @@ const REFUSED: &[(Error, Code, &str)] = &[
     (
         Error::LeaseNotFound,
         Code::UnknownLease,
-        "there is no such lease: it has ended, or there never was one; GET /v1/leases lists them",
+        "there is no such lease: it has ended or never existed; GET /v1/leases lists all leases",
     ),
     (
         Error::LeaseTtlTooLarge,
@@ -49,22 +49,22 @@ const REFUSED: &[(Error, Code, &str)] = &[
     (
         Error::TooLarge,
         Code::BodyTooLarge,
-        "a write has at most 1.5 MiB: store it elsewhere and write a reference to it",
+        "a write can have at most 1.5 MiB: store it elsewhere and write a reference to it",
     ),
     (
         Error::TooManyOperations,
         Code::BadRequest,
-        "a transaction has at most 128 conditions, and 128 operations",
+        "a transaction can have at most 128 conditions and 128 operations",
     ),
     (
         Error::TooManyKeys,
         Code::BadRequest,
-        "the prefixes of this transaction have too many keys together: read them separately",
+        "the prefixes of this transaction match too many keys in total: read them separately",
     ),
     (
         Error::DuplicateKey,
         Code::BadRequest,
-        "a transaction writes no key twice",
+        "a transaction must not write a key twice",
     ),
 ];
 /// etcd's error message for a request that waited for a leader without success.

@@ -12,8 +12,8 @@ use crate::refusal::Refusal;
 /// Converts the precondition headers of a request into transaction conditions on `key`.
 pub(super) fn conditions(headers: &HeaderMap, key: &str) -> Result<Vec<Compare>, Refusal> {
     if headers.contains_key(IF_UNMODIFIED_SINCE) {
-        let detail =
-            "If-Unmodified-Since: consistent entries have revisions, and no times: use If-Match";
+        let detail = "If-Unmodified-Since: consistent entries have revisions, not modification times: use \
+                      If-Match";
         return Err(Refusal::new(Code::BadParameter, detail));
     }
     let mut conditions = Vec::new();
@@ -75,7 +75,8 @@ fn tag(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Tag>, Refusal> {
         None => None,
     };
     let refusal = || {
-        let detail = format!("{name}: one revision in quotes, as in the etag of the entry, or *");
+        let detail =
+            format!("{name}: expected one revision in quotes, as in the etag of the entry, or *");
         Refusal::new(Code::BadParameter, detail)
     };
     tag.map(Some).ok_or_else(refusal)

@@ -50,7 +50,7 @@ pub(crate) fn parse_revision(text: Option<&str>) -> Result<i64, Refusal> {
         return Ok(0);
     };
     let revision = text.parse().ok().filter(|revision| *revision > 0);
-    revision.ok_or_else(|| Refusal::new(Code::BadParameter, "rev is a revision, from 1"))
+    revision.ok_or_else(|| Refusal::new(Code::BadParameter, "rev must be a revision, 1 or higher"))
 }
 
 /// The id of a lease as text, in the same form as `etcdctl` shows it.
@@ -62,7 +62,7 @@ pub(super) fn lease_id(id: i64) -> String {
 pub(super) fn lease(id: &str) -> Result<i64, Refusal> {
     let number = u64::from_str_radix(id, 16).ok().filter(|id| *id != 0);
     number.map(u64::cast_signed).ok_or_else(|| {
-        let detail = "the id of a lease has up to 16 hexadecimal digits: use one that POST /v1/leases has returned";
+        let detail = "the id of a lease must have 1 to 16 hexadecimal digits: use one that POST /v1/leases has returned";
         Refusal::new(Code::BadParameter, detail)
     })
 }

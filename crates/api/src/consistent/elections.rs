@@ -105,7 +105,7 @@ pub(crate) async fn proclaim(
     });
     let done = queue::change(&app, Some(condition), put, once).await?;
     done.map(Json).ok_or_else(|| {
-        let detail = "this lease has no place in the election: campaign first";
+        let detail = "this lease is not a candidate in the election: campaign first";
         Refusal::new(Code::LockLost, detail)
     })
 }
@@ -175,6 +175,6 @@ fn announced(value: Vec<u8>) -> Result<Vec<u8>, Refusal> {
     if value.first().is_some_and(|byte| *byte != 0) {
         return Ok(value);
     }
-    let detail = "the body is what the leader announces, such as its address: it is not empty, and begins with no zero byte";
+    let detail = "the body must not be empty or begin with a zero byte: send the value that the leader announces, such as its address";
     Err(Refusal::new(Code::BadRequest, detail))
 }

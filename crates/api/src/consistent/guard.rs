@@ -26,7 +26,7 @@ impl<'a> Guard<'a> {
             (None, None) => Ok(None),
             (Some(key), Some(token @ 1..)) if !key.is_empty() => Ok(Some(Self { key, token })),
             _ => {
-                let detail = "lock and token belong together: pass the key and the token of a lock that the client has, or none";
+                let detail = "lock and token belong together: pass the key and the token of a lock that the client holds, or omit both";
                 Err(Refusal::new(Code::BadParameter, detail))
             }
         }
@@ -58,7 +58,7 @@ impl<'a> Guard<'a> {
             return None;
         }
         let detail = format!(
-            "the lock '{}' with token {} is lost: another client may have it now, so stop the \
+            "the lock '{}' with token {} is lost: another client may hold it now, so stop the \
              work that needs it",
             short(self.key),
             self.token

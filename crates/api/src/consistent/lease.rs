@@ -43,7 +43,7 @@ pub(crate) async fn grant(
 ) -> Result<Json<Lease>, Refusal> {
     let ttl = query.ttl.as_deref().and_then(parse_duration);
     let ttl = ttl.ok_or_else(|| {
-        let detail = "ttl: how long the lease lives, such as 10s or 1m";
+        let detail = "ttl: pass how long the lease lives, such as 10s or 1m";
         Refusal::new(Code::BadParameter, detail)
     })?;
     let request = LeaseGrantRequest {
@@ -76,8 +76,8 @@ pub(crate) async fn keep_alive(
     // the client needs no special error for an unknown outcome.
     let kept: LeaseTtl = read(&app, KEEP_ALIVE, &request).await?;
     if kept.ttl == 0 {
-        let detail = "there is no such lease: it has ended, or there never was one; \
-                      GET /v1/leases lists them";
+        let detail = "there is no such lease: it has ended or never existed; GET /v1/leases \
+                      lists all leases";
         return Err(Refusal::new(Code::UnknownLease, detail));
     }
     Ok(Json(shown(kept.id, kept.ttl)))

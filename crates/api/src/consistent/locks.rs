@@ -76,7 +76,7 @@ pub(crate) async fn acquire(
     let slots = query.slots.map_or(Some(1), |slots| slots.parse().ok());
     let slots = slots.filter(|slots| (1..=SLOTS_MAX).contains(slots));
     let slots = slots.ok_or_else(|| {
-        let detail = format!("slots is a number from 1 to {SLOTS_MAX}");
+        let detail = format!("slots must be a number from 1 to {SLOTS_MAX}");
         Refusal::new(Code::BadParameter, detail)
     })?;
     let wanted = Wanted {

@@ -179,7 +179,7 @@ pub(crate) async fn delete(
     headers: HeaderMap,
 ) -> Answer {
     if query.lease.is_some() {
-        let detail = "lease: a delete has none, leave it out";
+        let detail = "lease: not allowed for a delete, leave it out";
         return Err(Refusal::new(Code::BadParameter, detail));
     }
     let delete = Operation::Delete(DeleteRangeRequest {
@@ -391,7 +391,7 @@ async fn write_one(
             return Err(lost);
         }
         let detail = format!(
-            "the condition for '{}' does not hold: read the entry again, and decide anew",
+            "the condition for '{}' is not met: read the entry again before you retry",
             short(key.as_str())
         );
         return Err(Refusal::new(Code::ConditionFailed, detail));

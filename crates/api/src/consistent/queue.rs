@@ -60,7 +60,7 @@ pub(super) fn checked(name: String) -> Result<String, Refusal> {
     if (1..=NAME_BYTES_MAX).contains(&name.len()) {
         return Ok(name);
     }
-    let detail = format!("the name of a lock or an election has 1 to {NAME_BYTES_MAX} bytes");
+    let detail = format!("the name of a lock or an election must have 1 to {NAME_BYTES_MAX} bytes");
     Err(Refusal::new(Code::BadKey, detail))
 }
 
@@ -69,7 +69,8 @@ pub(super) fn wait_ms(text: Option<&str>) -> Result<u64, Refusal> {
     let wait = text.map_or(Some(Duration::ZERO), parse_duration);
     let wait = wait.filter(|wait| *wait <= WAIT_MAX);
     let wait = wait.ok_or_else(|| {
-        let detail = format!("wait: a duration such as 500ms or 30s, at most {WAIT_MAX:?}");
+        let detail =
+            format!("wait: expected a duration such as 500ms or 30s, at most {WAIT_MAX:?}");
         Refusal::new(Code::BadParameter, detail)
     })?;
     Ok(wait.as_millis() as u64)
@@ -153,7 +154,8 @@ pub(super) async fn look(
         None => Some(0),
     };
     let known = known.ok_or_else(|| {
-        let detail = "after: the revision of the holder that the client knows, or 0";
+        let detail =
+            "after: expected the revision of the last holder that the client has seen, or 0";
         Refusal::new(Code::BadParameter, detail)
     })?;
     let wait_ms = match query.after {
@@ -201,7 +203,8 @@ pub(super) async fn all(
 /// slots, and a description of the client that other clients can read.
 pub(super) fn value_of_lock(slots: u32, who: &[u8]) -> Result<Vec<u8>, Refusal> {
     if who.contains(&0) {
-        let detail = "the body says who has the lock, as text without zero bytes";
+        let detail =
+            "the body describes the holder of the lock, and must be text without zero bytes";
         return Err(Refusal::new(Code::BadRequest, detail));
     }
     Ok(match slots {
@@ -264,8 +267,8 @@ fn held(name: &str, first: &[u8]) -> Refusal {
         who => format!("'{}'", short(&String::from_utf8_lossy(who))),
     };
     let detail = format!(
-        "{who} holds '{name}': this client keeps its place; send the same request again to wait on, \
-         or release it"
+        "{who} holds '{name}': this client keeps its place; send the same request again to wait \
+         on, or release it"
     );
     Refusal::new(Code::LockHeld, detail)
 }

@@ -74,7 +74,7 @@ pub(crate) async fn txn(
     Body(body): Body,
 ) -> Result<Json<TxnResult>, Refusal> {
     let sent: Sent = serde_json::from_slice(&body)
-        .map_err(|why| bad(format!("the body is no transaction: {why}")))?;
+        .map_err(|why| bad(format!("the body is not a valid transaction: {why}")))?;
     drop(body);
     let txn = TxnRequest {
         compare: all(sent.compare, condition)?,
@@ -121,7 +121,7 @@ pub(crate) async fn compact(
 ) -> Result<Json<Revision>, Refusal> {
     let revision = parse_revision(query.rev.as_deref())?;
     if revision == 0 {
-        let detail = "rev: pass the first revision that shall be kept";
+        let detail = "rev: pass the first revision to keep";
         return Err(Refusal::new(Code::BadParameter, detail));
     }
     let request = CompactionRequest {
@@ -164,7 +164,7 @@ fn condition(condition: Compare) -> Result<dui_kv::Compare, Refusal> {
     let mut operands = operands.into_iter().flatten();
     let (Some((target, operand)), None) = (operands.next(), operands.next()) else {
         return Err(bad(
-            "a condition has exactly one of revision, create_revision, version, lease, value and value_base64",
+            "a condition must have exactly one of revision, create_revision, version, lease, value and value_base64",
         ));
     };
     let key = target::key(condition.key.as_bytes())?;
@@ -186,10 +186,10 @@ fn operation(operation: TxnOperation) -> Result<RequestOp, Refusal> {
         let value = match (value, value_base64) {
             (Some(text), None) => text.into_bytes(),
             (None, Some(Binary(bytes))) => bytes,
-            _ => return Err(bad("a put has either value or value_base64")),
+            _ => return Err(bad("a put must have either value or value_base64")),
         };
         if prefix {
-            return Err(bad("only a get and a delete have prefix"));
+            return Err(bad("only a get and a delete can have prefix"));
         }
         Operation::Put(PutRequest {
             key: key.into(),
@@ -199,7 +199,7 @@ fn operation(operation: TxnOperation) -> Result<RequestOp, Refusal> {
         })
     } else {
         if value.is_some() || value_base64.is_some() || of_lease.is_some() {
-            return Err(bad("only a put has value and lease"));
+            return Err(bad("only a put can have value and lease"));
         }
         let mut range = range(key, prefix);
         range.limit = ENTRIES_MAX;

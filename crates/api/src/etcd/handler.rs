@@ -146,7 +146,7 @@ fn needs(access: Access) -> Option<Needs> {
 async fn turn(turns: Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Refusal> {
     let turn = timeout(TURN_MAX, turns.acquire_owned()).await;
     turn.ok().and_then(Result::ok).ok_or_else(|| {
-        let detail = "the JSON gateway has as many requests open as --max-concurrent-streams allows: end some, or use gRPC";
+        let detail = "the JSON gateway has as many requests open as --max-concurrent-streams allows: close some, or use gRPC";
         Refusal::new(Code::TooManyRequests, detail)
     })
 }

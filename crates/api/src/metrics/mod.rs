@@ -54,18 +54,18 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     let mut page = Page::default();
     page.node(scraped);
     let name = "dui_auth_failures_total";
-    let help = "Requests that were refused for their token.";
+    let help = "Requests that were refused because authentication failed.";
     page.family(name, "counter", help);
     for (reason, count) in &scraped.auth_failures {
         page.sample(name, &[("reason", *reason)], count);
     }
     page.requests(scraped);
-    let under_way = "Memory that requests and answers under way take.";
+    let under_way = "Memory used by requests and answers in progress.";
     page.one("dui_request_bytes", "gauge", under_way, budget.used());
-    let may = "Memory that they may take.";
+    let may = "Memory limit for requests and answers in progress.";
     page.one("dui_request_bytes_max", "gauge", may, budget.bytes_max());
     page.shared(&scraped.shared);
-    let help = "Calls to other nodes: what managers ask of one another, and what others ask them.";
+    let help = "Calls from this node to managers.";
     page.one("dui_calls_total", "counter", help, scraped.calls);
     page.leader(scraped);
     if let Some(group) = &scraped.group {
@@ -76,12 +76,12 @@ pub(crate) fn text(scraped: &Scraped) -> String {
         page.one(&format!("dui_{name}_total"), "counter", help, count);
     }
     let name = "dui_packets_dropped_total";
-    page.family(name, "counter", "Packets that were not acted on.");
+    page.family(name, "counter", "Dropped packets, by reason.");
     for (reason, _, count) in counters.dropped.list() {
         page.sample(name, &[("reason", reason)], count);
     }
     let name = "dui_round_trip_seconds";
-    let help = "Time until other members answered a probe, if they answered its first ping.";
+    let help = "Round-trip time of probes whose first ping was answered.";
     page.family(name, "histogram", help);
     page.histogram(name, &[], &counters.round_trips);
     if let Some(process) = &scraped.process {
@@ -119,9 +119,9 @@ impl Page {
             let count = members.of(state);
             self.sample("dui_members", &[("state", state.as_str())], count);
         }
-        let awareness = "This node's own health: 0 is well, 8 is starved.";
+        let awareness = "This node's own health: 0 is healthy, 8 is the worst.";
         self.one("dui_awareness", "gauge", awareness, this.awareness);
-        let leaving = "1 from the first step of leaving on.";
+        let leaving = "1 once this node has started to leave.";
         self.one("dui_leaving", "gauge", leaving, u8::from(this.leaving));
         let open = "Event streams open at the client port.";
         self.one("dui_watchers", "gauge", open, watchers);
@@ -137,28 +137,28 @@ impl Page {
             ),
             (
                 "tombstones",
-                "What deletes and expiries of shared entries have left.",
+                "Tombstones: markers for deleted or expired shared entries.",
                 shared.tombstones as u64,
             ),
             (
                 "bytes",
-                "Memory that shared entries with a value take.",
+                "Memory used by shared entries that have a value.",
                 shared.bytes,
             ),
-            ("bytes_max", "Memory that they may take.", shared.bytes_max),
+            ("bytes_max", "Memory limit for entries.", shared.bytes_max),
             (
                 "tombstone_bytes",
-                "Memory that tombstones take, and those that values with a ttl will leave.",
+                "Memory used by tombstones, or reserved for the tombstones of entries with a ttl.",
                 shared.tombstone_bytes,
             ),
             (
                 "tombstone_bytes_max",
-                "Memory that they may take.",
+                "Memory limit for tombstones.",
                 shared.tombstone_bytes_max,
             ),
             (
                 "unstored",
-                "Shared entries that wait to be durable.",
+                "Shared entries that are not stored durably yet.",
                 shared.unstored as u64,
             ),
         ];
@@ -175,7 +175,7 @@ impl Page {
             self.sample(name, &[("code", *class)], count);
         }
         let name = "dui_http_request_seconds";
-        let help = "Time from the head of a request to the beginning of its answer.";
+        let help = "Time from receiving the headers of a request to the start of its answer.";
         self.family(name, "histogram", help);
         for (kind, times) in &scraped.request_times {
             self.histogram(name, &[("kind", *kind)], times);
@@ -201,7 +201,7 @@ impl Page {
             self.one(name, "gauge", help, u8::from(flag));
         }
         if let Some(number) = scraped.view {
-            let help = "The newest view of the members that the managers agreed on.";
+            let help = "Number of the newest view (the member list that the managers agreed on).";
             self.one("dui_view_number", "gauge", help, number);
         }
     }
@@ -211,16 +211,16 @@ impl Page {
     fn group(&mut self, group: &GroupInfo) {
         let GroupInfo { status, store, .. } = group;
         let gauges = [
-            ("term", "The newest term that is known.", status.term),
-            ("log_last", "The last record in the log.", status.last),
+            ("term", "The newest known Raft term.", status.term),
+            ("log_last", "Index of the last log record.", status.last),
             (
                 "log_committed",
-                "The last record known to be agreed on.",
+                "Index of the last record that this node knows to be committed.",
                 status.committed,
             ),
             (
                 "log_applied",
-                "The last record that was applied here.",
+                "Index of the last record that this node has applied.",
                 status.applied,
             ),
         ];
@@ -230,12 +230,12 @@ impl Page {
         let counts = [
             (
                 "appended_records",
-                "Records of the log that were kept.",
+                "Records appended to the Raft log.",
                 store.records_appended,
             ),
             (
                 "appended_bytes",
-                "Bytes written for them and all other changes.",
+                "Bytes written to the Raft log, for records and all other changes.",
                 store.appended_bytes,
             ),
         ];
@@ -250,7 +250,7 @@ impl Page {
         // A Raft log that is only in memory is never synced, so omit its empty histogram.
         let raft = raft.filter(|syncs| syncs.count() > 0);
         let name = "dui_fsync_seconds";
-        let help = "Time until the disk had stored a record, by the log that it belongs to.";
+        let help = "Time to sync a record to disk, by log.";
         self.family(name, "histogram", help);
         for (log, syncs) in [("raft", raft), ("shared", scraped.shared_syncs)] {
             if let Some(syncs) = syncs {

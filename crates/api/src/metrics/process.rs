@@ -88,12 +88,12 @@ impl Page {
                 process.virtual_bytes,
             ),
             ("open_fds", "Open file descriptors.", process.open_files),
-            ("max_fds", "How many there may be.", process.open_files_max),
+            ("max_fds", "File descriptor limit.", process.open_files_max),
         ];
         for (name, help, value) in gauges {
             self.one(&format!("process_{name}"), "gauge", help, value);
         }
-        let start = "When this process began, in seconds since the Unix epoch.";
+        let start = "Start time of this process, in seconds since the Unix epoch.";
         self.one(
             "process_start_time_seconds",
             "gauge",

@@ -150,8 +150,8 @@ pub(crate) async fn answer(
     if number.is_some_and(|number| app.taken().answer(number, payload.into_vec())) {
         return Ok(StatusCode::NO_CONTENT);
     }
-    let detail =
-        "no node waits for this answer: its time is over, or the query was taken at another node";
+    let detail = "no node is waiting for this answer: the query has timed out, or was fetched from \
+                  another node";
     Err(Refusal::new(Code::UnknownQuery, detail))
 }
 
@@ -206,7 +206,7 @@ fn check(name: &str) -> Result<(), Refusal> {
     if fits && !name.starts_with("dui/") {
         return Ok(());
     }
-    let detail = "the name of a query has 1 to 128 bytes without control characters, and does not begin with dui/";
+    let detail = "the name of a query must have 1 to 128 bytes without control characters, and must not begin with dui/";
     Err(Refusal::new(Code::BadParameter, detail))
 }
 
@@ -216,7 +216,8 @@ fn time(given: Option<&str>, default: Duration) -> Result<Duration, Refusal> {
     };
     let time = parse_duration(text).filter(|time| *time <= QUERY_TIME_MAX);
     time.ok_or_else(|| {
-        let detail = format!("timeout: a duration such as 500ms or 5s, at most {QUERY_TIME_MAX:?}");
+        let detail =
+            format!("timeout: expected a duration such as 500ms or 5s, at most {QUERY_TIME_MAX:?}");
         Refusal::new(Code::BadParameter, detail)
     })
 }
@@ -228,6 +229,6 @@ fn tags(list: &str) -> Result<Vec<(String, String)>, Refusal> {
         Some((key.to_owned(), value.to_owned()))
     };
     let pairs: Option<Vec<_>> = pairs.map(pair).collect();
-    let detail = "tag: KEY=VALUE, comma-separated";
+    let detail = "tag: expected KEY=VALUE, comma-separated";
     pairs.ok_or_else(|| Refusal::new(Code::BadParameter, detail))
 }

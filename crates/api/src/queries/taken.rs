@@ -98,7 +98,7 @@ impl Taken {
         let mut lines = lock(&self.lines);
         if lines.len() >= NAMES_MAX && !lines.contains_key(name) {
             let detail = format!(
-                "programs have asked this node for queries of {NAMES_MAX} names within {KEPT:?}: use fewer names, and put the rest into the payload"
+                "programs have asked this node for queries with {NAMES_MAX} different names within {KEPT:?}: use fewer names, and put the details into the payload"
             );
             return Err(Refusal::new(Code::Overloaded, detail));
         }

@@ -158,13 +158,15 @@ pub(crate) async fn batch(
 fn parse(body: &[u8], options: &Options) -> Result<Vec<Operation>, Refusal> {
     let bad = |detail: String| Refusal::new(Code::BadRequest, detail);
     let sent = serde_json::from_slice(body);
-    let Sent { operations } = sent.map_err(|why| bad(format!("the body is no batch: {why}")))?;
+    let Sent { operations } =
+        sent.map_err(|why| bad(format!("the body is not a valid batch: {why}")))?;
     if options.ttl.is_some() {
-        let detail = "ttl: each put of a batch has its own ttl_ms";
+        let detail = "ttl: not allowed for a batch, set ttl_ms in each put";
         return Err(Refusal::new(Code::BadParameter, detail));
     }
     if operations.is_empty() {
-        let detail = format!("a batch has 1 to {OPERATIONS_MAX} operations, this one has none");
+        let detail =
+            format!("a batch must have 1 to {OPERATIONS_MAX} operations, this one has none");
         return Err(bad(detail));
     }
     Ok(operations)
@@ -182,7 +184,7 @@ fn within_limit(
     *bytes += found.entry.value().len();
     if *bytes > READ_BYTES_MAX {
         let detail = format!(
-            "the values up to this one have more than {READ_BYTES_MAX} bytes: read fewer at once"
+            "the values that this batch reads exceed {READ_BYTES_MAX} bytes: read fewer at once"
         );
         return Err(Refusal::new(Code::BodyTooLarge, detail));
     }
@@ -209,15 +211,15 @@ fn plan(operation: Operation) -> Result<Plan, Refusal> {
         let value = match (value, value_base64) {
             (Some(text), None) => text.into_bytes(),
             (None, Some(bytes)) => bytes.0,
-            _ => return bad("a put has either value or value_base64"),
+            _ => return bad("a put must have either value or value_base64"),
         };
         if value.len() > VALUE_BYTES_MAX {
-            let detail = format!("a value has at most {VALUE_BYTES_MAX} bytes");
+            let detail = format!("a value can have at most {VALUE_BYTES_MAX} bytes");
             return Err(Refusal::new(Code::BodyTooLarge, detail));
         }
         let ttl = ttl_ms.map(Duration::from_millis);
         if ttl.is_some_and(|ttl| ttl.is_zero() || ttl > TTL_MAX) {
-            return bad("ttl_ms is at least 1, and at most 100 years");
+            return bad("ttl_ms must be at least 1, and at most 100 years");
         }
         let put = SharedWrite::Put {
             key: key.clone(),
@@ -228,7 +230,7 @@ fn plan(operation: Operation) -> Result<Plan, Refusal> {
         return Ok(Plan::Write(key, put));
     }
     if value.is_some() || value_base64.is_some() || content_type.is_some() || ttl_ms.is_some() {
-        return bad("only a put has value, content_type and ttl_ms");
+        return bad("only a put can have value, content_type and ttl_ms");
     }
     Ok(match op {
         OperationKind::Delete => Plan::Write(key.clone(), SharedWrite::Delete { key }),

@@ -127,7 +127,7 @@ pub(crate) async fn delete(
 ) -> Answer {
     owner::check(&app, &client, &key).await?;
     if options.ttl.is_some() {
-        let detail = "ttl: a delete has none, leave it out";
+        let detail = "ttl: not allowed for a delete, leave it out";
         return Err(Refusal::new(Code::BadParameter, detail));
     }
     let delete = SharedWrite::Delete { key: key.clone() };

@@ -26,14 +26,14 @@ pub(super) async fn check(app: &App, client: &Principal, key: &EntryKey) -> Resu
         return Ok(());
     }
     if key.as_str().starts_with(FINGERPRINTS) {
-        let detail = "only the node itself writes the fingerprints of its cluster keys: to mend them, use a token with the role admin";
+        let detail = "only the node itself writes the fingerprints of its cluster keys: to correct them, use a token with the role admin";
         return Err(Refusal::new(Code::NotOwner, detail));
     }
     let id = ask(app.handle().this()).await?.member.id.to_string();
     if owner(key.as_str()) == Some(id.as_str()) {
         return Ok(());
     }
-    let detail = "keys under dui/ belong to nodes, and this one is not of the node that was asked: write it there, or use a token with the role admin";
+    let detail = "keys under dui/ belong to nodes, and this key does not belong to this node: write it on the node that owns it, or use a token with the role admin";
     Err(Refusal::new(Code::NotOwner, detail))
 }
 

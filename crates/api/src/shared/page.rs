@@ -84,16 +84,19 @@ pub(crate) async fn page(
 fn place(text: &str, cluster: &str, prefix: &str) -> Result<String, Refusal> {
     let refused = |detail: String| Refusal::new(Code::BadCursor, detail);
     let cursor: Option<Cursor> = listing::decode(text);
-    let cursor = cursor.ok_or_else(|| refused("not a cursor: start again without one".into()))?;
+    let cursor =
+        cursor.ok_or_else(|| refused("the cursor is not valid: start again without one".into()))?;
     if cursor.cluster != cluster {
         let of: String = cursor.cluster.chars().take(64).collect();
         return Err(refused(format!(
-            "the cursor is of cluster '{of}', this is '{cluster}': start again without it"
+            "the cursor belongs to cluster '{of}', but this cluster is '{cluster}': start again \
+             without it"
         )));
     }
     if cursor.prefix != prefix {
         return Err(refused(
-            "the cursor belongs to another prefix: give the one that it was made for".into(),
+            "the cursor belongs to another prefix: pass the same prefix as for the first page"
+                .into(),
         ));
     }
     Ok(cursor.after)

@@ -81,7 +81,7 @@ impl WriteQuery {
             Some(text) => match text.parse() {
                 Ok(1) => Acks::Here,
                 Ok(count @ 2..) => Acks::Count(count),
-                _ => return Err(bad("ack is a number from 1, or all")),
+                _ => return Err(bad("ack must be a number (1 or higher) or all")),
             },
         };
         let duration = |text: &Option<String>| text.as_deref().map(parse_duration);
@@ -90,7 +90,7 @@ impl WriteQuery {
             Some(Some(timeout)) if timeout <= TIMEOUT_MAX => timeout,
             Some(_) => {
                 return Err(bad(
-                    "timeout is a duration such as 500ms or 5s, at most 60s",
+                    "timeout must be a duration such as 500ms or 5s, at most 60s",
                 ));
             }
         };
@@ -99,7 +99,7 @@ impl WriteQuery {
             Some(Some(ttl)) if !ttl.is_zero() && ttl <= TTL_MAX => Some(ttl),
             Some(_) => {
                 return Err(bad(
-                    "ttl is a duration such as 30s or 1h, at most 100 years",
+                    "ttl must be a duration such as 30s or 1h, at most 100 years",
                 ));
             }
         };
@@ -126,7 +126,7 @@ fn refuse_conditions(headers: &HeaderMap) -> Result<(), Refusal> {
         Some(name) => Err(Refusal::new(
             Code::ConditionalWrite,
             format!(
-                "{name}: shared entries can be written everywhere at once, so no node knows whether a condition holds: leave the header out, or use consistent entries (/v1/consistent)"
+                "{name}: all nodes can write a shared entry at the same time, so no node can check a condition: leave the header out, or use consistent entries (/v1/consistent)"
             ),
         )),
     }

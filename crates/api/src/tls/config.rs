@@ -72,12 +72,12 @@ impl Tls {
         if expires_at < SystemTime::now() {
             let since = expires_at.duration_since(UNIX_EPOCH).unwrap_or_default();
             let since = rfc3339(since.as_secs() * 1_000);
-            let why = format!("the certificate has expired on {since}: renew it");
+            let why = format!("the certificate expired on {since}: renew it");
             return Err(BadTls::Certificate(why));
         }
         // Do not show the error, because it might contain a part of the key.
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| {
-            let why = "it has no key: it needs a PEM text that begins with BEGIN PRIVATE KEY, without a password";
+            let why = "it has no key: expected PEM text that begins with BEGIN PRIVATE KEY, without a password";
             BadTls::Key(why.into())
         })?;
         let provider = Arc::new(ring::default_provider());
@@ -93,9 +93,9 @@ impl Tls {
         let mut config = builder.with_single_cert(chain, key).map_err(|why| {
             BadTls::Key(match why {
                 Error::InconsistentKeys(_) => {
-                    "the key does not fit the certificate: pass the two files that were made together".into()
+                    "the key does not match the certificate: pass the two files that were made together".into()
                 }
-                why => format!("the key cannot be used ({why}): make one for ECDSA, Ed25519 or RSA"),
+                why => format!("the key cannot be used ({why}): create an ECDSA, Ed25519 or RSA key"),
             })
         })?;
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
@@ -142,7 +142,7 @@ fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     match all {
         Ok(all) if !all.is_empty() => Ok(all),
         _ => Err(
-            "it has no certificate: it needs a PEM text that begins with BEGIN CERTIFICATE".into(),
+            "it has no certificate: expected PEM text that begins with BEGIN CERTIFICATE".into(),
         ),
     }
 }

@@ -118,7 +118,7 @@ impl ConsistentFeed {
         // changes.
         let created = feed.response().await;
         let mut created = created.ok_or_else(|| {
-            let detail = "the watch of consistent entries has ended at once: try again";
+            let detail = "the watch of consistent entries ended immediately: try again";
             Refusal::new(Code::NoAnswer, detail)
         })?;
         if created.canceled && created.compact_revision == 0 {

@@ -197,7 +197,9 @@ pub(crate) fn too_many_watchers(full: Full) -> Refusal {
     let open = match full {
         Full::ForAll(open) => format!("{open} streams are open on this node already"),
         Full::ForOne(open) => {
-            format!("this client has {open} streams open already, and the rest is for others")
+            format!(
+                "this client has {open} streams open already, and the remaining streams are reserved for other clients"
+            )
         }
     };
     let detail = format!("{open}: close some, or watch another node");
@@ -216,7 +218,7 @@ fn seen(headers: &HeaderMap) -> Result<(Option<&str>, Option<Place>), Refusal> {
         return Ok((Some(last), None));
     };
     let mut place: Place = place.parse().map_err(|()| {
-        let detail = "Last-Event-ID: its end is no place of consistent entries: send the id as it came, or none";
+        let detail = "Last-Event-ID: the part after @ is not a valid position: send the id unchanged, or omit the header";
         Refusal::new(Code::BadParameter, detail)
     })?;
     // If the id has no cluster part, it comes from an older node.
@@ -248,7 +250,8 @@ impl Filter {
             && query.shared.is_none()
             && query.consistent.is_none();
         if query.rev.is_some() && query.consistent.is_none() {
-            let detail = "rev belongs to consistent: only these entries have revisions";
+            let detail =
+                "rev requires the parameter consistent: only consistent entries have revisions";
             return Err(Refusal::new(Code::BadParameter, detail));
         }
         Ok(Self {

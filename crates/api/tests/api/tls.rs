@@ -208,13 +208,13 @@ fn files_that_cannot_be_used_are_named_with_the_reason() {
         (
             refused(&one.certificate, &other.key, ca),
             BadTls::Key as fn(String) -> BadTls,
-            "does not fit",
+            "does not match",
         ),
         (refused(&one.certificate, ca, ca), BadTls::Key, "no key"),
         (
             refused(&expired.certificate, &expired.key, ca),
             BadTls::Certificate,
-            "has expired on",
+            "expired on",
         ),
         (
             refused(&one.key, &one.key, ca),

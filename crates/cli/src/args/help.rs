@@ -164,7 +164,7 @@ const ENVIRONMENT: &[(&str, &str)] = &[
     ("DUI_TOKEN", "The token itself"),
     (
         "DUI_CA_FILE",
-        "Authority for https:// addresses (--ca-file)",
+        "CA certificate for https:// addresses (--ca-file)",
     ),
     ("DUI_HEALTH_ADDR", "Node that \"dui health\" asks"),
     ("NO_COLOR", "If it is set, output has no colour"),
@@ -173,10 +173,10 @@ const ENVIRONMENT: &[(&str, &str)] = &[
 ];
 
 const EXIT_STATUS: &[(&str, &str)] = &[
-    ("0", "Yes, or done"),
+    ("0", "Success, or the answer is yes"),
     (
         "1",
-        "No: a node refuses, or what you ask for does not exist",
+        "Failure: a node refused, or the requested item does not exist",
     ),
     ("2", "The command line is wrong"),
     ("3", "No node answers"),

@@ -52,7 +52,7 @@ fn a_wrong_number_is_told_the_right_ones() {
     for (given, told) in [
         (["up", "--nodes", "x"], "from 1 to 50"),
         (["up", "--nodes", "51"], "from 1 to 50"),
-        (["list", "--limit", "x"], "from 0 on"),
+        (["list", "--limit", "x"], "of at least 0"),
     ] {
         let all = ["dui"].iter().chain(&given);
         let text = Cli::try_parse_from(all).unwrap_err().to_string();
@@ -252,7 +252,7 @@ fn a_flag_without_its_value_is_refused_and_not_taken_for_no_flag() {
     // flag, the node would have no data directory and would store nothing.
     for given in ["--data-dir", "--key-file", "--name", "--advertise"] {
         let error = Cli::try_parse_from(["dui", "run", given, ""]).unwrap_err();
-        assert!(error.to_string().contains("leave the flag out"), "{error}");
+        assert!(error.to_string().contains("omit the flag"), "{error}");
     }
     assert!(Cli::try_parse_from(["dui", "run", "--join", ""]).is_ok());
 }

@@ -42,7 +42,7 @@ pub(super) fn number<T: TryFrom<i64>, const MIN: i64, const MAX: i64>(
     let number = text.parse::<i64>().ok();
     let number = number.filter(|number| (MIN..=MAX).contains(number));
     let wanted = match MAX {
-        i64::MAX => format!("give a whole number from {MIN} on"),
+        i64::MAX => format!("give a whole number of at least {MIN}"),
         _ => format!("give a whole number from {MIN} to {MAX}"),
     };
     let number = number.and_then(|number| T::try_from(number).ok());
@@ -53,7 +53,7 @@ pub(super) fn ack(text: &str) -> Result<Ack, String> {
     match text.parse() {
         _ if text == "all" => Ok(Ack::All),
         Ok(count @ 1..) => Ok(Ack::Members(count)),
-        _ => Err("give a number from 1, or all".into()),
+        _ => Err("give a number of at least 1, or \"all\"".into()),
     }
 }
 

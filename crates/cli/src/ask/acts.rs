@@ -49,8 +49,8 @@ fn report(outcome: &LeaveOutcome) -> Result<(), Failure> {
     let LeaveOutcome { acked, wanted, .. } = outcome;
     if *wanted > 0 && *acked == 0 {
         return Err(Failure::failed(format!(
-            "the node has left, but none of {wanted} peers confirmed it in time: \
-             others may see it failed instead; look at \"dui members\" of another node"
+            "the node has left, but none of {wanted} peers confirmed it in time: other nodes may \
+             list it as failed; check with \"dui members\" on another node"
         )));
     }
     let text = match wanted {

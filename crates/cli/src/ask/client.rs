@@ -191,7 +191,7 @@ fn with_tls(mut client: Client, at: &Address) -> Result<Client, Failure> {
             known.map_err(|error| bad_file(certificate, error))
         }
         _ => Err(Failure::usage(
-            "--client-cert and --client-key belong together: pass both, or none",
+            "--client-cert and --client-key belong together: pass both or neither",
         )),
     }
 }

@@ -93,7 +93,7 @@ pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
             Ok(operation) => batch.add(number, operation, line.len()).await?,
             Err(why) => {
                 batch.write().await?;
-                let text = format!("line {number} of {name} is no entry: {why}");
+                let text = format!("line {number} of {name} is not a valid entry: {why}");
                 return Err(unfinished(Failure::failed(text), number));
             }
         }
@@ -126,16 +126,16 @@ fn parse(line: &[u8]) -> Result<Operation, String> {
 fn check(entry: &Exported) -> Result<(), String> {
     EntryKey::new(&entry.key).map_err(|problem| problem.to_string())?;
     if entry.value.as_bytes().len() > VALUE_BYTES_MAX {
-        return Err(format!("a value has at most {VALUE_BYTES_MAX} bytes"));
+        return Err(format!("a value can have at most {VALUE_BYTES_MAX} bytes"));
     }
     if entry.content_type.as_ref().map_or(0, String::len) > CONTENT_TYPE_BYTES_MAX {
         return Err(format!(
-            "content_type has at most {CONTENT_TYPE_BYTES_MAX} bytes"
+            "content_type can have at most {CONTENT_TYPE_BYTES_MAX} bytes"
         ));
     }
     let ttl = entry.ttl_ms.map(Duration::from_millis);
     if ttl.is_some_and(|ttl| ttl.is_zero() || ttl > TTL_MAX) {
-        return Err("ttl_ms is at least 1, and at most 100 years".into());
+        return Err("ttl_ms must be at least 1, and at most 100 years".into());
     }
     Ok(())
 }
@@ -194,7 +194,8 @@ impl Batch {
 /// may then write some entries a second time, which is harmless.
 fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
     let text = format!(
-        "{text}\nall lines before {line} are imported: when the cause is gone, go on with --from {line}"
+        "{text}\nall lines before {line} are imported: fix the cause, then continue with --from \
+         {line}"
     );
     Failure { code, text }
 }

@@ -94,7 +94,7 @@ async fn meanwhile(lock: &Lock, args: &HoldArgs, signals: &mut Signals) -> Resul
     tokio::select! {
         () = signals.leave() => Ok(0),
         () = lock.lost() => Err(Failure::failed(format!(
-            "no node has renewed '{}' for too long: another client may have it now",
+            "no node has renewed the lock '{}' in time: another client may have it now",
             lock.name()
         ))),
     }
@@ -117,7 +117,5 @@ fn value(args: &HoldArgs) -> String {
 }
 
 fn stopped(name: &str) -> Failure {
-    Failure::failed(format!(
-        "stopped before it was the turn of this process for '{name}'"
-    ))
+    Failure::failed(format!("stopped while waiting for the lock '{name}'"))
 }

@@ -53,7 +53,8 @@ fn advice(list: &KeyList) -> Vec<String> {
     let unknown: Vec<&str> = unknown.map(|member| member.name.as_str()).collect();
     if !unknown.is_empty() {
         return vec![format!(
-            "no step is safe yet: the keys of {} are not known (just started, or an older version)",
+            "no step is safe yet: the keys of {} are not known (these members have just started, \
+             or run an older version)",
             names(&unknown)
         )];
     }
@@ -104,7 +105,8 @@ fn about(list: &KeyList, of: &KeyUse) -> String {
             "{key} is missing on {missing}: if it is the new key, add it there before any member puts it first; if it is the old key, remove it everywhere"
         ),
         (false, false) => format!(
-            "{key} encrypts on {first} and is missing on {missing}, so these have lost contact: add it there now"
+            "{key} encrypts on {first} and is missing on {missing}, so these members have lost \
+             contact: add the key where it is missing now"
         ),
     }
 }
@@ -118,7 +120,7 @@ fn missed(list: &KeyList, member: &MemberKeys) -> Option<String> {
     let away = format!("{} is away ({})", member.name, member.state.as_str());
     let Some(keys) = &member.keys else {
         return Some(format!(
-            "{away}, and its keys are not known: give it the present key file before it comes back"
+            "{away}, and its keys are not known: give it the current key file before it comes back"
         ));
     };
     let lacks = |key: &&KeyUse| !key.first_on.is_empty() && !keys.contains(&key.key);

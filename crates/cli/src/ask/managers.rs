@@ -16,7 +16,7 @@ pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
             let manager = client(&args.ask)?.promote(&args.node).await?;
             let what = match manager.part {
                 Part::Leader | Part::Voter => "votes",
-                _ => "will vote when a vote is free: an odd number of managers votes",
+                _ => "will vote when another voter is needed: the number of voters must be odd",
             };
             return report(&args, &manager, what);
         }
@@ -24,7 +24,7 @@ pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
             let manager = client(&args.ask)?.demote(&args.node).await?;
             let what = match manager.part {
                 Part::Standby => "stands by",
-                _ => "still votes, and stands by when another manager votes in its place",
+                _ => "still votes, and becomes a stand-by when another manager replaces it",
             };
             return report(&args, &manager, what);
         }

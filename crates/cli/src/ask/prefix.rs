@@ -70,7 +70,7 @@ pub(super) async fn delete(
                 (_, Some(problem)) if problem.is(Code::UnknownKey) => {}
                 (_, Some(problem)) => {
                     let why = Failure::from(Error::Problem(Box::new(problem))).text;
-                    let text = format!("{deleted} entries are deleted, and others are not: {why}");
+                    let text = format!("only {deleted} of the entries were deleted: {why}");
                     return Err(Failure::failed(text));
                 }
                 // This cannot happen: a node always returns either `written` or `problem`.

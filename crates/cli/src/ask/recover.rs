@@ -16,16 +16,16 @@ use crate::signals::{Children, Signals};
 use crate::text::Text;
 
 const QUORUM: &str = "\
-This manager creates a new cluster from its own copy of the state. Do it only if
-most of the managers that vote are lost for good: if they come back, there are
-two clusters, and later changes that only the others have are lost.
+This manager creates a new cluster from its own copy of the state. Changes that
+are missing in this copy are lost. Do it only if most of the voting managers are
+permanently lost: if they come back, there are two clusters.
 Do it on the manager that shows the highest MATCHED for itself in \"dui managers\".";
 
 const RESET: &str = "\
 This manager drops its vote and its part of the managers' log. After a restart
-it has a new id. Its shared entries stay. Do it only if most of the managers that
-it created the cluster or voted with have lost their disks for good, or if its
-cluster was recovered on another manager: otherwise the cluster lacks its vote.";
+it has a new id. Its shared entries stay. Do it only in one of two cases:
+most managers of its cluster have permanently lost their disks, or its cluster
+was recovered on another manager. Otherwise the cluster loses a vote.";
 
 /// Runs `dui recover`: sends the recovery action that the flags select to one node.
 pub(crate) async fn recover(args: RecoverArgs) -> Result<(), Failure> {
@@ -41,7 +41,7 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), Failure> {
         ask(RESET, args.yes)?;
         let reset = client.recover_reset().await?;
         let text = Text::line(format!(
-            "{} is given up: start this node again now, and it is a new one",
+            "the id {} is given up: start this node again now, and it gets a new id",
             reset.id
         ));
         (Text::json(&reset)?, text)
@@ -56,9 +56,11 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), Failure> {
 
 fn shared(Recovered { shared, entries }: &Recovered) -> Text {
     Text::line(match shared {
-        SharedChoice::Keep => format!("kept {entries} shared entries; the other side takes them"),
+        SharedChoice::Keep => {
+            format!("kept {entries} shared entries; the other side will copy them")
+        }
         SharedChoice::Discard => {
-            format!("gave up {entries} shared entries; the other side's come instead")
+            format!("gave up {entries} shared entries; the entries of the other side replace them")
         }
     })
 }
@@ -69,7 +71,7 @@ fn created(refounded: &Refounded) -> Text {
         refounded.cluster_id, refounded.recovered_from
     ));
     text.push(Text::line(format!(
-        "revisions rise from {} to {}. Start others with empty data directories",
+        "revisions rise from {} to {}. Start the other managers with empty data directories",
         refounded.revision_before, refounded.revision
     )));
     if refounded.records_unknown > 0 {
@@ -90,14 +92,18 @@ fn ask(what: &str, yes: bool) -> Result<(), Failure> {
     let refused = |text: &str| Failure::usage(format!("{what}\n{text}"));
     if !io::stdin().is_terminal() {
         return Err(refused(
-            "There is no terminal to ask at: if you are sure, add --yes.",
+            "Cannot ask for confirmation without a terminal: if you are sure, add --yes.",
         ));
     }
     let mut stderr = io::stderr().lock();
     let asked = write!(stderr, "{what}\nGo on? [y/N] ").and_then(|()| stderr.flush());
     let mut answer = String::new();
     let read = asked.and_then(|()| io::stdin().lock().read_line(&mut answer));
-    read.map_err(|error| Failure::failed(format!("cannot ask: {error}; nothing was changed")))?;
+    read.map_err(|error| {
+        Failure::failed(format!(
+            "cannot ask for confirmation: {error}; nothing was changed"
+        ))
+    })?;
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _ => Err(Failure::failed("nothing was changed")),
@@ -126,7 +132,7 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
         text = save(&client, &args.file) => text?,
         () = signals.leave() => {
             let file = args.file.display();
-            return Err(Failure::failed(format!("stopped: {file} is as it was")));
+            return Err(Failure::failed(format!("stopped: {file} was not changed")));
         }
     };
     Ok(screen.print(&text)?)
@@ -157,7 +163,7 @@ async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
     let mut text = Text::line(format!("{bytes} bytes in {file}"));
     if let Some((name, revision)) = title {
         text.push(Text::line(format!(
-            "it has what the managers of cluster {name} agreed on up to revision {revision}: the \
+            "the backup has the replicated state of cluster {name} up to revision {revision}: the \
              consistent entries, the views of the members, and which managers were demoted"
         )));
     }

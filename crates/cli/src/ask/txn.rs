@@ -28,7 +28,7 @@ pub(crate) async fn txn(args: TxnArgs) -> Result<u8, Failure> {
     })?;
     let txn = parse(&bytes).map_err(|why| {
         Failure::usage(format!(
-            "this is no transaction: {why}; \"dui txn --help\" describes the format"
+            "the transaction is not valid: {why}; \"dui txn --help\" describes the format"
         ))
     })?;
     let done = client(&args.ask)?.txn(&txn).await?;

@@ -30,7 +30,7 @@ pub(super) fn parse(text: &str) -> Result<Txn, String> {
             0 => condition(line).map(|condition| txn.compare.push(condition)),
             1 => operation(line).map(|operation| txn.success.push(operation)),
             2 => operation(line).map(|operation| txn.failure.push(operation)),
-            _ => Err("it has three parts, and this line is behind them".into()),
+            _ => Err("this line comes after the third and last part".into()),
         };
         read.map_err(|why| format!("line {}: {why}", number + 1))?;
     }
@@ -53,11 +53,11 @@ fn condition(line: &str) -> Result<Compare, String> {
         "!=" => Comparison::NotEqual,
         ">" => Comparison::Greater,
         "<" => Comparison::Less,
-        _ => return Err(format!("'{sign}' is none of =, !=, > and <")),
+        _ => return Err(format!("unknown operator '{sign}': use =, !=, > or <")),
     };
     let number = || {
         let number = operand.parse::<u64>();
-        number.map_err(|_| format!("'{operand}' is no number"))
+        number.map_err(|_| format!("'{operand}' is not a number"))
     };
     let condition = match target.trim() {
         "ver" | "version" => Compare::version(key, number()?),
@@ -67,7 +67,7 @@ fn condition(line: &str) -> Result<Compare, String> {
         "lease" => Compare::lease(key, operand),
         other => {
             return Err(format!(
-                "'{other}' is none of ver, create, mod, val and lease"
+                "cannot compare '{other}': use ver, create, mod, val or lease"
             ));
         }
     };
@@ -91,7 +91,7 @@ fn operation(line: &str) -> Result<TxnOperation, String> {
                 lease = Some(words.next().ok_or("--lease needs the id of a lease")?.text);
             }
             Some(("--lease", id)) => lease = Some(id.to_owned()),
-            _ => return Err(format!("'{}' is none of --prefix and --lease", word.text)),
+            _ => return Err(format!("'{}' is not --prefix or --lease", word.text)),
         }
     }
     let mut given = given.into_iter();
@@ -99,7 +99,7 @@ fn operation(line: &str) -> Result<TxnOperation, String> {
         ("put", Some(key), Some(value), None) => TxnOperation::put(key, value),
         ("get", Some(key), None, _) => TxnOperation::get(key),
         ("del" | "delete", Some(key), None, _) => TxnOperation::delete(key),
-        _ => return Err("an operation is put KEY VALUE, get KEY or del KEY".into()),
+        _ => return Err("an operation must be put KEY VALUE, get KEY or del KEY".into()),
     };
     let operation = match is_prefix {
         true => operation.prefix(),
@@ -126,10 +126,12 @@ fn words(mut rest: &str) -> Result<Vec<Word>, String> {
         rest = rest.trim_start();
         let is_quoted = rest.starts_with(['"', '\'']);
         let (text, behind) = if let Some(single) = rest.strip_prefix('\'') {
-            let (text, behind) = single.split_once('\'').ok_or("a quote does not end")?;
+            let (text, behind) = single
+                .split_once('\'')
+                .ok_or("a closing quote is missing")?;
             (text.to_owned(), behind)
         } else if is_quoted {
-            quoted(rest).ok_or("a quote does not end, or has an escape that JSON does not have")?
+            quoted(rest).ok_or("a closing quote is missing, or an escape is not valid in JSON")?
         } else if rest.is_empty() {
             return Ok(words);
         } else {
@@ -192,14 +194,14 @@ del "--prefix"
         for (text, told) in [
             ("mod(\"a\") = 7", "line 1: a condition is written"),
             ("mod(\"a\") == \"7\"", "'=='"),
-            ("mod(\"a\") = \"x\"", "'x' is no number"),
+            ("mod(\"a\") = \"x\"", "'x' is not a number"),
             ("age(\"a\") = \"7\"", "'age'"),
-            ("\nput a", "line 2: an operation is"),
-            ("\nput a 1 2", "line 2: an operation is"),
+            ("\nput a", "line 2: an operation must be"),
+            ("\nput a 1 2", "line 2: an operation must be"),
             ("\nget a --rev=7", "'--rev=7'"),
             ("\nput a 1 --lease", "--lease needs the id"),
-            ("\nput a \"1", "does not end"),
-            ("\n\n\nput a 1", "line 4: it has three parts"),
+            ("\nput a \"1", "closing quote is missing"),
+            ("\n\n\nput a 1", "line 4: this line comes after the third"),
         ] {
             let why = parse(text).unwrap_err();
             assert!(why.contains(told), "{text}: {why}");

@@ -89,7 +89,7 @@ fn for_people(event: &WatchEvent, names: &Names, clock: &Clock) -> Text {
             "compacted  changes before revision {} are missing: read the entries again",
             from.revision
         )),
-        WatchEvent::Leaving => Text::line("the node that is watched is leaving; nothing follows"),
+        WatchEvent::Leaving => Text::line("the watched node is leaving; it sends no more changes"),
         _ => Text::default(),
     }
 }

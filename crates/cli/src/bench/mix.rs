@@ -63,19 +63,19 @@ impl FromStr for Mix {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let form = "write how often each of put, get and delete is sent, such as put=1,get=9";
+        let form = "pass the ratio of put, get and delete requests, such as put=1,get=9";
         let mut weights = [0; Kind::ALL.len()];
         for part in text.split(',') {
             let (name, weight) = part.split_once('=').unwrap_or((part, "1"));
             let kind = Kind::ALL.iter().position(|kind| kind.as_str() == name);
             let kind = kind.ok_or_else(|| format!("there is no request '{name}': {form}"))?;
-            weights[kind] = weight
-                .parse()
-                .map_err(|_| format!("'{weight}' is no number from 0 to {}: {form}", u16::MAX))?;
+            weights[kind] = weight.parse().map_err(|_| {
+                format!("'{weight}' is not a number from 0 to {}: {form}", u16::MAX)
+            })?;
         }
         let mix = Self { weights };
         match mix.total() {
-            0 => Err(format!("nothing is sent: {form}")),
+            0 => Err(format!("all numbers are 0: {form}")),
             _ => Ok(mix),
         }
     }

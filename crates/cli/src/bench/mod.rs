@@ -43,7 +43,7 @@ pub(crate) async fn bench(args: BenchArgs) -> Result<(), Failure> {
     let plan = args.load.plan().map_err(Failure::usage)?;
     if args.durability.ack.is_some() && !plan.mix.kinds().any(Kind::writes) {
         return Err(Failure::usage(
-            "--ack is for writes, and --mix has none: add put=1 there, or leave --ack out",
+            "--ack is for writes, and --mix has none: add put=1 to --mix, or remove --ack",
         ));
     }
     let plot = args.load.plot.as_deref().map(Plot::open).transpose()?;
@@ -116,7 +116,7 @@ fn show(
     let all = recorder.all();
     if all.latencies.is_empty() && recorder.failures.is_empty() {
         return Err(Failure::failed(
-            "it was stopped before it measured a request",
+            "the benchmark was stopped before it measured a request",
         ));
     }
     let report = Report {
@@ -141,7 +141,8 @@ fn show(
 fn not_deleted(error: Error) -> Failure {
     let failure = Failure::from(error);
     let text = format!(
-        "the entries {PREFIX}… are still there: {}; the next run with as many --keys deletes them",
+        "the entries {PREFIX}… could not be deleted: {}; the next run with the same --keys deletes \
+         them",
         failure.text
     );
     Failure { text, ..failure }

@@ -140,13 +140,13 @@ impl Report<'_> {
         } = self.recorder;
         if *missing > 0 {
             notes.push(format!(
-                "{missing} found no value, because a delete came before"
+                "{missing} found no value, because the key had been deleted"
             ));
         }
         if *unsent > 0 {
             notes.push(format!(
                 "{unsent} were due and not sent, because all clients were waiting for answers: \
-                 their latencies are the times that they had waited at the end"
+                 their latency is the time from when they were due to the end of the run"
             ));
         }
         for (code, failures) in failures {

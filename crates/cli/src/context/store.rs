@@ -88,8 +88,8 @@ impl Contexts {
         let found = file.metadata().map_err(failed)?;
         if permissions(&found).is_some_and(others_write) {
             return Err(Failure::usage(format!(
-                "others can write {name}, and so could have your tokens sent to them: look at its \
-                 content, and then run `chmod go-w {name}`"
+                "others can write {name}, so they could redirect your tokens to their own host: \
+                 check its content, and then run `chmod go-w {name}`"
             )));
         }
         let mut bytes = Vec::new();

@@ -124,8 +124,8 @@ impl Migration {
             // Source and destination are the same cluster. Each write of the progress marker would
             // be a new change to copy, so the migration would loop forever.
             return Err(Failure::usage(
-                "both addresses lead to the same cluster: pass the address of etcd, and with \
-                 --addr the address of a node",
+                "both addresses lead to the same cluster: pass the address of etcd as URL, and the \
+                 address of a dui node with --addr",
             ));
         }
         let noted = to.note().await?;
@@ -135,15 +135,15 @@ impl Migration {
             Some(note) if note.from == cluster => note.revision,
             Some(_) => {
                 return Err(Failure::failed(format!(
-                    "{} has a part of another cluster's entries, whose migration has not ended: \
-                     pass --replace to replace them",
+                    "{} has entries from an unfinished migration of another cluster: pass \
+                     --replace to replace them",
                     to.name
                 )));
             }
             None => {
                 return Err(Failure::failed(format!(
-                    "{} has entries already: pass --replace to replace them, or --prefix for keys \
-                     that it does not have",
+                    "{} has entries already: pass --replace to replace them, or a --prefix that \
+                     matches none of them",
                     to.name
                 )));
             }
@@ -244,7 +244,7 @@ impl Migration {
         }
         let last = self.from.header().await?.revision;
         let rest = timeout(REST_MAX, self.apply_all(Some(last))).await;
-        let late = "the last changes do not arrive: run the command again to go on";
+        let late = "the last changes did not arrive in time: run the command again to continue";
         Ok(rest.map_err(|_| Failure::failed(late))??)
     }
 
@@ -379,7 +379,7 @@ impl Migration {
                 "copied   {keys} keys of {from} at revision {revision}, with {changed} changes"
             )),
             Report::Follows { .. } => Text::line(format!(
-                "follows  stop the programs that write to {from}, and then this command (^C)"
+                "follows  stop the programs that write to {from}, then stop this command (^C)"
             )),
             Report::Moved { .. } => {
                 Text::line(format!("moved    programs can use {to} from now on"))
@@ -428,7 +428,7 @@ fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
 }
 
 fn stopped() -> Failure {
-    Failure::failed("stopped before all entries were copied: run the command again to go on")
+    Failure::failed("stopped before all entries were copied: run the command again to continue")
 }
 
 #[cfg(test)]

@@ -287,8 +287,8 @@ impl Side {
         Error::Etcd {
             address: self.client.address().into(),
             code: REFUSED,
-            why: "another \"dui migrate\" has gone on there, and this one would take back its \
-                  changes: let only one run"
+            why: "another \"dui migrate\" has written here, and this command would undo \
+                its changes: run only one migration at a time"
                 .into(),
         }
     }

@@ -110,18 +110,18 @@ fn text_of(shape: Shape, value: &DeValue<'_>) -> Option<String> {
 
 fn expected(setting: &Setting) -> String {
     match setting.shape {
-        Shape::Text => format!("a text, {}", setting.expected),
-        Shape::List => format!("a text or an array of texts, {}", setting.expected),
+        Shape::Text => format!("a string, {}", setting.expected),
+        Shape::List => format!("a string or an array of strings, {}", setting.expected),
         Shape::Number | Shape::Switch => setting.expected.into(),
     }
 }
 
 fn seen(value: &DeValue<'_>) -> String {
     match value {
-        DeValue::String(text) => format!("the text \"{text}\""),
+        DeValue::String(text) => format!("the string \"{text}\""),
         DeValue::Integer(number) => format!("the number {}", number.as_str()),
         DeValue::Boolean(on) => on.to_string(),
-        DeValue::Array(_) => "an array with something else in it".into(),
+        DeValue::Array(_) => "an array with an item that is not a string".into(),
         other => format!("a value of type {}", other.type_str()),
     }
 }
@@ -176,11 +176,11 @@ mod tests {
         assert_eq!(line, 2);
         assert_eq!(
             text,
-            "client-port: expected a whole number from 0 to 65535, got the text \"7777\""
+            "client-port: expected a whole number from 0 to 65535, got the string \"7777\""
         );
         assert!(problem("leave-timeout = 8").1.contains("8s"));
         assert!(problem("insecure = 'yes'").1.contains("true or false"));
-        assert!(problem("join = [1]").1.contains("an array of texts"));
+        assert!(problem("join = [1]").1.contains("an array of strings"));
         assert!(problem("[cluster]\nname = 1").1.contains("table"));
     }
 

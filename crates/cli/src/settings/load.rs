@@ -83,7 +83,7 @@ fn argument(setting: &'static Setting) -> clap::Arg {
         // an unset variable in a script.
         if text.is_empty() && setting.shape != Shape::List {
             return Err(format!(
-                "expected {}: leave the flag out where there is none",
+                "expected {}: if you have no value, omit the flag",
                 setting.expected
             ));
         }
@@ -204,8 +204,8 @@ fn check_together(settings: &Settings) -> Result<(), Vec<String>> {
     let has_tokens = settings.token_file.value.is_some();
     if has_tokens && settings.api_insecure.value {
         problems.push(
-            "--api-insecure opens the API without tokens, and --token-file asks for them: leave \
-             one of the two out"
+            "--api-insecure opens the API without tokens, but --token-file requires tokens: pass \
+             only one of the two"
                 .into(),
         );
     }
@@ -214,7 +214,7 @@ fn check_together(settings: &Settings) -> Result<(), Vec<String>> {
     }
     let (certificate, key) = (&settings.tls_cert.value, &settings.tls_key.value);
     if certificate.is_some() != key.is_some() {
-        problems.push("--tls-cert and --tls-key belong together: pass both, or none".into());
+        problems.push("--tls-cert and --tls-key belong together: pass both or neither".into());
     }
     if settings.client_ca.value.is_some() && !(has_tokens && certificate.is_some()) {
         problems.push(

@@ -32,7 +32,7 @@ pub(crate) fn print(loaded: &Loaded, keys: &Keyring) -> String {
         keys.describe()
     ));
     for (variable, remedy) in &loaded.unknown {
-        page.push_str(&format!("# {variable} is no setting: {remedy}\n"));
+        page.push_str(&format!("# {variable} is not a setting: {remedy}\n"));
     }
     page
 }

@@ -94,11 +94,11 @@ settings! {
          cluster key.";
     "bind" bind: BindAddress = "127.0.0.1", "ADDR",
         "The address on which all sockets listen. An IP address can include its interface, as in \
-         fe80::1%eth0. With a subnet such as 10.77.0.0/24, the node uses this machine's address \
-         in that subnet. With an interface name, the node uses the address of that interface. \
-         With auto, the node chooses an address by the rules of --advertise. In these three \
-         cases, the node moves to the new address when the address changes. Any address other \
-         than loopback requires a cluster key.";
+         fe80::1%eth0. With a subnet such as 10.77.0.0/24, the node uses this machine's address in \
+         that subnet. With an interface name, the node uses the address of that interface. With \
+         auto, the node chooses an address by the rules of --advertise. With a subnet, an \
+         interface name or auto, the node switches to the new address when the machine's address \
+         changes. Any address other than loopback requires a cluster key.";
     "advertise" advertise: Option<AdvertiseAddress> = "", "ADDR",
         "The address that other nodes use to reach this node. Set it if it differs from the \
          address of --bind. The value is an IP address, a subnet, an interface or a host name. If \
@@ -129,33 +129,34 @@ settings! {
          To set several addresses, repeat the flag or separate the addresses with commas. One \
          reachable node is enough.";
     "data-dir" data_dir: Option<PathBuf> = "", "DIR",
-        "Directory in which the node keeps its id, its known peers and the shared entries across \
-         restarts. Without a data directory, the node has a new id at every start.";
+        "Directory in which the node stores its id, its known peers and the shared entries, so \
+         that they survive a restart. Without a data directory, the node has a new id at every \
+         start.";
     "expect" expect: Expected = "", "N",
         "Number of managers that create the cluster, including this manager. Use the same value \
          on all of these managers (usually 3). On loopback, the first manager creates the cluster \
          alone. On any other address, the cluster has no leader unless you set this flag.";
     "ephemeral" ephemeral: bool = "false", "",
-        "Allows managers without --data-dir to create a cluster on an address other than \
-         loopback. If a majority of these managers is down at the same time, the data that they \
-         have agreed on is lost.";
+        "Allows managers without --data-dir to create a cluster on an address other than loopback. \
+         If a majority of these managers is down at the same time, the cluster loses its \
+         replicated state, including all consistent entries.";
     "voters-max" voters_max: Voters = "5", "N",
         "Maximum number of managers that vote. The number must be odd and at most 15. The other \
          managers are stand-bys, which replace lost voters.";
     "quota-bytes" quota_bytes: Quota = "2GiB", "SIZE",
         "Memory limit for the consistent entries and their history. A number without a unit means \
-         bytes, and 0 means the default. Above the limit, the only allowed changes are deletes \
-         and compactions, until there is space again. The cluster uses the leader's value, so set \
-         the same value on all managers.";
+         bytes, and 0 means the default. Above the limit, the cluster refuses all changes except \
+         deletes and compactions, until there is space again. The cluster uses the leader's value, \
+         so set the same value on all managers.";
     "alarm-clears" alarm_clears: AlarmClears = "auto", "HOW",
-        "When the limit of --quota-bytes is reached, the alarm NOSPACE is raised. With auto, the \
-         alarm clears when there is space again. With manual, the alarm stays until a client \
-         clears it, as in etcd. Use the same value on all managers.";
+        "How the alarm NOSPACE is cleared. The cluster raises this alarm when it reaches the limit \
+         of --quota-bytes. With auto, the alarm clears when there is space again. With manual, the \
+         alarm stays until a client clears it, as in etcd. Use the same value on all managers.";
     "compaction" compaction: Compaction = "auto", "HOW",
-        "With auto, the leader deletes old history of the consistent entries. It keeps the last \
-         hour, and at least the last 10,000 revisions. If the history uses a quarter of \
-         --quota-bytes, the leader keeps less history. With off, only clients compact the \
-         history.";
+        "How old history of the consistent entries is deleted. With auto, the leader deletes it, \
+         but keeps the last hour, and at least the last 10,000 revisions. If the history uses a \
+         quarter of --quota-bytes, the leader keeps less history. With off, history is deleted \
+         only when a client requests a compaction.";
     "shared-memory" shared_memory: Size = "256MiB", "SIZE",
         "Memory limit for shared entries. Above the limit, writes fail with status 507. Every \
          node stores all entries, so use the same value on all nodes.";
@@ -173,8 +174,8 @@ settings! {
          shorten a ttl by at most this duration.";
     "request-memory" request_memory: Size = "64MiB", "SIZE",
         "Memory limit for all requests and responses in progress. Requests from clients and from \
-         other nodes share this limit. A request that would exceed the limit gets status 503. If \
-         no other request is in progress, a request always fits.";
+         other nodes share this limit. A request that would exceed the limit gets status 503. The \
+         limit does not apply to a request if no other request is in progress.";
     "key-file" key_file: Option<PathBuf> = "", "FILE",
         "File with the cluster keys, one base64 key per line. The node encrypts with the first \
          key, and can decrypt with every key. A running node reloads the file when the file \
@@ -197,7 +198,7 @@ settings! {
          then present a certificate instead of a token. The line role:NAME:cert in --token-file \
          sets the role of the client named NAME.";
     "metrics-token" metrics_token: bool = "false", "",
-        "Requests to /metrics also need a token from --token-file. The other endpoints of the \
+        "Requires a token from --token-file for requests to /metrics. The other endpoints of the \
          health port need no token.";
     "api-insecure" api_insecure: bool = "false", "",
         "Opens the HTTP API to other hosts without a token. Every host that reaches the port can \
@@ -215,7 +216,7 @@ settings! {
          the command with `sh -c` for each query. The payload is on stdin, and the name of the \
          query is in DUI_QUERY. If the command ends with exit code 0, its output is the answer.";
     "leave-timeout" leave_timeout: Duration = "8s", "DURATION",
-        "When the node leaves the cluster, it waits at most this long for other nodes to confirm.";
+        "The longest time that a leaving node waits for other nodes to confirm that it has left.";
     "drain" drain: Duration = "0s", "DURATION",
         "How long the node continues to serve requests before it leaves. During this time, the \
          node reports that it is not ready. For Kubernetes, 5s is a good value.";

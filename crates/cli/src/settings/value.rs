@@ -412,7 +412,7 @@ impl Value for Discovery {
                     }
                     _ => {
                         return Err(format!(
-                            "'{item}' is no way to find nodes; there are {}",
+                            "'{item}' is not a discovery method; the methods are {}",
                             Self::EXPECTED
                         ));
                     }
@@ -423,7 +423,7 @@ impl Value for Discovery {
             }
         }
         if none && !found.is_empty() {
-            return Err("'none' stands alone: leave it out, or the others".into());
+            return Err("'none' cannot be combined with other discovery methods".into());
         }
         Ok(Self(found))
     }

@@ -137,7 +137,7 @@ impl FromStr for Percent {
             .parse()
             .map_err(|_| format!("'{text}' is not a number"))?;
         if !(0.0..=100.0).contains(&number) {
-            return Err("a percentage is between 0 and 100".into());
+            return Err("a percentage must be between 0 and 100".into());
         }
         let ppm = (number * 10_000.0).round() as u32;
         Ok(Self { ppm })
@@ -171,7 +171,8 @@ impl FromStr for Delay {
 
 /// Reads a duration.
 fn time(text: &str) -> Result<Duration, String> {
-    parse_duration(text).ok_or_else(|| format!("'{text}' is no time: write 500ms, 8s, 2m, 1h"))
+    parse_duration(text)
+        .ok_or_else(|| format!("'{text}' is not a duration such as 500ms, 8s, 2m or 1h"))
 }
 
 /// A constant of the protocol, and its new value.

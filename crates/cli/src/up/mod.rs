@@ -240,7 +240,7 @@ impl Cluster {
             .iter()
             .find_map(|child| child.error.as_deref());
         match error {
-            Some(error) => format!("every node has stopped; one said: {error}"),
+            Some(error) => format!("every node has stopped; one node reported: {error}"),
             None => "every node has stopped".into(),
         }
     }

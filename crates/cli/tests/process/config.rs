@@ -14,7 +14,10 @@ fn every_mistake_of_a_file_is_named_with_its_line_and_exit_78() {
         text.contains("dui.toml:2: unknown key 'client_prot': did you mean 'client-port'?"),
         "{text}"
     );
-    assert!(text.contains("dui.toml:3: role: expected a text"), "{text}");
+    assert!(
+        text.contains("dui.toml:3: role: expected a string"),
+        "{text}"
+    );
     assert_eq!(stdout(&run), "");
 }
 
@@ -58,7 +61,7 @@ fn an_api_that_is_open_and_asks_for_tokens_is_a_mistake() {
     let run = output(dui().args(["run", "--api-insecure", "--token-file", "tokens"]));
     assert_eq!(run.status.code(), Some(78));
     let text = stderr(&run);
-    assert!(text.contains("leave one of the two out"), "{text}");
+    assert!(text.contains("pass only one of the two"), "{text}");
 }
 
 #[test]
@@ -119,10 +122,10 @@ fn a_variable_that_is_no_setting_is_named_with_the_one_that_was_meant() {
     let page = stdout(&output(&mut command));
     let named: Vec<&str> = page
         .lines()
-        .filter(|line| line.contains("is no setting"))
+        .filter(|line| line.contains("is not a setting"))
         .collect();
     assert_eq!(
         named,
-        ["# DUI_CLUSTR is no setting: did you mean DUI_CLUSTER?"]
+        ["# DUI_CLUSTR is not a setting: did you mean DUI_CLUSTER?"]
     );
 }

@@ -52,7 +52,7 @@ fn one_of_two_takes_a_job_and_the_other_learns_of_it() {
     assert!(taken.starts_with("job put at revision "), "{taken}");
     let late = bo.ask(&["put", "job", "bo", "--consistent", "--if-absent"]);
     assert_eq!(late.status.code(), Some(1));
-    assert!(stderr(&late).contains("does not hold"), "{}", stderr(&late));
+    assert!(stderr(&late).contains("is not met"), "{}", stderr(&late));
     assert_eq!(done(&bo, &["get", "job", "--consistent"]), "ann");
     // Without `--consistent`, `get` looks for a shared entry, and there is none with this key.
     assert_eq!(bo.ask(&["get", "job"]).status.code(), Some(1));

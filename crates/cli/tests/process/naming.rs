@@ -116,11 +116,11 @@ fn a_name_of_nobody_is_refused_and_an_empty_one_is_wrong_usage() {
     let cluster = Cluster::new("nobody");
     let ann = cluster.start("ann", &[]);
     for (name, said) in [
-        ("bo", "no id begins so"),
-        ("0000", "no id begins so"),
+        ("bo", "no id has this prefix"),
+        ("0000", "no id has this prefix"),
         ("abc", "4 digits"),
-        (&"f".repeat(33), "no id begins so"),
-        (&"f".repeat(10_000), "no id begins so"),
+        (&"f".repeat(33), "no id has this prefix"),
+        (&"f".repeat(10_000), "no id has this prefix"),
     ] {
         let refused = ann.ask(&["why", name]);
         assert_eq!(refused.status.code(), Some(1));

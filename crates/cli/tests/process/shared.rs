@@ -70,7 +70,7 @@ fn entries_are_listed_deleted_and_missed_with_a_reason() {
     let late = ann.ask(&["put", "a", "1", "--ack", "2", "--timeout", "50ms"]);
     assert_eq!(late.status.code(), Some(1));
     assert!(
-        stderr(&late).contains("the write stays"),
+        stderr(&late).contains("the write is not undone"),
         "{}",
         stderr(&late)
     );

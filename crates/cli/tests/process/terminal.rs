@@ -169,7 +169,7 @@ fn no_command_lets_a_terminal_act_on_what_others_wrote() {
                 "{what}"
             );
             assert!(
-                !rest.contains("does not answer") && !rest.contains("but not as a dui"),
+                !rest.contains("does not answer") && !rest.contains("but not like a dui"),
                 "{what}"
             );
             // The command must print something.

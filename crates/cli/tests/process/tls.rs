@@ -127,7 +127,7 @@ fn new_files_count_without_a_restart_once_they_fit_each_other() {
     let line = ann.says("tls_not_read", |_| true);
     let reason = line["reason"].as_str().unwrap();
     assert!(
-        reason.contains("server.key: the key does not fit"),
+        reason.contains("server.key: the key does not match"),
         "{reason}"
     );
     assert!(served(&old));
@@ -203,5 +203,8 @@ fn a_node_with_files_that_do_not_fit_does_not_start() {
     let refused = output(&mut Cluster::new("misfit").run(&flags));
     assert_eq!(refused.status.code(), Some(78));
     let text = stderr(&refused);
-    assert!(text.contains("server.key: the key does not fit"), "{text}");
+    assert!(
+        text.contains("server.key: the key does not match"),
+        "{text}"
+    );
 }

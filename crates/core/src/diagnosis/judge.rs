@@ -135,7 +135,7 @@ impl Judge {
                 Code::Configuration,
                 OURSELVES,
                 text.clone(),
-                "set that right and start again",
+                "fix this and start again",
             );
         }
         for taken in &local.taken {
@@ -144,7 +144,7 @@ impl Judge {
             self.find(
                 Code::PortTaken,
                 format!("{} port {}", taken.what, taken.address),
-                format!("{holder} has it, so no node can start there"),
+                format!("{holder} uses this port, so no node can start there"),
                 format!(
                     "stop that program (`ss -lntup sport = :{port}` shows it), or choose another \
                      port with --{}-port",
@@ -162,13 +162,14 @@ impl Judge {
                     Code::NameUnresolved,
                     subject,
                     error.clone(),
-                    "do as it says, or name the peer by an address that this node can send to",
+                    "follow the advice in the error, or name the peer by an address that this \
+                     node can send to",
                 ),
                 ("file", Some(error)) => self.find(
                     Code::FileUnreadable,
                     subject,
                     error.clone(),
-                    "write one IP[:PORT] a line into a file that this node may read",
+                    "write one IP[:PORT] per line into a file that this node can read",
                 ),
                 ("multicast", Some(error)) => self.find(
                     Code::MulticastBlocked,
@@ -201,8 +202,9 @@ impl Judge {
                 Code::Mtu,
                 "this host",
                 format!(
-                    "the interface of {} takes packets of at most {mtu} bytes (its MTU), and \
-                     dui's have up to {MTU_MIN}: what others send does not arrive",
+                    "the interface of {} takes packets of at most {mtu} bytes (its MTU), but \
+                     dui's packets have up to {MTU_MIN}: large packets from other nodes do not \
+                     arrive",
                     seen.own.ip()
                 ),
                 format!(
@@ -263,7 +265,7 @@ impl Judge {
                 continue;
             }
             for peer in &strangers {
-                let what = "no beacon was heard here, of anybody";
+                let what = "this host received no beacon from any node";
                 self.find(code, label(peer), what, link_remedy(link));
             }
         }
@@ -290,8 +292,8 @@ impl Judge {
                     Code::ClockOff,
                     label(peer),
                     format!(
-                        "its clock is {} {} of this node's, and nobody else is there to tell which \
-                         of the two is wrong",
+                        "its clock is {} {} of this node's, and there is no third node to show \
+                         which clock is wrong",
                         span(ahead.unsigned_abs()),
                         direction(ahead)
                     ),
@@ -343,13 +345,13 @@ impl Judge {
                     continue;
                 }
                 (
-                    "it answers by every way, and is no member in this node's eyes",
+                    "it answers all checks, but this node does not list it as an alive member",
                     format!("\"dui why\" and the logs of both may tell more; restart {label}"),
                 )
             } else if peer.expected && peer.stream == StreamSeen::Silent {
                 (
-                    "its port takes connections, and nothing answers, neither on them nor by \
-                     packet: the process may be stopped, hung or starved, or no dui at all",
+                    "its port accepts connections, but neither streams nor packets get an \
+                     answer: the process may be stopped, hung or overloaded, or it is not dui",
                     format!(
                         "look at the process that has port {} there",
                         peer.address.port()
@@ -487,5 +489,6 @@ pub(super) fn in_use(local: &Local, link: &str) -> bool {
 }
 
 pub(super) fn clock_remedy() -> &'static str {
-    "set the clock right and keep it so: run chrony, systemd-timesyncd or another NTP client"
+    "correct the clock and keep it synchronized: run chrony, systemd-timesyncd or another NTP \
+     client"
 }

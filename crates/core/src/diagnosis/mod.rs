@@ -318,7 +318,7 @@ codes! {
     ClockOff = "clock_off", "clock": "A wall clock is far from the others.";
     Nat = "nat", "address": "Others see this node at another address.";
     NotRunning = "not_running", "answers": "Nobody listens there.";
-    Unreachable = "unreachable", "answers": "Nothing comes back, by no way.";
+    Unreachable = "unreachable", "answers": "Neither packets nor streams get an answer.";
     Unknown = "unknown", "answers": "Something is wrong, and it is none of the above.";
 }
 

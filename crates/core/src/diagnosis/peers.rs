@@ -21,7 +21,7 @@ impl Judge {
             self.find(
                 Code::UdpBlocked,
                 label.clone(),
-                "this host's own firewall does not let packets to it out",
+                "this host's own firewall blocks outgoing packets to it",
                 udp_remedy(seen, peer),
             );
         }
@@ -43,7 +43,7 @@ impl Judge {
             if let Some(told) = peer.turned_away {
                 self.turned_away(seen, peer, told, &label);
             }
-            let hidden = format!("{label} does not speak with this node");
+            let hidden = format!("{label} refuses to talk to this node");
             for check in HIDDEN {
                 self.skip(check, hidden.clone());
             }
@@ -94,7 +94,7 @@ impl Judge {
             self.find(
                 Code::OtherCluster,
                 label,
-                "behind its other key its cluster has another name, too",
+                "it has another cluster key, and also another cluster name",
                 cluster_remedy(),
             );
         }
@@ -102,14 +102,14 @@ impl Judge {
         if packets {
             self.pass("udp", label);
         } else if !peer.denied {
-            let what = "it turns streams away for their key, and packets bring no such answer";
+            let what = "it reports the key mismatch on streams, but does not answer packets";
             self.find(Code::UdpBlocked, label, what, udp_remedy(seen, peer));
         }
         // A peer without a key reports the key mismatch only by packet. So expect this
         // report on a stream only if the peer has a key.
         let keyed = matches!(peer.refusal, Some(Refusal::OtherKey { .. }));
         if keyed && !streams {
-            let what = "it turns packets away for their key, and streams bring no such answer";
+            let what = "it reports the key mismatch by packet, but does not answer on streams";
             self.find(Code::TcpBlocked, label, what, tcp_remedy(seen, peer));
         }
     }
@@ -122,7 +122,7 @@ impl Judge {
                 self.pass("udp", label);
                 None
             }
-            (false, false) => Some("no packet gets through, neither way; streams do"),
+            (false, false) => Some("no packet gets through in either direction, but streams work"),
             (false, true) => Some("packets from here do not arrive there; those from there do"),
             (true, false) => Some("packets from here arrive there; those from there do not"),
         };
@@ -246,7 +246,7 @@ impl Judge {
                 Code::Nat,
                 label,
                 format!(
-                    "it sees this node at {at}, and this node tells everybody {}",
+                    "it sees this node at {at}, but this node advertises {}",
                     seen.own
                 ),
                 "pass --advertise with the address at which others reach this node, or let \
@@ -263,8 +263,8 @@ impl Judge {
             _ if peer.speaks => self.find(
                 Code::Unreachable,
                 label,
-                "its own packets arrive here, and what is sent to its address is refused or brings \
-                 no answer: the address that it tells is wrong, or nothing is let in there",
+                "its own packets arrive here, but traffic to its address is refused or gets no \
+                 answer: it advertises a wrong address, or its firewall blocks incoming traffic",
                 UNREACHABLE_REMEDY,
             ),
             _ if peer.refused || peer.stream == StreamSeen::Refused => self.find(
@@ -280,11 +280,11 @@ impl Judge {
             StreamSeen::Broken | StreamSeen::Untried | StreamSeen::Refused => self.find(
                 Code::Unreachable,
                 label,
-                "neither packets nor streams bring any answer: the host is down, its address is \
+                "neither packets nor streams get an answer: the host is down, its address is \
                  wrong, or a firewall drops everything",
                 format!(
-                    "see whether the host is up and the address right (`ping {}`), and let UDP and \
-                     TCP pass to port {}",
+                    "check that the host is up and the address is right (`ping {}`), and let UDP \
+                     and TCP pass to port {}",
                     peer.address.ip(),
                     peer.address.port()
                 ),
@@ -313,7 +313,8 @@ fn tcp_remedy(seen: &Examination, peer: &PeerSeen) -> String {
 
 fn pass_remedy(what: &str, seen: &Examination, peer: &PeerSeen) -> String {
     format!(
-        "let {what} pass to port {} there, and to port {} here, in every firewall between",
+        "let {what} pass to port {} there, and to port {} here, in every firewall between the \
+         two hosts",
         peer.address.port(),
         seen.own.port()
     )

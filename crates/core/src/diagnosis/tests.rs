@@ -359,7 +359,7 @@ fn the_clock_of_most_is_right_and_of_two_nobody_can_tell() {
     assert!(theirs.findings[0].subject.starts_with("n3"), "{theirs:?}");
     let either = diagnose(&seen(vec![ahead(2, 90_000)]), &here());
     assert!(
-        either.findings[0].detail.contains("which of the two"),
+        either.findings[0].detail.contains("which clock is wrong"),
         "{either:?}"
     );
     assert_eq!(found(vec![ahead(2, 59_000), well(3)]), [""; 0]);

@@ -52,14 +52,14 @@ pub(super) fn link_remedy(link: Way) -> &'static str {
 }
 
 pub(super) fn multicast_remedy() -> &'static str {
-    "let UDP to port 7791 of group 239.255.77.91 (IPv6: ff12::7791) pass, in the firewalls of both \
-     hosts and in the switch between (IGMP snooping needs a querier); or do without: name a peer \
-     with --join, or use --discovery dns:NAME"
+    "let UDP to port 7791 of group 239.255.77.91 (IPv6: ff12::7791) pass, in the firewalls of \
+     both hosts and in the switch between them (IGMP snooping needs a querier); or avoid \
+     multicast: name a peer with --join, or use --discovery dns:NAME"
 }
 
 pub(super) fn broadcast_remedy() -> &'static str {
-    "let UDP to port 7791 of the network's broadcast address pass; or do without: --discovery \
-     multicast, or name a peer with --join"
+    "let UDP to port 7791 of the network's broadcast address pass; or avoid broadcast: use \
+     --discovery multicast, or name a peer with --join"
 }
 
 #[cfg(test)]

@@ -131,16 +131,16 @@ impl fmt::Display for EntryKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyProblem {
     /// The key is empty.
-    #[error("a key has 1 to {KEY_BYTES_MAX} bytes, this one has none")]
+    #[error("a key must have 1 to {KEY_BYTES_MAX} bytes, this one has none")]
     Empty,
     /// The key is too long.
-    #[error("a key has 1 to {KEY_BYTES_MAX} bytes, this one has {got}")]
+    #[error("a key must have 1 to {KEY_BYTES_MAX} bytes, this one has {got}")]
     TooLong {
         /// The length of the key in bytes.
         got: usize,
     },
     /// The bytes are not UTF-8.
-    #[error("a key is UTF-8, this one is not: encode other bytes, as base64 for example")]
+    #[error("a key must be UTF-8: encode binary data, for example as base64")]
     NotUtf8,
 }
 

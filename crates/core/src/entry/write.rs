@@ -166,7 +166,7 @@ pub struct Lost {
 #[non_exhaustive]
 pub enum WriteError {
     /// The value is too large.
-    #[error("a value has at most {max} bytes, this one has {got}")]
+    #[error("a value can have at most {max} bytes, this one has {got}")]
     TooLarge {
         /// Limit in bytes.
         max: usize,
@@ -174,7 +174,7 @@ pub enum WriteError {
         got: usize,
     },
     /// The content type is too long.
-    #[error("a content type has at most {max} bytes, this one has {got}")]
+    #[error("a content type can have at most {max} bytes, this one has {got}")]
     ContentType {
         /// Limit in bytes.
         max: usize,
@@ -194,7 +194,7 @@ pub enum WriteError {
     /// There is no memory left for the tombstone. A delete creates a tombstone at once. A
     /// value with a ttl creates a tombstone when the value expires.
     #[error(
-        "tombstones, by which deleted and expired entries are remembered, take {bytes} of {max} bytes, and this write would leave one more: give all nodes more memory for them, or have them forgotten sooner"
+        "tombstones (markers for deleted and expired entries) take {bytes} of {max} bytes, and this write would add one more: give all nodes more memory for tombstones, or shorten their lifetime"
     )]
     TombstonesFull {
         /// Memory in use, in bytes, including the future tombstones of values with a ttl.
@@ -204,7 +204,8 @@ pub enum WriteError {
     },
     /// This node's clock is too far ahead. Its writes would win against all other writes.
     #[error(
-        "this node's clock is {} s ahead of its peers', and {} s are allowed: set it right",
+        "this node's clock is {} s ahead of its peers', and at most {} s are allowed: correct \
+         the clock",
         ahead.as_secs(), max.as_secs()
     )]
     ClockAhead {
@@ -214,7 +215,9 @@ pub enum WriteError {
         max: Duration,
     },
     /// Too many writes are waiting for acknowledgements of other members.
-    #[error("{waiting} writes wait for acknowledgements: try again when some were answered")]
+    #[error(
+        "{waiting} writes wait for acknowledgements: try again when some of them have finished"
+    )]
     Busy {
         /// Number of writes that are waiting.
         waiting: usize,

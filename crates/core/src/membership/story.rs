@@ -85,7 +85,7 @@ impl Fact {
                 let from = from.map(|from| format!(" from {from}"));
                 let from = from.unwrap_or_default();
                 format!(
-                    "it speaks{from}, and its address refuses what is sent there or is silent: {UNREACHABLE_REMEDY}"
+                    "its packets arrive{from}, but traffic to its address is refused or gets no answer: {UNREACHABLE_REMEDY}"
                 )
             }
             Fact::StreamEnded => "its connection closed without a goodbye".into(),

@@ -30,9 +30,9 @@ impl ForgetReason {
 }
 
 /// The remedy for a member that cannot be reached at its address.
-pub const UNREACHABLE_REMEDY: &str = "if that address is wrong, start it there with the one at \
-    which others reach it as --advertise; behind NAT forward UDP and TCP of the peer port to it; \
-    else let both pass in the firewall of its host";
+pub const UNREACHABLE_REMEDY: &str = "if that address is wrong, restart that node with \
+    --advertise set to the address at which others reach it; behind NAT, forward the peer port \
+    (UDP and TCP) to it; otherwise open that port in the firewall of its host";
 
 /// An event for the application.
 #[derive(Clone, Debug, PartialEq)]

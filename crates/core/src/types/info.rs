@@ -93,7 +93,7 @@ counters! {
         probes_failed: "Probes without an answer.",
         suspicions: "Members that became suspect.",
         failures: "Members that failed.",
-        refutations: "Suspicions of this node refuted.",
+        refutations: "Suspicions about this node that it has refuted.",
         leader_changes: "Elections that this node has learned of.",
         shared_writes: "Writes of shared entries that this node has accepted from its clients.",
         reconciliations: "Reconciliations of views or event logs begun.",
@@ -108,10 +108,10 @@ counters! {
         malformed: "Truncated, garbled or over a bound.",
         version: "A wire version that we do not speak.",
         key: "Sealed with a key that we do not have.",
-        cluster: "Of another cluster.",
+        cluster: "From another cluster.",
         replay: "Seen before (replayed or duplicated).",
-        unreachable: "Port unreachables that quote no packet that was sent there lately.",
-        unproven: "The sender had yet to prove to be live.",
+        unreachable: "Port unreachable errors that match no recently sent packet.",
+        unproven: "The sender had not yet proved that it is live.",
         rate: "Over the rate allowed for one peer.",
     }
 }

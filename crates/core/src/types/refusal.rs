@@ -68,7 +68,7 @@ pub enum Refusal {
     },
     /// An incarnation is more than 24 h ahead of this node's clock.
     #[error(
-        "node {id} at {from} claims incarnation {incarnation}, more than 24 h ahead of this node's clock: set its clock (or ours) right"
+        "node {id} at {from} claims incarnation {incarnation}, more than 24 h ahead of this node's clock: correct the clock of that node or of this node"
     )]
     ClockAhead {
         /// The id of the node with this incarnation.
@@ -82,7 +82,7 @@ pub enum Refusal {
     /// an entry, the entry would win against all other writes until that time. Likewise,
     /// such an event would stay the newest event.
     #[error(
-        "node {origin} has stamped a shared entry or event {ahead_s} s ahead of this node's clock and its peers': set its clock right, it stamps it anew then"
+        "node {origin} has stamped a shared entry or event {ahead_s} s ahead of this node's clock and its peers': correct that node's clock; that node then assigns a new timestamp"
     )]
     TimestampAhead {
         /// The node that has written the entry or published the event.
@@ -94,7 +94,7 @@ pub enum Refusal {
     /// A packet says that this node was forgotten, but other members do not
     /// confirm it.
     #[error(
-        "{from} says that this node was forgotten, and no two members confirm that ({denied} that were asked do not): this node goes on; if an operator has forgotten it, its id is refused by those members, so stop it and give it a fresh data directory"
+        "{from} says that this node was forgotten, but fewer than two members confirm that ({denied} denied it): this node keeps running; if an operator did forget this node, some members refuse its id, so stop it and give it a fresh data directory"
     )]
     NotForgotten {
         /// The source address of the first packet that made this claim.
@@ -217,7 +217,7 @@ pub enum ForgetError {
     Myself,
     /// The list of forgotten ids is full. Ids are never removed from this list.
     #[error(
-        "{max} ids are forgotten, and no more can be: remove the data directory of this node instead, and it can only come back as a new one"
+        "{max} ids are forgotten, which is the limit: remove the data directory of that node instead, so that it can only come back as a new node"
     )]
     Full {
         /// Maximum number of ids that operators can forget.
@@ -230,7 +230,7 @@ pub enum ForgetError {
 pub enum PublishError {
     /// The name is invalid. A name has 1 to 128 bytes without control
     /// characters.
-    #[error("an event name has 1 to 128 bytes and no control characters")]
+    #[error("an event name must have 1 to 128 bytes and no control characters")]
     Name,
     /// The payload is too large.
     #[error("an event carries at most {max} bytes, this one has {got}")]
@@ -243,7 +243,8 @@ pub enum PublishError {
     /// This node's clock is too far ahead. All other nodes would refuse the
     /// event.
     #[error(
-        "this node's clock is {} s ahead of its peers', and {} s are allowed: set it right",
+        "this node's clock is {} s ahead of its peers', and at most {} s are allowed: correct \
+         the clock",
         ahead.as_secs(), max.as_secs()
     )]
     ClockAhead {

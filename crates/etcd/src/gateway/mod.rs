@@ -37,7 +37,8 @@ use crate::unary::{BodyError, REQUEST_BYTES_MAX};
 const JSON_BYTES_MAX: usize = REQUEST_BYTES_MAX * 4 / 3;
 /// The size of the prefix that gRPC puts before each message.
 const FRAME_BYTES: usize = 5;
-/// If a response has more bytes than this, another thread encodes it.
+/// The size of the largest response that the current thread converts to JSON, in bytes.
+/// Another thread converts larger responses.
 const BYTES_HERE_MAX: usize = 64 << 10;
 /// The gateway's name for the gRPC header `hasleader`.
 const WANTS_LEADER: &str = "grpc-metadata-hasleader";

@@ -18,7 +18,8 @@ const HEALTH_PATH: &str = "/health";
 /// The paths of all pages.
 pub(super) const ALL: [&str; 2] = [VERSION_PATH, HEALTH_PATH];
 
-/// A health check gets its answer within this time.
+/// The longest time that a health check waits for the leader. After this time, the node
+/// reports that it is unhealthy.
 const HEALTH_TIME: Duration = Duration::from_secs(1);
 
 /// Returns one of the pages in [`ALL`].

@@ -165,7 +165,7 @@ impl Drop for SharedOrder<'_> {
             used.requests -= 1;
             if used.requests == 0 {
                 // Release the mutex before the order is freed. The order can be large, and
-                // requests for other queues should not wait for it.
+                // requests for other queues should not wait while it is freed.
                 let unused = orders.remove(self.name);
                 drop(orders);
                 drop(unused);

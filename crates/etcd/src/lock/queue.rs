@@ -31,14 +31,14 @@ use crate::service::{Etcd, TIME_MAX};
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 
-/// If a client has no lease, the node creates a lease with this time to live for the
-/// client. Etcd uses the same value.
+/// The time to live, in seconds, of the lease that the node creates for a client without a
+/// lease. Etcd uses the same value.
 const TTL_S: i64 = 60;
 /// How often the node renews a lease that it has created for a waiting client.
 const RENEW_EVERY: Duration = Duration::from_secs(20);
 
-/// A waiting client watches at most this many predecessor keys. If the lock has more slots
-/// than this, the client watches the whole queue instead.
+/// The largest number of predecessor keys that a waiting client watches individually. If
+/// the lock has more slots than this, the client watches the whole queue instead.
 const WATCHED_MAX: usize = 8;
 
 /// A client's entry in the queue of a lock or an election.
@@ -258,8 +258,9 @@ impl Place {
     }
 
     /// Creates a transaction that adds the client to the queue. The transaction writes the
-    /// key even if the key already exists. This write changes the key's `mod_revision`, so
-    /// an earlier call of the same client can no longer delete the key.
+    /// key even if the key already exists. This write changes the key's `mod_revision`. An
+    /// earlier call of the same client deletes the key only if the `mod_revision` is
+    /// unchanged, so that call can no longer delete the key.
     fn taking(&self, value: &[u8]) -> TxnRequest {
         let held = Operation::Range(self.range());
         TxnRequest {
@@ -378,8 +379,9 @@ fn first_key(response: Response) -> Option<Record> {
     }
 }
 
-/// Takes the response to the transaction from `Place::taking`. Returns the client's key as
-/// it was before the transaction, or `None` if the client was not in the queue.
+/// `taken` is the response to the transaction that `Place::taking` creates. Returns the
+/// client's key as it was before the transaction, or `None` if the client was not in the
+/// queue.
 fn held_already(taken: Response) -> Option<Record> {
     match taken.body {
         Body::Txn { responses, .. } => responses.into_iter().find_map(first_key),

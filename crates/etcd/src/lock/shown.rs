@@ -84,7 +84,7 @@ pub struct Shown {
     /// The value that the client announces.
     #[prost(bytes = "vec", tag = "5")]
     pub value: Vec<u8>,
-    /// The age of the lease.
+    /// The time since the client's lease was granted, in ms.
     #[prost(uint64, tag = "6")]
     pub age_ms: u64,
 }
@@ -97,8 +97,8 @@ pub(crate) async fn list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> 
     Ok(Queues { queues }.encode_to_vec().into())
 }
 
-/// Returns one queue. Before that, waits at most `wait_ms` until the first key in the queue
-/// differs from the version that the client last saw.
+/// Waits until the first key in a queue differs from the version that the client last saw,
+/// but at most for `wait_ms`. Then returns the queue.
 pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let looked: Looked = decode(request)?;
     let time = Duration::from_millis(looked.wait_ms);

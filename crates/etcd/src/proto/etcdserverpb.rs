@@ -121,7 +121,7 @@ pub(crate) struct Member {
     pub(crate) name: String,
     #[prost(string, repeated, tag = "3")]
     pub(crate) peer_urls: Vec<String>,
-    /// Empty if the member does not answer.
+    /// The URLs at which clients reach the member. Empty if the member does not answer.
     #[prost(string, repeated, tag = "4")]
     pub(crate) client_urls: Vec<String>,
 }
@@ -144,7 +144,7 @@ pub(crate) struct StatusResponse {
     pub(crate) version: String,
     #[prost(int64, tag = "3")]
     pub(crate) db_size: i64,
-    /// 0 if this member knows no leader.
+    /// The member id of the leader. 0 if the responding member knows no leader.
     #[prost(uint64, tag = "4")]
     pub(crate) leader: u64,
     #[prost(uint64, tag = "5")]

@@ -15,14 +15,14 @@
 use std::mem;
 
 pub(super) const PAGE_BYTES: usize = 4_096;
-/// The page with the list of free pages. This list is empty.
+/// The id of the page that contains the list of free pages. This list is empty.
 const FREE_PAGES: u64 = 2;
 const MAGIC: u32 = 0xed0c_daed;
 const VERSION: u32 = 2;
 
 /// Size of the header of a page. The header of each item has the same size.
 const HEADER_BYTES: usize = 16;
-/// Marks an item whose value is a bucket.
+/// The flag that marks an item whose value is a bucket.
 const BUCKET: u64 = 1;
 
 /// The kinds of pages.
@@ -34,8 +34,8 @@ const FREE: u16 = 16;
 /// Creates the first pages of the file: two meta pages and the list of free pages.
 pub(super) fn head(root: u64, all_pages: u64) -> Vec<u8> {
     let mut pages = Pages::default();
-    // Write two meta pages with different version numbers. Bbolt keeps two, so that one is
-    // still valid if a crash damages the other.
+    // Write two meta pages with different version numbers. Bbolt keeps two meta pages, so
+    // that one page is still valid if a crash damages the other page.
     for version in 0..2_u64 {
         let numbers = [MAGIC, VERSION, PAGE_BYTES as u32, 0];
         let mut head = numbers.map(u32::to_le_bytes).concat();

@@ -46,8 +46,8 @@ type Item<'a> = (Vec<u8>, Cow<'a, [u8]>);
 
 impl Buckets {
     pub(super) fn new(store: &Store) -> Self {
-        // Pass the time 0, at which no lease has expired. So `lease` returns the time to
-        // live of every lease.
+        // Pass the time 0, at which no lease has expired. At a later time, `Store::lease`
+        // would return `None` for an expired lease.
         let ttl = |id| store.lease(id, 0).map(|lease| lease.ttl);
         let leases = store.leases();
         let leases = leases.filter_map(|id| Some(Lease { id, ttl: ttl(id)? }));

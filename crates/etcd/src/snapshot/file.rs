@@ -11,7 +11,8 @@ use dui_kv::Store;
 use super::bolt::{self, PAGE_BYTES, Pages, Tree};
 use super::buckets::{Buckets, NAMES};
 
-/// A part is complete when it has at least this many bytes.
+/// The target size of one chunk (*part*) of the file, in bytes. A part ends as soon as it
+/// has at least this size.
 const PART_BYTES: usize = 256 * 1_024;
 
 /// An iterator over the parts of a file.

@@ -25,7 +25,7 @@ use crate::proto::etcdserverpb::watch_request::RequestUnion;
 pub(crate) struct Feeds(Arc<Shared>);
 
 struct Shared {
-    /// Returns this node's copy of the entries, and its cluster. Returns `None`
+    /// Returns the id of the cluster, and this node's copy of the entries. Returns `None`
     /// if the node has no copy.
     copy: Box<dyn Fn() -> Option<(ClusterId, Store)> + Send + Sync>,
     /// Returns a channel that signals each change of the copy.

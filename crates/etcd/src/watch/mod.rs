@@ -34,9 +34,9 @@ pub(crate) use feed::{Feed, Feeds};
 
 /// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
 const REPORT_EVERY: Duration = Duration::from_secs(600);
-/// Streams that were opened at the same time must not send their progress notifications at
-/// the same time. So each stream adds a multiple of this duration to its notification
-/// interval.
+/// The unit by which the intervals of progress notifications differ between streams. Each
+/// stream adds a multiple of this duration to its interval. So streams that were opened
+/// together do not send their notifications together.
 const REPORT_APART: Duration = Duration::from_secs(1);
 
 /// Serves all watches of a client.

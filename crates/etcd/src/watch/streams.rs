@@ -22,8 +22,9 @@ const IS_TOO_MUCH: &str = "etcdserver: too many requests";
 
 /// The memory limit for all watches of a node. It is enough for 200,000 watches with short keys.
 const BYTES_MAX: usize = 128 << 20;
-/// A stream may use at most this many times the watch memory that is still free. So a
-/// single stream can use at most three quarters of `BYTES_MAX`.
+/// The largest allowed ratio between the memory of one stream's watches and the part of
+/// `BYTES_MAX` that is still free. So a single stream can use at most three quarters of
+/// `BYTES_MAX`.
 const SHARE: usize = 3;
 /// The memory overhead of each watch, in addition to its keys.
 const WATCH_BYTES: usize = 600;
@@ -49,7 +50,7 @@ struct Stream {
     consumer: Option<Consumer>,
     /// The watches, sorted by the watch id that the client sees.
     watches: BTreeMap<i64, Watch>,
-    /// Memory for these watches.
+    /// The memory that the watches of this stream use, in bytes.
     bytes: usize,
     next_id: i64,
     /// The ids of the watches that have unread events. The first watch has waited longest.
@@ -67,7 +68,7 @@ struct Watch {
     bytes: usize,
     /// Whether the client wants periodic progress notifications while there are no events.
     wants_progress: bool,
-    /// Whether there was no event since the last periodic progress notification was due.
+    /// Whether the watch has had no event in the current interval between progress notifications.
     is_quiet: bool,
 }
 
@@ -100,8 +101,8 @@ impl Streams {
 
     // --- commands ---
 
-    /// Adds a stream. Returns a signal that wakes the stream's task when [`Self::next`] has
-    /// answers for the stream.
+    /// Adds a stream. Returns a signal for the stream's task. The signal fires when
+    /// [`Self::next`] has answers for the stream.
     pub(super) fn open(&mut self, stream: u64, consumer: Option<Consumer>) -> Arc<Notify> {
         let opened = Stream {
             consumer,
@@ -268,8 +269,8 @@ impl Streams {
         }
     }
 
-    /// The answer to a progress request. Returns `None` if the client has not asked, or
-    /// does not have all events yet.
+    /// The answer to a progress request. Returns `Some` only if the client has sent such a
+    /// request and has already received all events.
     fn progress(&mut self, stream: u64) -> Option<Vec<Answer>> {
         let client = self.all.get_mut(&stream)?;
         let is_asked = mem::take(&mut client.is_asked);

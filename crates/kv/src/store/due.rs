@@ -14,14 +14,17 @@ const KEYS_MAX: usize = 1_000;
 /// How many compacted changes one `Sweep` command visits to free their memory. This takes
 /// about 2 ms.
 const SWEEP: u64 = 1_000;
-/// A compaction removes at least this many revisions. Fewer revisions are not worth a log record.
+/// The smallest number of revisions that a compaction by age removes. Fewer revisions are
+/// not worth a log record.
 const COMPACT_MIN: i64 = 1_000;
 /// The minimum time between two marks. A mark stores a revision with its timestamp.
 /// Compaction uses the marks to find the revisions that are old enough.
 const MARK_EVERY_MS: u64 = 60_000;
-/// The largest number of marks. They cover one day.
+/// The largest number of stored marks (pairs of a timestamp and a revision). With one mark
+/// per minute, the marks cover one day.
 const MARKS_MAX: usize = 1_440;
-/// The history may use 1 / `HISTORY` of the quota.
+/// The divisor for the history's share of the quota: old versions may use 1 / `HISTORY` of
+/// the quota.
 const HISTORY: u64 = 4;
 
 /// How much history the store keeps. The store keeps less history than this if the history
@@ -45,8 +48,8 @@ impl Default for Keep {
 
 impl Store {
     /// Returns the next command that the leader must propose at the agreed time `now_ms`.
-    /// The leader calls this function again after it has applied that command, after every
-    /// other change, and at the time that [`Self::next_due_ms`] returns.
+    /// The leader calls this function after every change, including the returned command.
+    /// It also calls this function at the time that [`Self::next_due_ms`] returns.
     ///
     /// `keep` says how much history is kept. With `None`, the whole history is kept until a
     /// client compacts it.
@@ -94,8 +97,9 @@ impl Store {
         }
         let since_ms = now_ms.checked_sub(keep.age.as_millis() as u64)?;
         let later = self.marks.partition_point(|(ms, _)| *ms <= since_ms);
-        // If even the last command is old enough, treat it as a mark. Marks are added only
-        // when a command is applied, and there may be no further command.
+        // If the last command is older than `keep.age`, all revisions are old enough, so
+        // use the current revision. This revision might have no mark, because marks are
+        // added only when a command is applied.
         let marked = match self.now_ms <= since_ms {
             true => now,
             false => self.marks.get(later.checked_sub(1)?)?.1,

@@ -28,16 +28,17 @@ pub use snapshot::{BadSnapshot, Loading, Snapshot};
 
 /// The default quota. It applies if the settings specify no quota.
 const QUOTA_BYTES: u64 = 2 << 30;
-/// The quota alarm is cleared automatically if at least 1 / `FREE` of the quota is free.
+/// The divisor for the free space that ends the quota alarm. The store can clear the alarm
+/// automatically when more than 1 / `FREE` of the quota is free.
 const FREE: u64 = 16;
-/// The quota counts this many bytes for each key and lease, in addition to its own bytes.
+/// The overhead that the quota counts for each key and each lease, in bytes.
 const ITEM_BYTES: u64 = 64;
-/// When a cluster is restored from a copy of the store, its revision jumps by this amount.
-/// The jump is needed because the copy may be outdated, and a revision must never be used
-/// twice.
+/// The amount by which the revision jumps when a cluster is restored from a copy of the
+/// store. The jump is needed because the copy may be outdated, and a revision must never be
+/// used twice.
 const RAISE: i64 = 1 << 40;
 /// The maximum number of keys that a writing transaction may visit. Every manager visits
-/// these keys when it applies the record, and can do nothing else meanwhile.
+/// these keys when it applies the transaction, and can do nothing else meanwhile.
 const VISITS_WITH_WRITES_MAX: usize = 250_000;
 /// The maximum number of keys that a read-only transaction may visit. This limits the
 /// memory usage of such a transaction.
@@ -244,7 +245,7 @@ impl Store {
     /// Prepares this copy of the store for a new cluster, after the old cluster was lost.
     ///
     /// The copy may lack the last changes of the old cluster. So the revision jumps above
-    /// every revision that the old cluster may have reached, and the new revision is at
+    /// every revision that the old cluster may have reached. The new revision is also at
     /// least `least`. All earlier revisions are compacted, so that no client can mistake
     /// old changes for new changes.
     ///

@@ -18,7 +18,8 @@ use crate::request::{AlarmMember, Settings};
 use crate::sequence::Sequence;
 use crate::versions::{Counts, Versions};
 
-/// When a part reaches this size, no further item is added to it.
+/// The target size of one part of a snapshot, in bytes. When a part reaches this size, no
+/// further item is added to the part.
 const PART_BYTES: usize = 256 * 1_024;
 
 /// An iterator over the parts of a store.
@@ -134,7 +135,7 @@ impl Iterator for Snapshot {
     fn next(&mut self) -> Option<Vec<u8>> {
         let store = &self.store;
         let head = (self.place == 0).then(|| store.head());
-        // `self.place` counts the head as the first item. Subtract it, because the lists
+        // `self.place` counts the head as the first item. Subtract 1, because the lists
         // below do not contain the head.
         let mut sent = self.place.saturating_sub(1) as usize;
         let mut room = PART_BYTES;

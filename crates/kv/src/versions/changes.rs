@@ -43,8 +43,9 @@ impl Versions {
     /// changes that are still in memory. The reason is that a change can be compacted
     /// directly after it was made, before the watch could read it.
     ///
-    /// Each call visits a limited number of changes, unless a single revision has more. So
-    /// a call is short, even if ten thousand watches restart.
+    /// Each call visits at most `VISITED_MAX` changes, unless a single revision has more
+    /// changes. So each call is short, which matters when ten thousand watches restart
+    /// together.
     pub(crate) fn next_changes<'a>(
         &'a self,
         keys: Keys<'a>,

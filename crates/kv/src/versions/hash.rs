@@ -28,9 +28,9 @@ impl Versions {
             ..=0 => self.revision(),
             revision => revision,
         };
-        // Two managers may be at different points of the sweep that frees compacted
-        // revisions. So finish the sweep in a clone. Then managers with the same history
-        // compute the same hash.
+        // Compacted versions are removed step by step (the *sweep*), and one manager may
+        // have removed more versions than another. So finish the sweep in a clone. Then
+        // managers with the same history compute the same hash.
         let mut swept = self.clone();
         swept.sweep(u64::MAX);
         let has_keys = swept.count(Keys::ALL, revision) > 0;

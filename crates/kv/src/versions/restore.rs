@@ -47,7 +47,8 @@ impl Versions {
         [&self.current, &self.older]
     }
 
-    /// Creates all versions. Returns `None` if the records do not match `counts`.
+    /// Rebuilds all indexes from the records of a snapshot. Returns `None` if the records
+    /// do not match `counts`.
     pub(crate) fn restore(
         counts: Counts,
         current: Vec<Record>,

@@ -5,7 +5,7 @@
 //! visits each change before this revision once. For each change, it removes the version
 //! that the change has replaced. A million changes take seconds, so the leader distributes
 //! the work over many log records. All managers remove the same versions when they apply
-//! such a record. They must do so, because the remaining versions count towards the quota,
+//! such a record. This is necessary because the remaining versions count towards the quota,
 //! and all managers must compute the same quota usage.
 
 use super::Versions;

@@ -22,11 +22,11 @@ use crate::request::{FilterType, WatchCreateRequest};
 use crate::response::{Header, bytes_field, number_field};
 use crate::store::Store;
 
-/// When the events in a response reach this size, no events of a further revision are added
-/// to the response.
+/// The target size of the events in one response, in bytes. When the events reach this
+/// size, the response ends after the current revision.
 const READ_BYTES: usize = 1 << 20;
-/// If a response has more bytes than this and the client accepts fragments, the
-/// response is sent in fragments.
+/// The size limit for the events in one fragment of a response, in bytes. A larger response
+/// is split into fragments if the client accepts fragments.
 const FRAGMENT_BYTES: usize = 1_536 * 1_024;
 
 /// The watches of one manager.
@@ -79,7 +79,8 @@ impl Watch {
 /// A batch of events for one watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Events {
-    /// With this response, the client has all events up to this revision.
+    /// The last revision that this batch covers. After this batch, the client has all
+    /// events up to this revision.
     pub revision: i64,
     /// The events in their order. A revision is never split between two reads.
     pub events: Vec<Event>,

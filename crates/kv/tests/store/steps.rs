@@ -1,5 +1,5 @@
-//! Steps: random commands on a few keys. There are few keys, so that the
-//! commands often change the same ones.
+//! Steps: random commands on a few keys. There are few keys, so that the commands often
+//! change the same keys.
 
 use dui_kv::{
     Change, CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseIds,

@@ -37,7 +37,8 @@ fn explore(bounds: Bounds, without: Without, first: &[Step]) -> Report {
     let mut numbers: HashMap<u128, usize> = HashMap::from([(print(&begin), 0)]);
     // Each of the next three lists has one item for each state. `origins` has the step that
     // first led to the state. `fine` says whether the state is settled, or needs an
-    // operator. `leads` has the states that lead to this state in one step without a fault.
+    // operator. `leads` has the predecessors of the state: the states from which one step
+    // without a fault reaches it.
     let mut origins: Vec<Option<(usize, Step)>> = vec![None];
     let mut fine = vec![begin.is_settled()];
     let mut leads: Vec<Vec<usize>> = vec![Vec::new()];
@@ -115,9 +116,9 @@ fn print(state: &State) -> u128 {
     half(0) << 64 | half(1)
 }
 
-/// The limits for every test run. They allow fewer than 2n ids. With 2n ids or
-/// more, two groups of managers that never saw each other could create two
-/// clusters.
+/// The limits of the search that every test run uses. If `n` managers bootstrap a
+/// cluster, these limits allow fewer than 2n ids. With 2n ids or more, two separate sets
+/// of managers could create two clusters.
 const SMALL: [Bounds; 5] = [
     Bounds::of(1, 1, 2).crashes(2),
     Bounds::of(2, 3, 2).crashes(1),
@@ -125,8 +126,8 @@ const SMALL: [Bounds; 5] = [
     Bounds::of(3, 3, 1).crashes(1).losses(1),
     Bounds::of(3, 4, 2),
 ];
-/// The test checks these limits only if `DUI_BOOTSTRAP=large` is set, because they take
-/// several minutes.
+/// Larger limits of the search. The test uses them only if `DUI_BOOTSTRAP=large` is set,
+/// because the search then takes several minutes.
 const LARGE: [Bounds; 5] = [
     Bounds::of(2, 3, 3).crashes(2),
     Bounds::of(2, 2, 3).crashes(2).losses(1),

@@ -1,5 +1,5 @@
-//! Continuation: tests how `continue_as` changes the durable record of a manager. An
-//! operator causes this call to create a new cluster.
+//! Continuation: tests how `continue_as` changes the durable record of a manager. This
+//! method is called when a recovery creates a new cluster.
 
 use super::*;
 

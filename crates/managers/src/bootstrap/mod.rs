@@ -35,8 +35,9 @@ use dui_core::NodeId;
 use crate::bugs::{Bug, Bugs};
 use crate::ids::ClusterId;
 
-/// The maximum number of vetoes in a manager's record. When the record is full, the manager
-/// answers with `Pending` instead of a new veto. Normally there are only a few vetoes.
+/// The maximum number of vetoes in a manager's record. When this limit is reached, the
+/// manager answers with `Pending` instead of a new veto. Normally there are only a few
+/// vetoes.
 const VETOED_MAX: usize = 1_024;
 
 /// A proposal that certain managers create a cluster together.
@@ -108,7 +109,8 @@ pub enum Output {
     StartGroup(Proposal),
     /// Delete the data of this proposal's Raft group, if there are any.
     DropGroup(Proposal),
-    /// The cluster is formed. So announce its id, and serve requests.
+    /// The managers have created the cluster with this id. Announce the id, and serve
+    /// requests.
     Serve(ClusterId),
 }
 
@@ -182,7 +184,8 @@ impl Proposal {
 }
 
 impl Record {
-    /// The id of the proposal that this manager holds, while the proposal is not decided.
+    /// The id of the proposal that this manager has accepted. `None` if there is no such
+    /// proposal, or if this manager already belongs to a cluster.
     pub(crate) fn undecided(&self) -> Option<ClusterId> {
         let held = self.slot.as_ref().map(Proposal::id);
         held.filter(|_| self.member.is_none())
@@ -211,12 +214,13 @@ impl Bootstrap {
         &self.record
     }
 
-    /// Whether this manager belongs to no cluster and holds no proposal.
+    /// Whether this manager is *fresh*: it belongs to no cluster, and it holds no
+    /// accepted proposal.
     pub fn is_fresh(&self) -> bool {
         self.record.slot.is_none() && self.record.member.is_none()
     }
 
-    /// Whether this manager holds or makes a proposal that is not decided yet.
+    /// Whether this manager has made or accepted a proposal that is not decided yet.
     pub fn is_undecided(&self) -> bool {
         self.record.undecided().is_some() || self.current.is_some()
     }
@@ -236,8 +240,9 @@ impl Bootstrap {
 
     // --- commands ---
 
-    /// Proposes that these managers bootstrap the cluster. Does nothing unless this
-    /// manager is fresh and has the lowest id.
+    /// Proposes that the managers in `proposal` create the cluster. This works only if
+    /// this manager has the lowest id, belongs to no cluster and holds no proposal.
+    /// Otherwise, the call does nothing.
     pub fn propose(&mut self, proposal: Proposal) -> Vec<Output> {
         if !self.is_fresh() || proposal.proposer() != self.id {
             return Vec::new();
@@ -366,7 +371,8 @@ impl Bootstrap {
         others.map(|to| send(*to, proposal, message)).collect()
     }
 
-    /// Accepts another manager's proposal if this manager is free to do so.
+    /// Accepts another manager's proposal, if possible. Returns `true` if the proposal
+    /// was accepted.
     fn accept(&mut self, proposal: &Proposal, outputs: &mut Vec<Output>) -> bool {
         let id = proposal.id;
         let refused = self.record.vetoed.contains(&id) || self.record.abandoned.contains(&id);

@@ -31,10 +31,10 @@ impl Copies {
         self.0.clear();
     }
 
-    /// Whether every manager in `left` has a shorter log than this manager (`me`), whose
-    /// log ends at `log`. Returns `false` if one of these managers has not answered yet. If
-    /// two logs are equally long, the log of the manager with the lower id counts as
-    /// shorter.
+    /// Whether this manager (`me`) has the longest log. Its log ends at `log`, and `left`
+    /// lists the other remaining managers. Returns `false` if one of these managers has not
+    /// answered yet. If two logs are equally long, the log of the manager with the lower id
+    /// counts as shorter.
     pub(super) fn are_shorter(&mut self, log: LogEnd, me: NodeId, left: &[NodeId]) -> bool {
         self.0.retain(|id, _| left.contains(id));
         for id in left {

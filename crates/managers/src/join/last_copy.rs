@@ -1,18 +1,18 @@
 //! Last copy: decides when a single manager continues a cluster that has lost its
 //! majority.
 //!
-//! This concerns clusters on loopback that have their data only in memory. If the processes
-//! of most voters have exited, the majority is lost permanently: their data is gone, and
-//! their ids never come back. There are no partitions on loopback, so an operator could not
-//! find out more than the managers. Therefore the remaining manager with the longest log
-//! creates a new cluster from this log. The other managers learn that the new cluster
-//! continues their old cluster, and they join it.
+//! This module applies only to clusters that run on loopback and have their data only in
+//! memory. If the processes of most voters have exited, the majority is lost permanently:
+//! their data is gone, and their ids never come back. There are no partitions on loopback,
+//! so an operator could not find out more than the managers. Therefore the remaining
+//! manager with the longest log creates a new cluster from this log. The other managers
+//! learn that the new cluster continues their old cluster, and they join it.
 //!
-//! The log of a manager might not contain the newest voters. The voters in this log
-//! may have exited while newer voters are alive. So the manager asks all remaining
-//! managers where their logs end. Only the manager with the longest log continues
-//! the cluster. If the answers change, two managers may both find that their log is
-//! the longest. Then a kernel lock allows only one of them to continue (see
+//! The log of a manager might lack the latest change of the voters. Then the voters in
+//! this log may all have exited, although newer voters are alive. So the manager asks all
+//! remaining managers where their logs end. Only the manager with the longest log
+//! continues the cluster. If the answers change, two managers may both find that their
+//! log is the longest. Then a kernel lock allows only one of them to continue (see
 //! [`JoinAction::ContinueAlone`]).
 //!
 //! ```text

@@ -1,15 +1,14 @@
 //! Join: decides which cluster a manager joins, and when the manager gives up its cluster.
 //!
-//! [`bootstrap`](crate::bootstrap) defines which managers may create a cluster.
-//! This module decides when a manager tries to create one, which managers it asks
-//! for their status, which cluster it joins, and when its own cluster is dead. A
-//! voter that cannot be reached may still be alive. So a cluster is dead only when
-//! all of its voters are gone permanently. Nodes still gossip news of a cluster
-//! after all of its voters are dead. So a manager never joins a cluster because of
-//! gossip alone.
+//! [`bootstrap`](crate::bootstrap) defines which managers may create a cluster. This
+//! module decides when a manager tries to create one, which managers it asks for their
+//! status, which cluster it joins, and when its own cluster is dead. A voter that cannot
+//! be reached may still be alive. So a cluster is dead only when all of its voters are
+//! gone permanently. Nodes keep gossiping about a cluster even after it is dead. So
+//! gossip alone is never a reason for a manager to join a cluster.
 //!
-//! The caller passes the time and the facts. Each check returns the [`JoinAction`]s
-//! to take, in their order.
+//! The caller passes the current time and the observed members. Each check returns the
+//! [`JoinAction`]s that the caller must carry out, in order.
 
 mod copies;
 mod last_copy;
@@ -29,10 +28,10 @@ use copies::Copies;
 
 /// Time between two checks while a manager bootstraps a cluster.
 pub const BOOTSTRAP_TICK: Duration = Duration::from_millis(100);
-/// A manager that holds a proposal asks the other managers at this interval whether the
-/// proposal is decided.
+/// Time between two queries about an accepted proposal. With these queries, a manager
+/// asks the other managers whether the proposal is decided.
 const QUERY_EVERY: Duration = Duration::from_secs(1);
-/// Time between two checks while a manager waits for others to come or go.
+/// Time between two checks while a manager waits for other managers to start or to exit.
 const CHECK_AGAIN: Duration = Duration::from_secs(1);
 /// The time that a manager on loopback needs after its start to find all members that are
 /// alive.
@@ -43,14 +42,15 @@ const PROPOSAL_MIN: Duration = Duration::from_secs(2);
 /// The longest timeout of a proposal. The timeout doubles each time that a proposal times
 /// out, because a disk may be slow.
 const PROPOSAL_MAX: Duration = Duration::from_secs(64);
-/// How long a learner waits for an election before it gives up its cluster. The learner may
-/// have become a voter without knowing about this change. In that case, another voter knows
-/// about the change, and is elected within this time.
+/// How long a learner waits for a new leader after all known voters are gone. After this
+/// time, the learner gives up its cluster. The wait is needed because the learner may have
+/// become a voter without knowing it. In that case, another new voter knows about the
+/// change, and is elected within this time.
 const ELECTED: Duration = Duration::from_secs(5);
-/// A leader stops reporting itself as the leader after this much time without contact with
-/// a majority.
+/// The longest time that a leader still reports itself as the leader without an answer
+/// from a majority.
 const SILENT_MAX: Duration = Duration::from_secs(2);
-/// The maximum number of ids in each list of members that are gone.
+/// The maximum number of ids in each of the sets `departed`, `superseded` and `unseen`.
 const REMEMBERED_MAX: usize = 1_024;
 
 /// The properties of a node that stay the same while its process runs.
@@ -127,12 +127,12 @@ pub fn is_manager_here(member: &Member) -> bool {
         && matches!(member.state, MemberState::Alive | MemberState::Suspect)
 }
 
-/// This manager's local state of the Raft group of its cluster.
+/// This manager's local data about the Raft group of its cluster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnGroup<'a> {
     /// The state of the group that this manager runs, according to its own log.
     pub runs: Option<&'a RaftStatus>,
-    /// The group whose data this manager has.
+    /// The id of the Raft group for which this manager has stored data.
     pub written: Option<ClusterId>,
     /// The end of this manager's log.
     pub log: LogEnd,
@@ -155,18 +155,19 @@ pub enum JoinAction {
     Propose(BTreeSet<NodeId>),
     /// Give up this manager's own proposal.
     Abort,
-    /// Bootstrap a cluster alone, if this manager is the first to get the kernel
-    /// lock.
+    /// Try to take a kernel lock. If this manager gets the lock, create a cluster alone.
     BootstrapIfFirst,
     /// Join this cluster.
     Join(ClusterId),
-    /// This manager's cluster is dead: leave it, and begin as a fresh manager.
+    /// This manager's cluster is dead. Leave the cluster, and forget all promises from
+    /// its bootstrap.
     StartOver,
     /// Create a new cluster alone, from this manager's copy of the agreed state.
     /// First take a kernel lock, so that no other manager does the same. The old
     /// cluster can never have a majority again.
     ContinueAlone,
-    /// Ask whether the other cluster continues this manager's cluster.
+    /// Ask the voters of the given cluster whether their cluster is the successor of this
+    /// manager's cluster.
     AskOrigins(ClusterId),
     /// Report that this manager has received news of another cluster.
     Strangers {
@@ -175,7 +176,7 @@ pub enum JoinAction {
         /// The other cluster.
         other: ClusterId,
     },
-    /// Report that at least twice as many managers are alive as expected.
+    /// Warn that the number of live managers is at least twice the value of `--expect`.
     Crowd,
 }
 
@@ -200,13 +201,13 @@ pub struct Join {
     ask_at: Duration,
     /// When this manager made its current proposal, and which managers this proposal lists.
     proposed: Option<(Duration, BTreeSet<NodeId>)>,
-    /// How long the next proposal may take.
+    /// The time within which the other managers must accept the next proposal.
     proposal_timeout: Duration,
     crowd_reported: bool,
     /// The time since which all voters of this manager's cluster have been gone.
     voterless_since: Option<Duration>,
-    /// What the remaining managers have answered about their logs, while there is
-    /// no majority.
+    /// The log positions that the remaining managers have reported after the cluster lost
+    /// its majority.
     copies: Copies,
     pub(crate) bugs: Bugs,
 }
@@ -265,10 +266,10 @@ impl Join {
     }
 
     /// Whether all voters in the news are gone permanently. A voter that cannot be
-    /// reached may still be alive, and a voter with a data directory can come back.
-    /// A voter without a data directory loses its id when its process exits. So
-    /// such a voter is gone when it has left. On loopback, where no partitions are
-    /// possible, it is also gone when it has failed.
+    /// reached may still be alive, and a voter with a data directory can come back. A
+    /// voter without a data directory loses its id when its process exits. So such a
+    /// voter is gone when it is in the state *left*. On loopback, no partitions are
+    /// possible, so the state *failed* is enough as well.
     pub fn is_over(&self, news: &LeaderNews, observed: &Observed) -> bool {
         let gone = |id| self.is_gone(id, news.ephemeral, observed);
         news.voters.iter().copied().all(gone)
@@ -280,9 +281,9 @@ impl Join {
         removed || (ephemeral && (self.has_ended(id, observed) || (failed && self.setup.loopback)))
     }
 
-    /// Whether it is proven that a manager's process has exited. Silence does not
-    /// prove this, because the process may be suspended or cut off. If the manager
-    /// has no data directory, its id never comes back.
+    /// Whether it is proven that a manager's process has exited. A missing answer is no
+    /// proof, because the process may be suspended or cut off. If the manager has no data
+    /// directory, its id never comes back.
     pub fn has_ended(&self, id: NodeId, observed: &Observed) -> bool {
         if observed.forgotten.contains(&id) || self.superseded.contains(&id) {
             return true;
@@ -316,9 +317,9 @@ impl Join {
     }
 
     /// Whether this manager may campaign when it has no contact with a leader. A voter that
-    /// was removed must not campaign. This manager's state is at `revision`, and might not
-    /// contain the removal yet. So if the leader news is newer, the news must also list
-    /// this manager as a voter.
+    /// was removed must not campaign. But this manager's own state might not contain such a
+    /// removal yet. So if the leader news is newer than this state (`revision`), the news
+    /// must also list this manager as a voter.
     pub fn may_campaign(&self, cluster: ClusterId, raft: &RaftStatus, revision: u64) -> bool {
         let me = self.setup.me;
         let news = self.own_news.as_ref();
@@ -472,7 +473,8 @@ impl Join {
         self.proposed = None;
     }
 
-    /// Stores news of this manager's own cluster, after a manager has confirmed it.
+    /// Stores `news` if it is about this manager's own cluster. The caller must pass only
+    /// news that a manager has confirmed.
     pub fn note(&mut self, bootstrap: &Bootstrap, news: Option<&LeaderNews>) {
         let own = bootstrap.record().member;
         if let Some(news) = news.filter(|news| own == Some(ClusterId(news.cluster_id))) {
@@ -564,10 +566,10 @@ impl Join {
         actions
     }
 
-    /// Handles news of a cluster while this manager belongs to no cluster. A
-    /// manager that knows of a cluster does not create another one. But the cluster
-    /// in the news may be dead. So this manager joins only after a voter has
-    /// confirmed its own membership in that cluster.
+    /// Handles news of a cluster while this manager belongs to no cluster. A manager that
+    /// knows of a cluster does not create another one. But the cluster in the news may be
+    /// dead. So this manager first asks the voters, and joins only if a voter answers
+    /// that it belongs to the cluster.
     fn approach(&self, news: &LeaderNews, observed: &Observed) -> Vec<JoinAction> {
         let others = news.voters.iter().copied();
         let others = others.filter(|id| *id != self.setup.me);
@@ -649,14 +651,15 @@ impl Join {
         }
     }
 
-    /// Whether all voters of this manager's cluster are gone permanently. `false` if this
-    /// manager is a voter, or if other managers may still rely on its promises.
+    /// Whether all voters of this manager's cluster are gone permanently, so that this
+    /// manager can leave the cluster. Always `false` if this manager is a voter or has a
+    /// data directory.
     ///
     /// This function checks both the leader news and this manager's log, because each of
-    /// them may be stale. For example, this manager may have become a voter without knowing
-    /// about the change. If it then left the cluster, it would forget a vote on which a
-    /// majority relies. There may also be no news at all, if the cluster died just after
-    /// this manager joined.
+    /// them may be stale. For example, this manager may be a voter although the news does
+    /// not list it. If this manager then left the cluster, it would forget its vote, and a
+    /// majority may depend on that vote. There may also be no news at all, if the cluster
+    /// died just after this manager joined.
     fn has_no_voters_left(
         &mut self,
         own: ClusterId,

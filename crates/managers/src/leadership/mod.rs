@@ -6,10 +6,10 @@
 //! for 300 ms and no member is suspect. At the latest, a view is due 5 s after the
 //! first change.
 //!
-//! The caller passes the time and the facts. Each check returns the
-//! [`LeaderAction`]s to take. A *round* is an action on which the group has to
-//! agree. Only one round of each kind runs at a time, and the caller reports when
-//! the round has finished. If a round fails, the next check decides again.
+//! The caller passes the current time and the state of the group. Each check returns the
+//! [`LeaderAction`]s that the caller must carry out. A *round* is an action on which the
+//! group has to agree. Only one round of each kind runs at a time, and the caller reports
+//! when the round has finished. If a round fails, the next check decides again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,16 +24,17 @@ use crate::state::{Command, Gone, State, VIEW_CHANGES_MAX, ViewMember};
 use crate::status::RaftStatus;
 use crate::voters::{Candidate, Rules, Situation, Step};
 
-/// A view is due when nothing has changed for this long.
+/// How long the member list must stay unchanged before the leader creates a new view.
 const QUIET: Duration = Duration::from_millis(300);
-/// The longest delay between the first change and the next view.
+/// The longest time between a change of the member list and the view that contains this
+/// change.
 const VIEW_DELAY_MAX: Duration = Duration::from_secs(5);
-/// Time between two checks while a view is due but has to wait.
+/// The shortest time between two checks while the leader delays a new view.
 const VIEW_TICK: Duration = Duration::from_millis(10);
-/// The leader waits this long for proof that the proposer has accepted its own proposal.
-/// After this time, the group abandons the proposal.
+/// The longest time that the leader waits for the proposer to accept its own proposal.
+/// After this time, the Raft group abandons the proposal.
 const PROOF_MAX: Duration = Duration::from_secs(5);
-/// A failed round is repeated after this time.
+/// The pause before the leader retries a failed write or a failed change of the voters.
 const TRY_AGAIN: Duration = Duration::from_millis(50);
 /// Time between two checks while a manager is about to become a voter.
 const VOTERS_TICK: Duration = Duration::from_millis(100);
@@ -41,10 +42,12 @@ const VOTERS_TICK: Duration = Duration::from_millis(100);
 /// other voters, or while a manager is gone.
 const LEADER_TICK: Duration = Duration::from_secs(1);
 
-/// The kinds of rounds. Only one round of each kind runs at a time.
+/// The kinds of rounds. A *round* is an action of the leader on which the Raft group has
+/// to agree. Only one round of each kind runs at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Round {
-    /// The decision on a proposal, or the record of this term's election.
+    /// A write that decides the bootstrap proposal, or that records the leader's
+    /// election.
     Claim,
     /// A change of the voters or learners.
     Step,
@@ -103,9 +106,9 @@ pub struct Leadership {
     term: u64,
     since: Duration,
     claiming: bool,
-    /// Whether this process has claimed leadership. If a process restarts and leads
-    /// in the same term again, it must claim leadership again, and gets a new
-    /// token.
+    /// Whether this process has claimed leadership, by writing an `Elected` record. If a
+    /// process restarts and leads in the same term again, it must claim leadership again,
+    /// and gets a new token.
     claimed: bool,
     stepping: bool,
     viewing: bool,
@@ -115,7 +118,8 @@ pub struct Leadership {
     /// For each missing manager, the time when this leader noticed that it was gone.
     gone: BTreeMap<NodeId, Duration>,
     statuses: BTreeMap<NodeId, Option<ManagerStatus>>,
-    /// Managers that gave up their votes because they leave. They never vote again.
+    /// The managers that gave up their votes because they are leaving. This leader never
+    /// makes them voters again.
     removed: BTreeSet<NodeId>,
     /// Whether this leader is leaving, and the remaining managers no longer need
     /// it.
@@ -140,14 +144,16 @@ impl Leadership {
         self.term
     }
 
-    /// Whether this process has claimed leadership.
+    /// Whether this process has claimed leadership: it has successfully written its
+    /// `Elected` record.
     pub fn is_claimed(&self) -> bool {
         self.claimed && !self.claiming
     }
 
-    /// Whether this leader, which is leaving, may hand over leadership now. It may do so
-    /// when another manager has replaced it as a voter. Only a leader that will not come
-    /// back with the same id waits for a replacement.
+    /// Whether this leader may hand over leadership now, before it leaves. This is the
+    /// case when another manager has become a voter in its place, or when there is no
+    /// replacement. Only a leader that gets a new id at its next start waits for a
+    /// replacement.
     pub fn is_prepared(&self) -> bool {
         self.prepared
     }
@@ -198,8 +204,8 @@ impl Leadership {
     ) -> Vec<LeaderAction> {
         let mut actions = Vec::new();
         if facts.raft.voters.len() > 1 {
-            // There is no event when a majority stops answering, or when a disk
-            // becomes slow. So check regularly.
+            // No event reports that a majority has stopped answering, or that a disk has
+            // become slow. So the leader must check regularly.
             actions.push(LeaderAction::WakeIn(LEADER_TICK));
         }
         match facts.state.decision() {
@@ -232,10 +238,10 @@ impl Leadership {
         };
         self.claiming = true;
         let known = observed.highest_revision();
-        // The first revision must be higher than all earlier fencing tokens. Without a data
-        // directory, there may have been an earlier in-memory cluster that no remaining
-        // node knows. All tokens of such a cluster are lower than the current time in ms,
-        // so start at this time.
+        // The first revision must be higher than all earlier fencing tokens. If the
+        // managers have no data directory, an earlier cluster may have existed without
+        // leaving any trace. All tokens of such a cluster are lower than the current Unix
+        // time in ms. So use this time as a lower limit for the first revision.
         let unknown_max = if facts.ephemeral { facts.wall_ms } else { 0 };
         let base = known.max(unknown_max);
         LeaderAction::Write(Round::Claim, Command::Decide { decision, base })
@@ -257,10 +263,10 @@ impl Leadership {
         // leader needs a new fencing token above that revision.
         let above = join.revision_of_the_dead(facts.cluster, observed);
         let revision = facts.state.revision();
-        // All nodes believe the news with the highest revision, even if this leader did not
-        // send it. If another node has sent such news, this leader claims leadership again
-        // with a higher revision. It cannot do so if the disputed revision is already at
-        // the limit.
+        // All nodes use the leader news with the highest revision, even if this leader did
+        // not send that news. If another node has sent such news, this leader writes a new
+        // `Elected` record with a higher revision. This is impossible if the revision in
+        // that news is already at the limit.
         let disputed = facts
             .disputed
             .filter(|known| (revision..LEADER_NUMBER_MAX).contains(known));
@@ -339,8 +345,8 @@ impl Leadership {
             self.stepping = true;
             return vec![LeaderAction::Take(step)];
         }
-        // Ask the managers that could become voters, until enough of them are
-        // ready.
+        // Ask the managers that could become voters for their status, until there are
+        // enough voters.
         let max = facts.rules.voters_max;
         let unknown: Vec<NodeId> = managers
             .iter()
@@ -352,10 +358,9 @@ impl Leadership {
             .collect();
         let remain = raft.voters.len().saturating_sub(usize::from(leaving));
         let wanting = remain < max && !unknown.is_empty();
-        // A leaving leader waits while another manager may still become a voter. This is
-        // the case if there is a learner. It is also the case if the number of remaining
-        // voters is even, and some managers have not yet confirmed that they belong to the
-        // cluster.
+        // A leaving leader waits while another manager may still become a voter. So it
+        // waits while there is a learner. It also waits if an even number of voters would
+        // remain and some managers have not reported their cluster yet.
         let filled = unknown.is_empty() || !remain.is_multiple_of(2);
         self.prepared = leaving && filled && raft.learners.is_empty();
         let gone = managers.values().any(|manager| manager.gone.is_some());

@@ -220,8 +220,8 @@ fn a_change_of_voters_that_an_earlier_leader_began_is_finished_before_any_other(
 fn a_leaving_leader_hands_over_once_another_manager_votes_in_its_place() {
     let mut fixture = Fixture::new();
     // In this fixture, `departing` also means that the leader will not come back with the
-    // same id. A real leader does this if it has no data directory, or if an operator has
-    // reset it.
+    // same id. A real leader gets a new id if it has no data directory, or if an operator
+    // has reset it.
     fixture.departing = true;
     fixture.observed.members.push(member(2, MemberState::Alive));
     fixture.settle(0);

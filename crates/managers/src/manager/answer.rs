@@ -30,9 +30,9 @@ impl Manager {
                 let status = self
                     .join
                     .status(&self.bootstrap, group, observed, departing);
-                // If this manager has lost the in-memory log of a group, it can never take
-                // part in this group again. So it does not report itself as a member of
-                // that cluster.
+                // A manager that has lost the in-memory log of a Raft group can never take
+                // part in this group again. So it must not report that it belongs to the
+                // cluster of this group.
                 let unusable = &self.group.unusable;
                 let member = status.member.filter(|cluster| !unusable.contains(cluster));
                 Response::Status(crate::rpc::ManagerStatus { member, ..status })

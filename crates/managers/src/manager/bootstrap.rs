@@ -21,8 +21,8 @@ impl Manager {
         let record = self.bootstrap.record();
         if let Some(cluster) = record.member {
             self.push(Output::ShowMembership(true));
-            // If the last start of the group has failed, do not replace its error message
-            // before the next attempt.
+            // If the last start of the group has failed, `explain` has stored the error
+            // message. Keep this message until the next attempt.
             if self.group.waits(self.now.mono).is_none() {
                 self.explain("the managers of its cluster are electing a leader");
             }
@@ -163,8 +163,8 @@ impl Manager {
         }
     }
 
-    /// Makes this manager fresh again, because its cluster is dead. Only managers
-    /// without a data directory do this.
+    /// Forgets this manager's cluster and all bootstrap promises, because the cluster is
+    /// dead. Only managers without a data directory do this.
     pub(super) fn start_over(&mut self) {
         self.group.mark_unusable();
         self.drop_group();

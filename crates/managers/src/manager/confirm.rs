@@ -1,9 +1,10 @@
 //! Confirm: asks other managers whether news of a leader is true.
 //!
-//! The core reports news that must be confirmed
-//! ([`Event::LeaderClaimed`](dui_core::Event)). If this manager's own log contains
-//! the news, that is enough. Otherwise, this node asks the managers that [`claims`]
-//! selects. It asks them one at a time, until one of them confirms the news.
+//! The crate `dui-core` reports leader news that must be confirmed
+//! ([`Event::LeaderClaimed`](dui_core::Event)). Such news is called a *claim*. If this
+//! manager's own log contains the news, the claim is confirmed at once. Otherwise, this
+//! node asks the managers that [`claims`] selects. It asks them one at a time, until one
+//! of them confirms the news.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::claims;
 use crate::ids::ClusterId;
 
 impl Manager {
-    /// Asks managers about the next claim, unless an earlier request is still pending.
+    /// Asks other managers to confirm the next claim (unconfirmed leader news). Does
+    /// nothing while an earlier request is pending.
     pub(super) fn confirm_claims(&mut self) {
         if self.confirming.asking || self.facts.waiting.is_empty() {
             return;
@@ -89,8 +91,9 @@ impl Manager {
     fn handle_answer(&mut self, claim: LeaderNews, confirmed: Option<LeaderNews>) {
         match confirmed {
             Some(news) => self.push(Output::ConfirmLeader(news)),
-            // No manager confirms the claim. The claim may be about a dead cluster, so its
-            // revision can still raise the fencing tokens of a new cluster.
+            // No manager confirms this leader news. The news may be about a dead cluster.
+            // So its revision is still needed, because a new cluster must use higher
+            // fencing tokens.
             None => {
                 self.confirming.report(self.now.mono, &claim);
                 self.push(Output::DenyLeader(claim));

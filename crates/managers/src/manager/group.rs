@@ -1,4 +1,5 @@
-//! Group: starts, follows and stops this manager's Raft group.
+//! Group: starts and stops this manager's Raft group, and reacts to changes of its
+//! status.
 //!
 //! A group stops by itself when its disk fails, and is started again later. This
 //! manager stops the group when files of the group are missing. It restarts the
@@ -18,9 +19,10 @@ use crate::status::{RaftStatus, StoreMetrics};
 
 /// Time between two checks while there is no leader.
 const LEADERLESS_CHECK: Duration = Duration::from_secs(1);
-/// Time between two checks while the election timeout is longer than the disk needs.
+/// Time between two checks while the election timeout is at least twice as long as this
+/// manager's disk requires.
 const STRETCHED_CHECK: Duration = Duration::from_secs(60);
-/// Time until a group is started again after a file was missing.
+/// The pause before a Raft group is started again after one of its files was missing.
 const FILES_AGAIN: Duration = Duration::from_secs(1);
 
 impl Manager {
@@ -66,8 +68,8 @@ impl Manager {
             return self.wake_in(RETRY);
         }
         if !known {
-            // If `written` contains a group, the next start of this node requires the log
-            // of this group. So set `written` only now, after the log was created.
+            // Set `written` only now, after the log was created. If `written` contains a
+            // group, the node expects the log of this group to exist at its next start.
             self.group.written = Some(cluster);
             self.write();
         }
@@ -134,8 +136,8 @@ impl Manager {
 
     // --- the state of the group ---
 
-    /// Whether the group has changed so much that this manager must handle it
-    /// ([`Input::Group`](super::Input::Group)).
+    /// Whether the Raft status has changed so much that the caller must pass
+    /// [`Input::Group`](super::Input::Group) to this manager.
     pub fn must_handle(&self, raft: &RaftStatus) -> bool {
         !raft.is_like(&self.group.last_status)
     }
@@ -190,7 +192,8 @@ impl Manager {
         }
     }
 
-    /// Updates whether this manager doubts the news of a leader.
+    /// Checks whether this manager's Raft status contradicts the news that there is a
+    /// leader, and stores the result.
     pub(super) fn doubt(&mut self) {
         if let Some(group) = &self.facts.group {
             self.group.doubts = self.join.doubts(&group.raft);
@@ -215,7 +218,8 @@ impl Manager {
         }
     }
 
-    /// Campaigns if the leader is dead and it is this manager's turn.
+    /// Starts an election if the leader is dead. The voters do this one after the other,
+    /// so this manager first waits for its turn.
     pub(super) fn campaign(&mut self) {
         let Some(group) = &self.facts.group else {
             return;

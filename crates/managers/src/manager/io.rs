@@ -19,7 +19,8 @@ use crate::voters::Step;
 /// The id of a request. The answer carries the same id.
 pub type Ticket = u64;
 
-/// What a manager has written to disk about its promises.
+/// The data that a manager stores on disk: its bootstrap promises, and the id of its Raft
+/// group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// What the manager has promised in the bootstrap.
@@ -33,7 +34,7 @@ pub struct Written {
 pub struct Facts {
     /// The members, and the news of a leader.
     pub observed: Observed,
-    /// News that a manager has to confirm. The oldest comes first.
+    /// Leader news that no manager has confirmed yet. The oldest news comes first.
     pub waiting: Vec<LeaderNews>,
     /// The group that this manager runs.
     pub group: Option<GroupFacts>,
@@ -83,18 +84,18 @@ pub enum Input {
     Time,
     /// The leader, the term, the voters or the learners have changed, or the group has stopped.
     Group,
-    /// The group has agreed on something.
+    /// The agreed state has changed, because the group has committed new records.
     Agreed,
     /// A file of the group is missing.
     Missing {
-        /// The missing file.
+        /// The error message that says which file is missing.
         why: String,
         /// How to solve the problem.
         remedy: &'static str,
     },
     /// There is news of a leader.
     News(LeaderNews),
-    /// There is news of a leader that a manager has to confirm.
+    /// Leader news has arrived that this node must not use until a manager confirms it.
     Claimed,
     /// Some events about members were lost.
     Missed,
@@ -104,10 +105,11 @@ pub enum Input {
         from: NodeId,
         /// The request.
         request: Request,
-        /// The ticket for the answer.
+        /// The id of the request. The answer must carry the same id.
         ticket: Ticket,
     },
-    /// Another manager treats this manager as a member of the Raft group of the given cluster.
+    /// Another manager has sent a Raft request for the given cluster. So it expects this
+    /// manager to run the Raft group of that cluster.
     Wanted(ClusterId),
     /// A manager's answer to [`Output::AskStatus`].
     Status(NodeId, Option<ManagerStatus>),
@@ -133,7 +135,7 @@ pub enum Input {
     Order(Order, Ticket),
     /// This node will leave soon, so it has to hand over its duties.
     Depart(Ticket),
-    /// This manager has handed over its duties, as far as possible.
+    /// This manager has finished handing over its duties, or has stopped trying.
     Departed(Option<Ticket>),
     /// The result of an output. The manager waits for this result, so the caller
     /// must not pass another input first.
@@ -183,14 +185,15 @@ pub enum Output {
     Stop,
     /// Delete the data of a group.
     Remove(ClusterId),
-    /// Move aside the data of groups to which this manager no longer belongs.
+    /// Rename the data directories of groups to which this manager no longer belongs. The
+    /// data is kept, but never used again.
     PutAside(Vec<ClusterId>),
     /// Set whether this manager campaigns when it has no contact with a leader.
     SetCampaigning(bool),
     /// Campaign at once, because the given leader is dead.
     Campaign(NodeId),
-    /// Write this command to the Raft log. The caller reports the result with the given
-    /// round and term.
+    /// Write this command to the Raft log. Then report the result to the manager,
+    /// together with the given `Round` and term.
     Record(Round, u64, Command),
     /// Change the voters or learners. The number is the term of this leader.
     Step(u64, Step),
@@ -224,19 +227,20 @@ pub enum Output {
     /// Ask these managers, one after the other, until one of them confirms this
     /// news.
     AskWitnesses(LeaderNews, Vec<NodeId>),
-    /// Ask these managers which earlier clusters their cluster continues.
+    /// Ask these managers for the predecessors of their cluster: the lost clusters from
+    /// which it was recovered.
     AskOrigins(ClusterId, Vec<NodeId>),
     /// Ask these leaders whether they can reach a majority.
     AskLeaders(Vec<NodeId>),
-    /// Repeatedly ask the group to make this manager the leader. Stop when the group has
-    /// decided on the proposal that this manager holds.
+    /// Repeatedly ask the current leader to hand over leadership to this manager. Stop
+    /// when the group has decided on the proposal that this manager holds.
     AskForLead,
 
     /// Publish to all nodes what the managers have agreed on.
     PublishLeader(LeaderNews),
-    /// Tell the core that a manager has confirmed this news.
+    /// Report to `dui-core` that a manager has confirmed this leader news.
     ConfirmLeader(LeaderNews),
-    /// Tell the core that no manager confirms this news.
+    /// Report to `dui-core` that no manager has confirmed this leader news.
     DenyLeader(LeaderNews),
     /// Publish these views, which follow the views that this node already has.
     Views(ClusterId, Views),
@@ -262,10 +266,11 @@ pub enum Output {
 /// A kernel lock. It is a name that only one process of a machine can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lock {
-    /// The right to bootstrap a cluster. No manager gets this lock while another
-    /// manager belongs to a formed cluster.
+    /// The right to bootstrap a cluster. If another manager already belongs to a cluster,
+    /// every attempt to take this lock fails.
     Bootstrap,
-    /// The right to continue this cluster.
+    /// The right to create the successor of this cluster, after the cluster has lost its
+    /// majority.
     Successor(ClusterId),
 }
 
@@ -286,8 +291,8 @@ pub enum Order {
     Reset,
     /// Give up the proposal that this manager holds or makes.
     Abandon,
-    /// Ask whether this manager still holds this proposal, and which cluster it
-    /// belongs to.
+    /// Ask whether the given proposal is still undecided on this manager. The answer also
+    /// contains the cluster to which this manager belongs.
     IsUndecided(Option<ClusterId>),
 }
 
@@ -313,7 +318,8 @@ pub enum Reply {
     Departed,
 }
 
-/// A new cluster that continues an old one. It has no leader yet.
+/// A new cluster that was created from the state of an old cluster. The new cluster has
+/// no leader yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NewCluster {
     /// The id of the new cluster.
@@ -322,7 +328,7 @@ pub struct NewCluster {
     pub origin: ClusterId,
     /// The last revision of the old cluster.
     pub revision_before: u64,
-    /// How many records of the old cluster are not known to be committed by a majority.
+    /// The number of log records of the old cluster that might not have been committed.
     pub unknown: u64,
 }
 

@@ -80,7 +80,7 @@ impl Manager {
         let Some(news) = group.and_then(|group| group.news.clone()) else {
             return;
         };
-        // This process must claim leadership before it publishes anything.
+        // Publish only after this process has written its own `Elected` record.
         let claimed = |own: &Leadership| own.is_claimed() && own.term() == news.term;
         let leads = news.leader == self.setup.me && self.leadership.as_ref().is_some_and(claimed);
         if !leads || self.reported.news.as_ref() == Some(&news) {

@@ -3,8 +3,8 @@
 use super::{Manager, Output, Reply, Ticket};
 
 impl Manager {
-    /// Hands over leadership. Also gives up this manager's vote, if the manager
-    /// does not come back.
+    /// Hands over leadership. If this manager gets a new id at its next start, it also
+    /// gives up its vote.
     pub(super) fn depart(&mut self, ticket: Option<Ticket>) {
         self.leaving.departing = true;
         self.asked.polling.note_change(self.now.mono);

@@ -1,8 +1,9 @@
-//! Manager: the state machine with which one node takes part in the managers' decisions.
+//! Manager: the state machine of one node for the bootstrap, the Raft group and the
+//! leader news.
 //!
-//! Every node has a [`Manager`], even a worker. It decides when to create a cluster
-//! or to join one. It takes part in the group of that cluster, and leads the group
-//! if it is elected. It also follows the news of the cluster's leader.
+//! Every node has a [`Manager`], even a worker. It decides when to create a cluster or to
+//! join one. It takes part in the group of that cluster, and leads the group if it is
+//! elected. It also handles the gossiped news about the cluster's leader.
 //!
 //! The manager does no I/O. The caller passes an [`Input`] together with the
 //! current [`Facts`], and carries out the [`Output`]s in their order. The node and
@@ -62,9 +63,10 @@ pub struct Setup {
 /// What a manager is doing now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// The manager belongs to no cluster and holds no proposal.
+    /// The manager belongs to no cluster, and holds no accepted proposal to create one.
     Idle,
-    /// The manager holds a proposal to bootstrap a cluster.
+    /// The manager has accepted a proposal to create a cluster, and waits for the
+    /// decision.
     Bootstrapping,
     /// The manager belongs to a cluster, but has no vote.
     StandingBy,
@@ -160,7 +162,7 @@ impl Manager {
         }
     }
 
-    /// What this manager has promised.
+    /// The promises that this manager has made during the bootstrap.
     pub fn record(&self) -> &Record {
         self.bootstrap.record()
     }
@@ -170,7 +172,7 @@ impl Manager {
         &self.reported.why
     }
 
-    /// Whether this manager doubts the news that there is a leader.
+    /// Whether this manager's Raft status contradicts the news that there is a leader.
     pub fn doubts(&self) -> bool {
         self.group.doubts
     }
@@ -181,9 +183,10 @@ impl Manager {
         self.group.campaigns == Some(true)
     }
 
-    /// Returns the managers that the caller must look up to fill
-    /// [`Observed::forgotten`](join::Observed::forgotten). The caller must also look up the
-    /// managers in the current leader news, because this list does not include them.
+    /// Returns the managers for which the caller must check whether an operator has
+    /// forgotten them. The caller puts the result into
+    /// [`Observed::forgotten`](join::Observed::forgotten). It must also check the voters in
+    /// the current leader news, because this list does not include them.
     pub fn concerned(&self) -> Vec<NodeId> {
         let news = self.join.own_news().into_iter();
         let named = news.flat_map(|news| &news.voters);
@@ -341,8 +344,9 @@ impl Manager {
     /// Handles a member that has failed or left. If this member was the leader, and it has
     /// crashed or left, the voters campaign without a pre-vote.
     ///
-    /// A leader that is only silent may still lead the other voters, because this node
-    /// itself may be cut off. In that case, Raft's normal election with a pre-vote decides.
+    /// If the leader has failed without proof of a crash, it may still lead the other
+    /// voters: perhaps only this node is cut off. In that case, Raft's normal election with
+    /// a pre-vote decides.
     fn handle_gone(&mut self, member: &Member) {
         let is_only_silent = member.state == MemberState::Failed && !member.crashed;
         let campaigns = !is_only_silent && self.group.lost_leader(member.id, self.setup.me);

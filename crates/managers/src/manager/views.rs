@@ -105,7 +105,7 @@ impl Manager {
         match views {
             Some(views) => {
                 self.take_views(cluster, views);
-                // Check again soon, because the voters may have more views by then.
+                // Check again soon, because the voters may have further views.
                 self.wake_in(BOOTSTRAP_TICK);
             }
             None => self.wake_in(VIEWS_AGAIN),

@@ -1,9 +1,9 @@
 //! Rpc: the requests that managers send to one another, and their encoding.
 //!
-//! Each request contains the id of the cluster that it is about. Each connection
-//! has a fixed caller and a fixed responder, identified by their ids. So a manager
-//! never gets a request that was meant for an earlier manager at the same address.
-//! A response is always attributed to the manager that has sent it.
+//! Each request contains the id of the cluster that it is about. Each connection is bound
+//! to the node ids of its caller and its responder. So a manager never gets a request
+//! that was meant for an earlier manager at the same address. A response is always
+//! attributed to the manager that has sent it.
 //!
 //! The requests of the Raft library use other fields of the same messages. See the
 //! crate `dui-raft`.
@@ -42,7 +42,8 @@ pub enum Request {
     /// Asks a leader to confirm that it can reach a majority. The answer is
     /// [`Response::Done`]. Managers of earlier versions answer with a backup.
     Backup(ClusterId),
-    /// Asks which earlier clusters this cluster continues.
+    /// Asks for the predecessors of this cluster: the lost clusters from which it was
+    /// recovered.
     Origins(ClusterId),
     /// Asks for confirmed news of this cluster's leader. A manager of an older
     /// version answers with the error `bad_call`.
@@ -63,11 +64,11 @@ pub enum Operation {
     Remove(NodeId),
 }
 
-/// What a manager tells other managers about itself.
+/// The status that a manager reports to other managers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManagerStatus {
-    /// How many managers this manager expects; 0 if it does not bootstrap a
-    /// cluster.
+    /// The number of managers that bootstrap the cluster together (`--expect`), or 0 if
+    /// it is not set.
     pub expect: u32,
     /// Whether this manager belongs to no cluster and has promised nothing.
     pub fresh: bool,
@@ -86,8 +87,8 @@ pub struct ManagerStatus {
 pub enum Views {
     /// The next views, without a gap.
     Next(Vec<View>),
-    /// Only the newest view, which lists all of its members as joined. This is sent
-    /// if the requesting node has no views, or needs views that are no longer kept.
+    /// The newest view alone. Its field `joined` lists all members. This is sent if the
+    /// requesting node has no views, or needs views that are no longer kept.
     Whole(View),
 }
 

@@ -10,8 +10,8 @@ use super::format::BadRecord;
 
 /// The Protobuf field number of the consistent entries.
 const KV: u32 = 21;
-/// The size limit of a field. Valid fields are much smaller. The limit keeps
-/// invalid input from using much memory.
+/// The largest size of one Protobuf field, in bytes. Valid fields are much smaller. The
+/// limit prevents invalid input from using much memory.
 const FIELD_BYTES_MAX: usize = 64 << 20;
 
 /// Reads a state from its encoding, piece by piece.

@@ -19,17 +19,20 @@ use crate::ids::ClusterId;
 pub use command::{Command, Gone, Outcome, VIEW_CHANGES_MAX, ViewMember};
 pub use loading::Loading;
 
-/// How many views are kept. Nodes that were offline need them to catch up.
+/// The maximum number of views that the state keeps. Nodes that were offline need old
+/// views to catch up.
 pub const VIEWS_MAX: usize = 1_024;
 /// How much the revision increases when an operator creates a new cluster from a
 /// copy. The copy may be old, and fencing tokens must never decrease.
 pub const RAISE: u64 = 1 << 40;
-/// The smallest increase of the revision in a recovery. The last copy of an in-memory
-/// cluster is assumed to be at most this many revisions behind. Near the upper limit of
-/// revisions, the increase is half of the remaining range, but never less than this value.
+/// The smallest increase of the revision in a recovery. It is assumed that a manager's
+/// copy of an in-memory cluster lacks at most this many revisions. Near the upper limit of
+/// revisions, a recovery uses only half of the remaining range. If this half is smaller
+/// than this value, the recovery fails.
 const RAISE_MIN: u64 = 1 << 20;
 
-/// When the revision is derived from the clock, it increases by 2^10 each millisecond.
+/// The number of bits by which a time in ms is shifted to get a revision. So each
+/// millisecond has 2^10 revisions.
 const PER_MS_BITS: u32 = 10;
 /// 2026-01-01 UTC, in ms since the Unix epoch. Timestamps count from this date, so that
 /// revisions stay below 2^53 for longer. JSON numbers are exact only up to 2^53.
@@ -73,7 +76,8 @@ pub struct State {
     demoted: Arc<BTreeSet<NodeId>>,
     /// The newest views, without gaps.
     views: Arc<VecDeque<Arc<View>>>,
-    /// The earlier clusters that this cluster continues. The oldest comes first.
+    /// The predecessors of this cluster: the lost clusters from which it was recovered.
+    /// The oldest comes first.
     origins: Arc<[ClusterId]>,
     /// The consistent entries. They have their own revisions.
     kv: dui_kv::Store,
@@ -111,8 +115,8 @@ impl State {
         &self.demoted
     }
 
-    /// The earlier clusters that this cluster continues. All of them are lost. The
-    /// oldest comes first.
+    /// The predecessors of this cluster: the lost clusters from which it was recovered.
+    /// The oldest comes first.
     pub fn origins(&self) -> &[ClusterId] {
         &self.origins
     }
@@ -130,9 +134,10 @@ impl State {
     /// An operator may restore the same backup twice, because the first new cluster was
     /// lost as well. Perhaps no node knows the last revision of that first cluster. The
     /// second cluster must still begin with a higher revision. So the result grows with the
-    /// clock, and is at least `wall_ms << 10`. If this state already has a higher revision
-    /// than that, the increase itself grows with the clock. So the result is still higher
-    /// than all revisions that the first new cluster can have reached.
+    /// clock, and is at least `wall_ms << 10`. If the revision of this state is already
+    /// above `wall_ms << 10`, this method adds an amount that grows with the clock. So the
+    /// result is still higher than all revisions that the first new cluster can have
+    /// reached.
     pub fn raised(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let clock = |ms: u64| ms.saturating_mul(1 << PER_MS_BITS);
         let known = self.revision.max(above);
@@ -143,8 +148,9 @@ impl State {
         Some(increased(known, later)?.max(by_clock))
     }
 
-    /// The same as [`Self::raised`], for an in-memory cluster that its last manager
-    /// continues without an operator.
+    /// The same as [`Self::raised`], for a recovery without an operator. In such a
+    /// recovery, a remaining manager of an in-memory cluster creates the new cluster by
+    /// itself.
     ///
     /// This manager's copy may lack the newest records. The first revision of an in-memory
     /// cluster is its creation time in ms, and its revisions increase much more slowly than

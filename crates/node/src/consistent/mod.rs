@@ -98,7 +98,7 @@ impl Consistent {
     /// # Errors
     /// The reason why that node cannot be reached.
     pub async fn connect(&self, to: NodeId) -> Result<Tunnel, String> {
-        let rpc = self.0.rpc.as_ref().ok_or("this node only examines")?;
+        let rpc = self.0.rpc.as_ref().ok_or("this node only diagnoses")?;
         rpc.tunnel(to).await.map_err(|unreached| unreached.0)
     }
 

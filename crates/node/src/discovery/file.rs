@@ -73,7 +73,8 @@ async fn follow(
                     _ => String::new(),
                 };
                 line.fails(format!(
-                    "cannot read {}: {error}{user}; what was read before is kept",
+                    "cannot read {}: {error}{user}; the node keeps the addresses that it read \
+                     before",
                     path.display()
                 ));
             }
@@ -96,7 +97,7 @@ fn read_if_changed(path: &Path, last: Option<Look>) -> io::Result<Option<(Look, 
 
     let metadata = fs::metadata(path)?;
     if !metadata.file_type().is_file() {
-        return Err(io::Error::other("it is no regular file"));
+        return Err(io::Error::other("it is not a regular file"));
     }
     let look = (metadata.ino(), metadata.len(), metadata.modified().ok());
     if last == Some(look) {
@@ -130,7 +131,10 @@ fn parse(text: &str, reach: &Reach) -> (Vec<SocketAddr>, Option<String>) {
             Some(Err(why)) => why,
             None => {
                 let shown: String = line.chars().take(40).collect();
-                format!("'{}' is no address IP[:PORT]", shown.escape_debug())
+                format!(
+                    "'{}' is not an address of the form IP[:PORT]",
+                    shown.escape_debug()
+                )
             }
         };
         junk_lines += 1;
@@ -163,7 +167,7 @@ mod tests {
         assert_eq!(addresses, expected);
         assert_eq!(
             junk.expect("two lines are no address"),
-            "line 5: 'seed.example' is no address IP[:PORT] (and 1 more lines)"
+            "line 5: 'seed.example' is not an address of the form IP[:PORT] (and 1 more lines)"
         );
         let (none, told) = parse("[fd00::7]:1\n", &reach());
         let told = told.unwrap();

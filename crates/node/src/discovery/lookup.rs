@@ -76,7 +76,7 @@ async fn follow(
                 Ok(ips) => {
                     let why = ips.first().and_then(|ip| Some((*ip, reach.why_not(*ip)?)));
                     if let Some((ip, why)) = why {
-                        errors.push(format!("'{name}' leads to {ip}: {why}"));
+                        errors.push(format!("'{name}' resolves to {ip}: {why}"));
                     }
                     let usable = ips.into_iter().filter(|ip| reach.why_not(*ip).is_none());
                     *known = usable.map(|ip| SocketAddr::new(ip, place.port)).collect();

@@ -69,7 +69,7 @@ impl Reach {
         let beyond = here.ip().is_loopback() && !ip.is_loopback() && !self.own.contains(&ip);
         beyond.then(|| {
             format!(
-                "this node is at {here}, which reaches this host alone; pass --bind with an \
+                "this node is at {here}, which can reach only this host; pass --bind with an \
                  address of this host on that network, or auto"
             )
         })

@@ -83,7 +83,7 @@ impl Line {
             tracing::warn!(
                 target: "dui", event = "provider_unavailable", provider = line.name,
                 detail = line.detail, error,
-                remedy = "mend that, or name a peer with --join; the other providers go on",
+                remedy = "fix this error, or name a peer with --join; the other providers keep running",
             );
             line.error = Some(error);
         }

@@ -165,7 +165,7 @@ impl Log {
     /// An error of the disk.
     pub(crate) fn check(&mut self) -> io::Result<()> {
         if self.lost {
-            let what = "files were taken away, and are not written anew yet";
+            let what = "files were removed, and have not been rewritten yet";
             return Err(io::Error::new(io::ErrorKind::NotFound, what));
         }
         let checked = self.disk.check();
@@ -465,7 +465,7 @@ impl Log {
         let mut whole = false;
         let ended = segment::read(frames, None, |body| {
             if std::mem::take(&mut whole) {
-                return Err("something follows the end");
+                return Err("there is data after the end marker");
             }
             whole = body == END_OF_CHECKPOINT;
             if whole { Ok(()) } else { take(body) }
@@ -484,7 +484,10 @@ impl Log {
         let frames = Frames::open(reader, &FORMAT).map_err(|error| of(name, error))?;
         let header = frames.header();
         if (header.kind, header.number) != (kind as u32, number) {
-            return Err(wrong(name, damaged(0, "it belongs under another name")));
+            return Err(wrong(
+                name,
+                damaged(0, "its name does not match its content"),
+            ));
         }
         Ok(frames)
     }

@@ -77,7 +77,7 @@ pub(crate) fn load(store: &Store) -> Result<Kept, StorageError> {
     if let Some((file, bytes)) = opened.torn {
         tracing::warn!(
             target: "dui", event = "entries_cut", file = %path.join(file).display(), bytes,
-            reason = "the node or its host ended while this was written; nobody was told that it is kept",
+            reason = "the node or its host stopped during this write; the write was never confirmed as stored",
         );
     }
     let entries = loader.finish();

@@ -55,7 +55,7 @@ pub(crate) fn read(
         None => {
             let rest = frames.rest((FRAME_BYTES_MAX + AHEAD_BYTES) as u64)?;
             if rest.good {
-                let what = "a record's checksum is wrong, and good ones follow";
+                let what = "a record's checksum is wrong, and valid records follow";
                 return Err(frames.damaged(what).into());
             }
             rest.bytes

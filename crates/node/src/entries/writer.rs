@@ -434,7 +434,7 @@ fn remedy(error: &io::Error) -> &'static str {
         io::ErrorKind::ReadOnlyFilesystem => "mount it writable",
         io::ErrorKind::NotFound => GONE_REMEDY,
         _ if Missing::of(error).is_some() => GONE_REMEDY,
-        _ => "look at the disk",
+        _ => "check the disk",
     }
 }
 

@@ -187,9 +187,9 @@ impl Follow {
             Err(reason) => {
                 if !std::mem::replace(&mut self.lost, true) {
                     let remedy = if self.rules.movable() {
-                        "the node waits for an address and goes on there"
+                        "the node waits for a new address and then continues with it"
                     } else {
-                        "the node goes on when it comes back; start it with --bind INTERFACE or --bind auto to follow an address that changes"
+                        "the node continues when the address comes back; start the node with --bind INTERFACE or --bind auto to follow an address that changes"
                     };
                     tracing::warn!(
                         target: "dui", event = "address_lost",

@@ -310,7 +310,8 @@ impl Rules {
                     Ok(ip) => Some(ip),
                     Err(_) => {
                         skipped.push(format!(
-                            "--advertise: {place} leads to no single address of this machine"
+                            "--advertise: {place} does not match exactly one address of this \
+                             machine"
                         ));
                         None
                     }
@@ -331,7 +332,7 @@ impl Rules {
             ([only], _) | ([], [only]) => Some(own(*only)),
             ([], []) => {
                 skipped.push(format!(
-                    "--advertise: '{name}' is no interface, and no name with an address"
+                    "--advertise: '{name}' is not an interface, and does not resolve to an address"
                 ));
                 None
             }
@@ -340,7 +341,8 @@ impl Rules {
                 let kept = kept.filter(|ip| several.contains(ip));
                 if kept.is_none() {
                     skipped.push(format!(
-                        "--advertise: '{name}' has several addresses, and not exactly one is ours"
+                        "--advertise: '{name}' has several addresses, and none or several of \
+                         them belong to this machine"
                     ));
                 }
                 kept.map(own)
@@ -374,7 +376,7 @@ impl Rules {
             if let Some(ours) = view.own(ip).first().filter(|_| wanted) {
                 return Ok((*ours, Rule::PodIp));
             }
-            skipped.push(format!("POD_IP: {ip} is no address of this machine"));
+            skipped.push(format!("POD_IP: {ip} is not an address of this machine"));
         }
         let current = view.current.and_then(|current| {
             // Keep the current address, unless this machine now has a better address.
@@ -395,7 +397,7 @@ impl Rules {
             (_, Some(current)) => return Ok(current),
             ([], None) => {}
             (several, None) => skipped.push(format!(
-                "{} addresses of this machine are behind its discovery name",
+                "the discovery name resolves to {} addresses of this machine",
                 several.len()
             )),
         }
@@ -411,7 +413,7 @@ impl Rules {
                 list(view.here)
             ))),
             several => Err(self.unsettled(format!(
-                "this machine has {} that others may reach; {}",
+                "this machine has {} addresses that others may reach; {}",
                 several.len(),
                 list(view.here)
             ))),

@@ -185,7 +185,7 @@ fn a_pod_ip_that_this_machine_does_not_have_is_passed_over_and_told() {
     let at = scene.settles("10.0.0.7", "10.0.0.7", "only plausible");
     assert_eq!(
         at.skipped(),
-        ["POD_IP: 10.9.9.9 is no address of this machine"]
+        ["POD_IP: 10.9.9.9 is not an address of this machine"]
     );
 }
 

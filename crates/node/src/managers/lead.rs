@@ -24,8 +24,8 @@ use super::state::Message;
 use crate::clock;
 use crate::rpc::RpcClient;
 
-/// The timeout for a request to another manager. It is short, because other work waits for the
-/// result.
+/// The timeout for a request to another manager. The timeout is short, because other work
+/// waits for the result.
 pub(crate) const ASK_MAX: Duration = Duration::from_secs(1);
 /// How much time a leaving manager has to hand over leadership and to give up its vote.
 const DEPART_MAX: Duration = Duration::from_secs(2);
@@ -34,11 +34,12 @@ const PREPARE_MAX: Duration = Duration::from_millis(750);
 /// The timeout for a request that checks whether a manager has loaded its state. A manager that has
 /// loaded its state answers much sooner than this.
 const READY_MAX: Duration = Duration::from_millis(100);
-/// After a leader has handed over leadership, it waits this long for the first records of
-/// its successor.
+/// The longest time that a leader waits for the `Elected` record of its successor, after
+/// it has handed over leadership.
 const CLAIM_MAX: Duration = Duration::from_millis(100);
 
-/// The time limit for a round. If a majority answers, every round takes less time than this.
+/// The longest time that the leader works on an operator's request before it returns an
+/// error. If a majority answers, a request takes much less time.
 const ROUND_MAX: Duration = Duration::from_secs(10);
 /// How long the leader waits for a majority to confirm its leadership before it makes a backup.
 const CONFIRM_MAX: Duration = Duration::from_secs(2);
@@ -215,8 +216,8 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
 }
 
 /// Waits until this manager has applied the `Elected` record of a leader whose term is above
-/// `term`. After that record, this manager knows the result of every write of its clients. If the
-/// process exited earlier, these clients would not know whether their writes were done.
+/// `term`. After that record, this manager knows the result of every write of its clients.
+/// Without this wait, the process might exit before it can report these results to the clients.
 async fn await_successor(group: &Group, term: u64) {
     let mut agreed = group.agreed();
     let is_claimed = |agreed: &Agreed| agreed.state.election().is_some_and(|it| it.term > term);
@@ -225,7 +226,7 @@ async fn await_successor(group: &Group, term: u64) {
     let _ = timeout(CLAIM_MAX, agreed.wait_for(is_claimed)).await;
 }
 
-/// The data for a manager that leaves its group.
+/// Everything that a leaving manager needs to hand over its duties.
 pub(crate) struct Departure {
     pub(crate) group: Group,
     pub(crate) calls: RpcClient,

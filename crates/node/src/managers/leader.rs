@@ -50,8 +50,8 @@ impl Handle {
         };
         let why = match (state, &news) {
             (LeaderState::Electing, Some(news)) if able <= news.voters.len() / 2 => format!(
-                "no_quorum: {able} of the {} managers that vote are alive, and a majority has to \
-                 be: start the others again. If they are lost for good, see \"dui recover \
+                "no_quorum: {able} of the {} managers that vote are alive, but a majority is \
+                 needed: start the others again. If they are lost for good, see \"dui recover \
                  --quorum\"",
                 news.voters.len()
             ),
@@ -119,7 +119,7 @@ impl Handle {
             };
         }
         let Some(calls) = &self.rpc else {
-            return Err(no_answer("this node only examines"));
+            return Err(no_answer("this node only diagnoses"));
         };
         let bytes = calls.call(to, Lane::Log, call.encode(), OPERATE_MAX).await;
         Response::decode(&bytes.map_err(no_answer)?).map_err(no_answer)

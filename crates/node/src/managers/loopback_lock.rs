@@ -41,8 +41,8 @@ impl LoopbackLock {
         }
     }
 
-    /// Whether this manager may continue a cluster that has lost its majority. Only
-    /// one manager may do so.
+    /// Whether this manager may create the successor of a cluster that has lost its
+    /// majority. Only one manager may create the successor.
     ///
     /// # Errors
     /// The same as for [`Self::may_bootstrap`].
@@ -92,8 +92,7 @@ impl LoopbackLock {
         Ok(())
     }
 
-    /// Frees the name `heir/ID`, so that another manager can continue the cluster in place of this
-    /// manager.
+    /// Frees the name `heir/ID`, so that another manager can create the successor of the cluster.
     pub(crate) fn release(&mut self) {
         self.successor = None;
     }

@@ -1,10 +1,11 @@
 //! Record file: stores what a manager has promised in the bootstrap.
 //!
 //! The record is one small file next to the node's state file. Each change replaces the whole file.
-//! The file contains the id of the node that wrote it. At the start, the node may find the id of
-//! another node in the file. Or the record file may be missing, although the state file says that
-//! a record was written. In both cases, the files in the directory do not belong together, so the
-//! promises of this node are unknown. Then the node must get a new id, and start without promises.
+//! The file contains the id of the node that wrote it. At startup, two things can be wrong. The
+//! file may contain the id of another node. Or the file may be missing, although the state file
+//! says that a record was written. In both cases, the files in the directory do not belong
+//! together, so the promises of this node are unknown. Then the node must get a new id, and start
+//! without promises.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -26,7 +27,8 @@ const RECORD_BYTES_MAX: u64 = 16 << 20;
 
 const FILE: &str = "founding";
 const RAFT: &str = "raft";
-/// This file exists if the node must get a new id.
+/// The name of the file that marks a reset. If this file exists, the node gets a new id
+/// at its next start.
 const GIVEN_UP: &str = "reset";
 const MAGIC: &[u8; 8] = b"duifound";
 const CHECK_BYTES: usize = 16;
@@ -57,7 +59,7 @@ pub(crate) enum Lost {
     Record,
     /// The record is damaged.
     Damaged,
-    /// The record exists, but the data of its group is missing.
+    /// The bootstrap record exists, but the data of its Raft group is missing.
     Group,
     /// An operator has asked for a reset.
     GivenUp,
@@ -151,8 +153,8 @@ pub(crate) fn remove_unfinished(store: &Store, group: ClusterId) -> io::Result<u
     store::remove_unfinished(&group_directory(store, group))
 }
 
-/// Moves away the files that another node has left in this directory. They must not
-/// be used, but they are not deleted.
+/// Renames the bootstrap record and the Raft data that an earlier node has left in this
+/// directory. These files must not be used again, but they are not deleted.
 ///
 /// # Errors
 /// An error of the file system.

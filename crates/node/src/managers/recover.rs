@@ -32,7 +32,8 @@ pub struct Recovered {
     pub origin: ClusterId,
     /// The last revision of the old cluster.
     pub revision_before: u64,
-    /// The first revision of the new cluster. It is also the first fencing token.
+    /// The revision at which this manager became the leader of the new cluster. This
+    /// revision is the first fencing token.
     pub revision: u64,
     /// The number of records in the manager's log that might not have been committed. The
     /// new cluster contains these records.
@@ -59,9 +60,10 @@ impl Handle {
         }
     }
 
-    /// Checks that this manager belongs to no cluster, which [`Self::restore`] requires. Call this
-    /// before you decode a backup. A manager that already has the state of a cluster might not have
-    /// enough memory for the state in the backup.
+    /// Checks the conditions of [`Self::restore`]: this manager must not run a Raft group, and must
+    /// not hold an undecided bootstrap proposal. Call this before you decode a backup. A manager
+    /// that already has the state of a cluster might not have enough memory for the state in the
+    /// backup.
     ///
     /// # Errors
     /// [`NotDone`].
@@ -86,7 +88,7 @@ impl Handle {
     }
 
     /// Resets this node. At its next start, the node gets a new id and forgets its promises from
-    /// the bootstrap. Before the reset, the manager hands over leadership and gives up its vote.
+    /// the bootstrap. The manager also hands over leadership and gives up its vote.
     ///
     /// # Errors
     /// [`NotDone`]. Nothing was changed.

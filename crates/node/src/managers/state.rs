@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::view_history::ViewHistory;
 use crate::consistent::{self, Replica, Seen};
 
-/// How many messages can wait for the runner.
+/// The maximum number of messages in the runner's queue.
 const INPUTS_MAX: usize = 256;
 
 /// A message to the runner.
@@ -106,7 +106,8 @@ pub(crate) struct ManagersState {
     pub(super) group: Mutex<Option<Group>>,
     pub(super) view_history: Mutex<ViewHistory>,
     pub(super) why: Mutex<String>,
-    /// Whether this manager doubts that the leader in the gossiped news still leads.
+    /// Whether this manager's Raft status contradicts the gossiped news that there is a
+    /// leader.
     pub(super) doubt: AtomicBool,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
@@ -126,7 +127,7 @@ pub(crate) struct Waits {
 impl Waits {
     /// Whether the manager is ready. There must be a leader. A manager without a data directory
     /// must also be a voter, unless there are enough other voters. A rolling restart waits for
-    /// readiness, so it stops the next manager only after this manager votes.
+    /// readiness. So it stops the next manager only after this manager has become a voter.
     pub(crate) fn is_over(self, leader: &LeaderStatus) -> bool {
         let voters = leader.news.iter().flat_map(|news| &news.voters);
         let full = voters.clone().count() >= self.expect as usize;
@@ -157,8 +158,8 @@ impl ManagersState {
         lock(&self.group).clone()
     }
 
-    /// Removes the group from the shared state, and tells the replica. Called when the group has
-    /// stopped, or is about to stop.
+    /// Removes the group from the shared state, and notifies the replica of the consistent
+    /// entries. Called when the group has stopped, or is about to stop.
     pub(super) fn drop_group(&self) {
         *lock(&self.group) = None;
         self.replica.lose_group();

@@ -42,7 +42,7 @@ pub enum NoAnswer {
     #[error("it did not answer in time")]
     Late,
     /// The member runs an older version, which does not know queries.
-    #[error("its version does not know queries")]
+    #[error("its version does not support queries")]
     Unknown,
     /// The query has not reached the member.
     #[error("{0}")]
@@ -149,7 +149,7 @@ impl Handle {
         };
         let reply = match &self.rpc {
             _ if id == question.from => self.desk.ask(question).await,
-            None => return Err(NoAnswer::Unreached("this node only examines".into())),
+            None => return Err(NoAnswer::Unreached("this node only diagnoses".into())),
             Some(rpc) => {
                 let response = rpc.call(id, Lane::Program, question.encode(), left).await;
                 let response = response.map_err(|why| NoAnswer::Unreached(why.to_string()))?;

@@ -17,7 +17,7 @@ pub(super) fn lookup(name: &str, ipv4: bool, servers: &[IpAddr], error: &NetErro
         (Some(code), _) => match code {
             ResponseCode::NXDomain => (
                 "there is no such name".into(),
-                "mend the name, or have it made",
+                "correct the name, or add it to DNS",
             ),
             ResponseCode::NoError => (
                 format!("the name has no {family} address"),
@@ -25,31 +25,31 @@ pub(super) fn lookup(name: &str, ipv4: bool, servers: &[IpAddr], error: &NetErro
             ),
             code => (
                 format!("an answer that says '{code}'"),
-                "look into that server's log",
+                "check that server's log",
             ),
         },
         (None, NetError::Timeout) => (
-            "no answer that fits the question".into(),
-            "see that a name server runs there and that port 53 passes, UDP and TCP",
+            "no matching answer in time".into(),
+            "check that a name server runs there and that port 53 is open for UDP and TCP",
         ),
         (None, NetError::Io(error)) => (
             format!("it cannot be reached ({error})"),
-            "see that a name server runs there and that port 53 passes, UDP and TCP",
+            "check that a name server runs there and that port 53 is open for UDP and TCP",
         ),
         // Any other error means that no usable answer arrived.
         _ => (
-            "nothing that is an answer".into(),
-            "see that what runs there is a name server",
+            "no valid answer".into(),
+            "check that the program at that address is a name server",
         ),
     };
-    format!("'{name}' was asked of {asked}: {came_back}; {remedy}")
+    format!("looking up '{name}' at {asked}: {came_back}; {remedy}")
 }
 
 /// Explains what is wrong with a name that cannot be looked up.
 pub(super) fn no_name(name: &str) -> String {
     format!(
-        "'{}' is no host name: between two dots it has 1 to 63 letters, digits, '-' or '_', and \
-         253 bytes at most in all; mend the name, or give an address",
+        "'{}' is not a host name: each part between dots must have 1 to 63 letters, digits, '-' \
+         or '_', and the whole name at most 253 bytes; correct the name, or give an address",
         name.escape_debug()
     )
 }
@@ -58,8 +58,8 @@ pub(super) fn no_name(name: &str) -> String {
 /// with `/etc/resolv.conf`.
 pub(super) fn nobody(name: &str, ipv4: bool, why: &str) -> String {
     format!(
-        "nobody to ask for '{name}': /etc/hosts has no {} address for it, and /etc/resolv.conf \
-         {why}; put 'nameserver ADDRESS' there, or name peers by their addresses",
+        "no name server to ask for '{name}': /etc/hosts has no {} address for it, and \
+         /etc/resolv.conf {why}; put 'nameserver ADDRESS' there, or name peers by their addresses",
         family(ipv4)
     )
 }
@@ -97,13 +97,13 @@ mod tests {
             (code(ResponseCode::NXDomain), "there is no such name;"),
             (code(ResponseCode::NoError), "has no IPv4 address;"),
             (code(ResponseCode::ServFail), "'Server Failure';"),
-            (NetError::Timeout, "no answer that fits"),
+            (NetError::Timeout, "no matching answer"),
             (NetError::from(refused), "(connection refused);"),
-            (NetError::NoConnections, "nothing that is an answer;"),
+            (NetError::NoConnections, "no valid answer;"),
         ] {
             let told = told(&error);
             assert!(
-                told.starts_with("'seed.town' was asked of 10.0.0.53: "),
+                told.starts_with("looking up 'seed.town' at 10.0.0.53: "),
                 "{told}"
             );
             assert!(told.contains(came_back), "{told}");

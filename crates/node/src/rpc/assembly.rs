@@ -1,8 +1,9 @@
 //! Assembly: reassembles messages from the frames of a connection.
 //!
-//! A message takes bytes from the node's [budget](Budget) when its first frame arrives. If the
-//! budget is used up, the connection stops reading until bytes are free again. If the rest of a
-//! message does not arrive, its connection is closed, and the bytes are free again.
+//! The node has a memory [budget](Budget) for incoming messages. A message uses this budget
+//! from its first frame on. If the budget is used up, the connection stops reading until memory
+//! is free again. If the rest of a message does not arrive, its connection is closed, which
+//! frees the memory.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -14,8 +15,8 @@ use crate::budget::{Account, Budget};
 use crate::buffer::Buffer;
 use crate::pace::Pace;
 
-/// Each MiB of a message must arrive within this time. The same limit applies to the last part of
-/// the message, which can be shorter than 1 MiB.
+/// The longest time that one MiB of a message may take to arrive. The same limit applies to the
+/// last part of the message, which can be shorter than 1 MiB.
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The incomplete messages of one connection.
@@ -39,7 +40,7 @@ pub(super) struct Part {
 pub(super) struct Message {
     pub(super) number: u32,
     pub(super) bytes: Buffer,
-    /// Counts the bytes of the message in the budget.
+    /// The share of the node's memory budget that this message uses.
     pub(super) account: Account,
 }
 

@@ -76,8 +76,8 @@ impl RpcClient {
     }
 
     /// Makes all later requests open new connections. This is needed after a change of the keys,
-    /// because the key of the old connections will soon be removed. Each old connection is closed
-    /// after its last request.
+    /// because the old connections are encrypted with a key that will soon be removed. Each old
+    /// connection is closed after its last request.
     pub(crate) fn reconnect(&self) {
         lock(&self.0.slots).clear();
     }
@@ -192,9 +192,9 @@ impl Shared {
         let sealing = self.security.open(&mut socket, address).await;
         let sealing = sealing.map_err(|why| match why {
             Unsecured::Refused(refusal, _) => Unreached(refusal.to_string()),
-            Unsecured::Broken => {
-                Unreached(format!("{to} at {address}: no secure stream came about"))
-            }
+            Unsecured::Broken => Unreached(format!(
+                "{to} at {address}: no secure stream could be established"
+            )),
         })?;
         Ok((socket, sealing))
     }
@@ -206,7 +206,8 @@ impl Transport for RpcClient {
         let calls = self.clone();
         Box::pin(async move {
             let asked = timeout(limit, calls.ask(to, lane, call)).await;
-            asked.unwrap_or_else(|_| Err(Unreached(format!("no answer of {to} within {limit:?}"))))
+            asked
+                .unwrap_or_else(|_| Err(Unreached(format!("no answer from {to} within {limit:?}"))))
         })
     }
 }

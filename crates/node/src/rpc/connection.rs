@@ -34,8 +34,8 @@ struct Shared {
     waiting: Mutex<HashMap<u32, oneshot::Sender<Vec<u8>>>>,
     silence: Mutex<Silence>,
     /// Whether a caller gave up after only a part of its request was sent. The connection is then
-    /// unusable: the other node waits in vain for the rest of the request, and closes the
-    /// connection after a timeout.
+    /// unusable. The other node waits for the rest of the request, and closes the connection
+    /// after a timeout.
     broken_off: AtomicBool,
 }
 

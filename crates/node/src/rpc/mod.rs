@@ -33,22 +33,24 @@ pub(crate) use client::RpcClient;
 pub(crate) use server::{RpcServer, Service, is_hello};
 pub(crate) use tunnels::Tunnels;
 
-/// The highest number of bytes in a request, and in a response.
+/// The maximum size of a request or a response, in bytes.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// If a connection is idle for this long, it is closed by the node that opened it.
+/// The longest time that a connection can be idle. After this time, the node that opened
+/// the connection closes it.
 const IDLE_MAX: Duration = Duration::from_secs(10);
-/// How many requests one connection can have at the same time.
+/// The maximum number of concurrent requests on one connection.
 const OPEN_MAX: usize = 64;
-/// How many frames can wait in each direction of a connection. These queues are short, because the
-/// node's memory budget does not count them. Further data waits in buffers that the budget counts.
+/// The maximum number of queued frames in each direction of a connection. These queues are short,
+/// because the node's memory budget does not count them. Further data waits in buffers that the
+/// budget counts.
 const QUEUE_FRAMES_MAX: usize = 4;
 /// The size of a frame's header: 4 bytes for the message number, and 1 byte that marks the last
 /// frame of a message.
 const HEAD_BYTES: usize = 5;
 const PART_BYTES_MAX: usize = dui_core::wire::FRAME_BYTES_MAX - HEAD_BYTES;
 
-/// Messages up to this size in bytes are not counted in the node's memory budget. So heartbeats and
-/// votes never have to wait for free memory.
+/// The largest size, in bytes, of a message that does not count towards the node's memory budget.
+/// Heartbeats and votes are smaller, so they never have to wait for free memory.
 const UNCOUNTED_BYTES: usize = 4 << 10;
 
 const MARK: u8 = 0;

@@ -128,7 +128,7 @@ impl std::fmt::Debug for RpcServer {
     }
 }
 
-/// Whether this is the first frame of a stream for requests.
+/// Whether this is the first frame of a connection for requests or for a tunnel.
 pub(crate) fn is_hello(frame: &[u8]) -> bool {
     frame.first() == Some(&MARK)
 }

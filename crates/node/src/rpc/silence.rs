@@ -2,13 +2,13 @@
 //!
 //! If the other node is slow, for example because of its disk, a new connection would not help. But
 //! perhaps the other node has moved to another address. Then no response can ever arrive, and the
-//! connection reports no error. So the connection is given up after several requests in a row
-//! without a response, if nothing else has arrived in that time.
+//! connection reports no error. So the caller stops using the connection after several consecutive
+//! requests without a response. Any data that arrives resets this count.
 
 use tokio::time::Instant;
 
-/// After this many requests in a row without a response, the connection is given
-/// up.
+/// The number of consecutive requests without a response after which a connection is no
+/// longer used.
 const UNANSWERED_MAX: u32 = 3;
 
 /// Counts requests without a response.

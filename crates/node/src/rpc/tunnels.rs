@@ -9,7 +9,8 @@ use tokio::sync::{Notify, oneshot};
 use super::connection::lock;
 use crate::streams::Tunnel;
 
-/// How many tunnels can wait for the program. Further ones are closed.
+/// The maximum number of tunnels that can wait until a program accepts them. Further
+/// tunnels are closed.
 const WAITING_MAX: usize = 64;
 
 /// The tunnels that wait for a program.

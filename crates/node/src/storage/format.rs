@@ -99,7 +99,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<State, FormatError> {
         return Err(damaged("versions begin at 1"));
     }
     if words.next() != Some(blake3::hash(json.as_bytes()).to_hex().as_str()) {
-        return Err(damaged("its checksum does not fit"));
+        return Err(damaged("its checksum does not match"));
     }
     let body: Body =
         serde_json::from_str(json).map_err(|error| FormatError::Damaged(error.to_string()))?;

@@ -38,8 +38,8 @@ pub(crate) use writer::Writer;
 
 const STATE_FILE: &str = "node.state";
 /// What to do if the directory is missing.
-pub(crate) const GONE_REMEDY: &str = "put the data directory back or make it again, and it is \
-                                      written anew; or start the node again";
+pub(crate) const GONE_REMEDY: &str = "put the data directory back or create it again, and the \
+                                      node rewrites its files; or restart the node";
 const LOCK_FILE: &str = "lock";
 /// The subdirectories of the data directory that other modules use.
 const DIRECTORIES: [&str; 2] = ["entries", "raft"];
@@ -117,9 +117,9 @@ pub enum StorageError {
     },
     /// The file is damaged.
     #[error(
-        "{} is damaged ({what}): look at the disk, then delete it: the node starts as a new one and \
-         keeps its shared entries. Do not put back an older copy, which would forget what the node \
-         has told others", file.display()
+        "{} is damaged ({what}): check the disk, then delete the file: the node starts as a new \
+         node and keeps its shared entries. Do not put back an older copy: the node would forget \
+         what it has told other nodes", file.display()
     )]
     Corrupt {
         /// The file.
@@ -129,9 +129,10 @@ pub enum StorageError {
     },
     /// The shared entries are damaged.
     #[error(
-        "{} is damaged at byte {offset} ({what}): look at the disk, then move the directory {} away: \
-         the node takes all entries from its peers, and what it alone held is lost. If it has no \
-         peers, put an older copy of that directory back, and of no other file beside it",
+        "{} is damaged at byte {offset} ({what}): check the disk, then move the directory {} \
+         away: the node fetches all entries from its peers, and entries that only this node \
+         stored are lost. If it has no peers, put an older copy of that directory back, but do \
+         not restore any other file",
         file.display(), file.parent().unwrap_or(file).display()
     )]
     Entries {
@@ -289,8 +290,8 @@ impl Store {
         if found.dev() != self.device {
             // The disk is not mounted, or another one is mounted here. If we wrote
             // files now, they would be hidden after the right disk is mounted.
-            let what = "it lies in another file system than at the start: mount the right one, \
-                        or start the node again";
+            let what = "it is on a different file system than when the node started: mount the \
+                        right one, or start the node again";
             return Err(io::Error::other(what));
         }
         if self.is_missing(LOCK_FILE)? {
@@ -323,7 +324,7 @@ impl Store {
         let there = there.map(|bytes| format::decode(&bytes));
         match (own, there) {
             (Some(Ok(own)), Some(Ok(there))) if own.id != there.id => Err(io::Error::other(
-                "it belongs to another node now: give that one a directory of its own",
+                "it belongs to another node now: give that node a directory of its own",
             )),
             _ => Ok(()),
         }
@@ -630,7 +631,7 @@ mod tests {
         fs::write(&path, &good[..good.len() - 3]).unwrap();
         let error = Store::open(base.path()).unwrap_err();
         assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
-        assert!(error.to_string().contains("delete it"), "{error}");
+        assert!(error.to_string().contains("delete the file"), "{error}");
 
         let newer = String::from_utf8(good)
             .unwrap()

@@ -1,4 +1,5 @@
-//! Commits: a busy leader reports a commit together with its next records.
+//! Commits: a busy leader sends the commit index together with its next records, instead
+//! of in a separate request.
 //!
 //! After each commit, the Raft library sends a request that has only the commit
 //! index and no records. A follower gets one request at a time. So if a client
@@ -6,8 +7,8 @@
 //! also waits for the commit request of the previous change.
 //!
 //! While records follow each other closely, a request without records is delayed for a moment. If
-//! the next records arrive in this time, their request replaces the delayed one, because it
-//! contains the commit index, too. In a quiet cluster, followers learn of each commit at once.
+//! a request with new records follows in this time, only the new request is sent, because it also
+//! contains the commit index. In a quiet cluster, followers learn of each commit at once.
 
 use std::time::Duration;
 
@@ -17,10 +18,10 @@ use tokio::time::{Instant, timeout};
 
 use crate::types::Types;
 
-/// The time limit that defines a busy leader. A leader is busy if its last two requests with
-/// records were less than this time apart.
+/// The largest interval between two requests with records at which a leader counts as busy.
 const BUSY_WITHIN: Duration = Duration::from_millis(3);
-/// How long a request without records waits for the next request.
+/// The longest time that a busy leader delays a request without records. If another
+/// request follows within this time, it replaces the delayed request.
 const WAIT_MAX: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<Types>;

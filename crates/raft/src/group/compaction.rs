@@ -25,10 +25,10 @@ use crate::store::Opened;
 /// limit.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
-/// The maximum number and size of the records that stay in the log although a snapshot
-/// contains them. The newest records stay. So a manager that was offline for a short time
-/// gets these records instead of the whole snapshot. The log keeps more than
-/// [`KEPT_RECORDS`] records if their total size is smaller than the snapshot.
+/// The number and the total size in bytes of the newest records that stay in the log
+/// after a snapshot. A manager that was offline for a short time gets these records
+/// instead of the whole snapshot. The log keeps more than [`KEPT_RECORDS`] records if
+/// their total size is smaller than the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
 

@@ -4,9 +4,9 @@
 //! are on disk. If a sync took a second, every heartbeat in that second would fail,
 //! and the leader would believe that it has lost its majority.
 //!
-//! But a request without records asks only two things: whether this manager still
-//! follows the leader, and whether its log has the record `prev_log_id`. If that
-//! record is already on disk, the answer need not wait for later records.
+//! But a request without records checks only two things. Does this manager still follow
+//! the leader? Does its log have the record `prev_log_id`? If that record is already on
+//! disk, the answer does not have to wait for later records.
 
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -22,9 +22,9 @@ pub(super) async fn answer(
 ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
     let (vote, before) = (append.vote, append.prev_log_id);
     let on_disk = raft.watch_log_progress().get();
-    // Check whether the record `prev_log_id` is already on disk. If the log on disk was
-    // written under this leader's vote, it is a prefix of the leader's log. So comparing
-    // the last log id is enough.
+    // Check whether the record `prev_log_id` is already on disk. If the last write to the
+    // log came from this leader, the log on disk is a prefix of the leader's log. So
+    // comparing the last log id is enough.
     let has_all = append.entries.is_empty()
         && on_disk.is_some_and(|end| end.vote == vote && end.last_log_id >= before);
     let answering = raft.append_entries(append);
@@ -40,8 +40,9 @@ pub(super) async fn answer(
     }
 }
 
-/// Whether this manager follows the leader with this vote. openraft answers this query
-/// after it has handled all earlier requests, but without waiting for the disk.
+/// Whether this manager still follows the leader that the Raft vote `leader` identifies.
+/// openraft answers this query after it has handled all earlier requests, but without
+/// waiting for the disk.
 async fn follows(raft: &Raft, leader: Vote) -> bool {
     let (reply, answer) = oneshot::channel();
     let question = raft.external_request(move |state| {

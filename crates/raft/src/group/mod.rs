@@ -3,14 +3,14 @@
 //! The Raft library makes the decisions. This module provides the library with timeouts, a
 //! disk and a network, and passes it the [`Request`]s of other managers.
 //!
-//! A leader sends heartbeats every 300 ms, which causes little traffic. If a
-//! follower gets no heartbeat for 700 ms, it waits another 600 to 700 ms. Then it
-//! asks the others whether they would vote for it. It campaigns only if a majority
-//! says yes (pre-vote, Raft dissertation, section 9.6). If the leader's *process*
-//! died, the election starts sooner. The membership protocol has evidence of the
-//! crash within milliseconds, and [`Group::leader_died`] campaigns at once, as if
-//! the leader had handed over. On a slow disk, everything except the heartbeats
-//! takes longer: see `election_timeout`.
+//! A leader sends heartbeats every 300 ms, which causes little traffic. If a follower
+//! gets no heartbeat for 700 ms, it waits another 600 to 700 ms. Then it asks the others
+//! whether they would vote for it. It campaigns only if a majority says yes (pre-vote,
+//! Raft dissertation, section 9.6). If the leader's *process* died, the election starts
+//! sooner. The membership protocol detects the crash within milliseconds. Then
+//! [`Group::leader_died`] starts an election at once, as if the leader had handed over
+//! leadership. On a slow disk, everything except the heartbeats takes longer: see
+//! `election_timeout`.
 
 mod commits;
 mod compaction;
@@ -124,8 +124,8 @@ impl Group {
     /// Starts the Raft node `me` in the group of `cluster`. The data is stored in `dir`, or
     /// only in memory if `dir` is `None`. No election timeout is shorter than `floor`.
     ///
-    /// On return, the manager votes and accepts records. It may still be reading its state,
-    /// so call [`Self::loaded`] before you use the state.
+    /// When this function returns, the manager already votes and accepts records. But it
+    /// may still be loading its state, so call [`Self::loaded`] before you use the state.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -346,8 +346,9 @@ impl Group {
     }
 
     /// Finishes the change of the voters that is under way. After this, only the new voters
-    /// vote. A change consists of two records. If the leader is lost between them, the old
-    /// and the new voters both have to agree until the change is finished.
+    /// vote. A change consists of two records. If the leader is lost between the two
+    /// records, the change stays unfinished. In this state, each decision needs a majority
+    /// of the old voters and a majority of the new voters.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -454,9 +455,10 @@ impl Group {
     /// Returns all data of this manager: the agreed state that it has applied, plus
     /// every later record in its own log. This also works after [`Self::stop`].
     ///
-    /// An acknowledged record is in the logs of a majority, and this manager may be
-    /// the only survivor of that majority. It might not know that the record was
-    /// committed, because the leader reports a commit together with the next
+    /// The later records are included because a client may have got an acknowledgement
+    /// for them. An acknowledged record is in the logs of a majority, and this manager
+    /// may be the only survivor of that majority. This manager might not know that the
+    /// record was committed, because the leader reports a commit together with the next
     /// record.
     ///
     /// # Errors
@@ -562,8 +564,8 @@ impl Group {
             snapshot: Some(state.clone()),
         };
         let answer = self.raft.install_full_snapshot(vote, snapshot).await;
-        // Clean up in case openraft did not install the snapshot, because it already had a
-        // newer state. Then the prepared file is not needed, and `state` may be the last
+        // openraft does not install the snapshot if it already has a newer state. Clean up
+        // for this case: the prepared file is not needed, and `state` may be the last
         // reference to the received state.
         let index = state.index();
         let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
@@ -575,8 +577,8 @@ impl Group {
     /// learner.
     ///
     /// A leader that has removed itself stops leading only 150 ms later. In this time,
-    /// openraft would accept another change, although its own code assumes that a removed
-    /// leader makes no changes. So this method refuses such a change.
+    /// openraft would accept another change. But other code in openraft assumes that a
+    /// removed leader makes no changes. So this method refuses such a change.
     async fn change(
         &self,
         change: ChangeMembers<RaftId, ManagerKind>,
@@ -589,8 +591,8 @@ impl Group {
         if present.membership().get_node(self.raft.node_id()).is_none() {
             return Err(GroupError::NotLeader(None));
         }
-        // Another change may remove this manager before openraft gets our change. So apply
-        // our change only if the membership is still the one that was checked above.
+        // Another change may remove this manager before openraft gets this change. So
+        // apply this change only if the membership has not changed since the check above.
         let unchanged = Precondition::LastMembershipLogId {
             last_membership_log_id: *present.log_id(),
         };

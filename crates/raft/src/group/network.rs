@@ -33,8 +33,8 @@ use crate::state_machine::{Snapshot, SnapshotData, pieces};
 use crate::store::SYNC_BYTES;
 use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 
-/// The shortest timeout for a request with records. It allows for four syncs of
-/// 300 ms. A slower disk raises the election timeout.
+/// The shortest timeout for a request with records. It is long enough for four syncs of
+/// 300 ms each. If a disk is slower, the election timeout is longer, and is used instead.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 
 /// The pause before a snapshot is sent again, if the receiver could not save it. Without the
@@ -55,7 +55,8 @@ pub(super) struct Network {
     pub(super) election_timeout: ElectionTimeout,
     /// The longest election timeout that a voter has reported, in ms.
     pub(super) reported: Arc<AtomicU64>,
-    /// Counts the attempts to send a snapshot. All parts of one attempt carry the count as an id.
+    /// The number of attempts to send a snapshot so far. All parts of one attempt carry this
+    /// number as their id.
     pub(super) sendings: Arc<AtomicU64>,
 }
 

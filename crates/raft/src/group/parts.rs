@@ -17,14 +17,15 @@ use crate::store::SNAPSHOT_BYTES_MAX;
 use crate::types::{SnapshotMeta, Vote};
 
 /// The longest time that an incomplete snapshot is kept after its latest part has arrived.
-/// After this time, the sender has given up, because it waits only 10 s for an answer.
+/// The sender waits only 10 s for each answer, so it has stopped sending by then.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// See the [module](self). Clones share the snapshots.
+/// The incomplete snapshots that other managers are sending. See the [module](self).
+/// Clones share these snapshots.
 #[derive(Clone, Debug)]
 pub(super) struct Parts {
     arriving: Arc<Mutex<BTreeMap<NodeId, Arriving>>>,
-    /// The size limit for the snapshots of all senders together.
+    /// The maximum total size of all incomplete snapshots, in bytes.
     bytes_max: u64,
 }
 

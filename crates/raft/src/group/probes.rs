@@ -5,8 +5,8 @@
 //! With a long log, the search sends thousands of records that the follower already has.
 //!
 //! Usually the follower has all records of earlier terms. So the leader first sends the
-//! request without these records, and sets `prev_log_id` to the last of them. If the
-//! follower has this record, it has all records before it (Raft, section 5.3).
+//! request without these old records, and sets `prev_log_id` to the last old record. If
+//! the follower has this record, it also has all earlier records (Raft, section 5.3).
 
 use openraft::raft::AppendEntriesRequest;
 

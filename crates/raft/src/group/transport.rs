@@ -1,12 +1,13 @@
-//! Transport: how a request reaches another manager. The node provides it.
+//! Transport: the interface for sending a request to another manager. The crate
+//! `dui-node` implements it.
 
 use std::pin::Pin;
 use std::time::Duration;
 
 use dui_core::NodeId;
 
-/// The connection for a request. Each lane has its own connection, so a request never waits
-/// for requests of another lane.
+/// The category of a request, which selects its connection. Each lane has its own
+/// connection, so a request never waits for requests of another lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
     /// Heartbeats and votes.
@@ -27,7 +28,8 @@ pub struct Unreached(pub String);
 /// The response to a request, once it arrives.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, Unreached>> + Send>>;
 
-/// How a request reaches another manager, even if its address has changed.
+/// Sends requests to other managers. A manager is identified by its id, so its address
+/// may change.
 pub trait Transport: Send + Sync + 'static {
     /// Sends a request to `to`. Only the node with this id can respond.
     fn call(&self, to: NodeId, lane: Lane, call: Vec<u8>, timeout: Duration) -> ResponseFuture;

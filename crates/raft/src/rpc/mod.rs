@@ -23,7 +23,8 @@ use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
 
 /// The maximum number of records in one request.
 pub const ENTRIES_MAX: usize = 1_024;
-/// The maximum size of a request, unless a single record is larger.
+/// The maximum size of a request, in bytes. A request can be larger only if it contains a
+/// single larger record.
 pub(crate) const REQUEST_BYTES: usize = 1 << 20;
 /// The error code that a manager returns if it cannot save a snapshot to its disk.
 pub(crate) const NOT_SAVED: &str = "not_saved";
@@ -64,9 +65,9 @@ pub struct SnapshotPart {
 const NUMBER_MAX: u64 = 1 << 62;
 
 impl Request {
-    /// Checks whether the manager `from` could have sent the message. No manager
-    /// votes or leads with the id of another manager. The library does not check
-    /// its input, and terminates the process if the input is impossible.
+    /// Checks whether the manager `from` could have sent the message. For example, the
+    /// candidate or leader in the message must be `from` itself. The check is needed
+    /// because openraft terminates the process if it gets impossible input.
     ///
     /// # Errors
     /// What is wrong with the message.
@@ -126,7 +127,8 @@ pub enum Response {
     Vote(VoteResponse<Types>, u64),
     /// The response to [`Request::Snapshot`].
     Snapshot(SnapshotResponse<Types>),
-    /// The response to [`Request::Transfer`], or the refusal of any request.
+    /// The response to [`Request::Transfer`] or to a snapshot part other than the last
+    /// one, or the refusal of any request.
     Other(rpc::Response),
 }
 
@@ -215,9 +217,9 @@ impl Request {
     }
 }
 
-/// Counts the records of a request before it is decoded, because a decoded record takes a
-/// hundred times its encoded size in memory. Returns `None` if there are too many records.
-/// This does not check whether the request is valid, because the decoder does that.
+/// Counts the records of an encoded request, and returns `None` if there are too many.
+/// This must happen before decoding, because a decoded record can take a hundred times its
+/// encoded size in memory. The decoder does all other checks.
 fn counts(bytes: &[u8]) -> Option<()> {
     const APPEND: u32 = 2;
     const ENTRIES: u32 = 4;

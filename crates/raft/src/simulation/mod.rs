@@ -31,7 +31,7 @@ pub fn seeded<F: Future>(seed: u64, future: F) -> impl Future<Output = F::Output
     Seeded::scope(seed, future)
 }
 
-/// Starts a task whose random numbers are derived from those of the current task.
+/// Spawns a task. Its random seed is derived from the random numbers of the current task.
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,

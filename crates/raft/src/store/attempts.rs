@@ -1,6 +1,6 @@
 //! Attempts: decides when a manager retries after it failed to save a snapshot.
 //!
-//! A manager votes and serves without a new snapshot, as long as it can write its log. But
+//! A manager keeps working without a new snapshot, as long as it can write its log. But
 //! the log grows until a snapshot is saved. So the manager tries again. A disk often stays
 //! full for hours, and each attempt uses the disk. So the pauses between attempts grow.
 
@@ -35,7 +35,7 @@ struct State {
     last: Option<Result<(), String>>,
     /// How many attempts have failed since the last success.
     failures: u32,
-    /// After a failure, the next attempt begins at this time.
+    /// The earliest time for the next attempt after a failure.
     next_at: Option<Instant>,
 }
 

@@ -16,7 +16,7 @@ pub enum StoreError {
         /// The error of the system.
         source: io::Error,
     },
-    /// The file was written by a newer dui.
+    /// A newer version of dui has written the file.
     #[error("{} has format {found}, this dui reads up to {supported}: upgrade it", file.display())]
     Newer {
         /// The file.
@@ -80,7 +80,7 @@ pub(crate) fn failed_at(path: &Path) -> impl Fn(io::Error) -> StoreError + Copy 
 
 const GONE: &str = "put the data directory back or make it again, and it is written anew";
 
-/// What to do about an error of the disk.
+/// Returns advice for the operator about this disk error.
 pub(super) fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "free some space",

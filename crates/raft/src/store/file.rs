@@ -4,14 +4,14 @@
 //! incomplete frame, at the end of the newest file. That frame was never acknowledged, so
 //! it is ignored. Any other unreadable frame is damaged, and then the log is refused. A
 //! manager that has lost a vote could vote twice. A manager that has lost an entry could
-//! elect a leader without this entry.
+//! help to elect a leader that also lacks this entry.
 //!
 //! An unreadable frame alone does not show whether it is incomplete or damaged. It is
-//! damaged if a good frame or another file follows. It is also damaged if it is before the
-//! offset in the header, because everything before that offset was synced before the file
-//! got its final name. When the log is closed, an extra frame is appended to the newest
-//! file. So damage to the last real frame is detected as well. Such damage cannot be
-//! detected if the process crashed right after it wrote that frame.
+//! damaged if a good frame or another file follows. It is also damaged if it lies before
+//! the offset `mark` in the file header. All bytes before this offset were synced while
+//! the file still had its temporary name. When the log is closed, an extra frame is
+//! appended to the newest file. So damage to the last real frame is detected as well. Such
+//! damage cannot be detected if the process crashed right after it wrote that frame.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
@@ -29,16 +29,17 @@ pub(super) const FORMAT: Format = Format {
     mismatch: "not a log of managers",
 };
 
-/// The log begins with a file of this kind. Any older files are leftovers from a crash.
+/// The kind of a file with which the log begins. Any older files are leftovers from a
+/// crash.
 pub(super) const WHOLE: u32 = 0;
-/// A file of this kind continues the previous file.
+/// The kind of a file that continues the previous file.
 pub(super) const NEXT: u32 = 1;
 
-/// This suffix is added to the name of a file when a newer file exists. If the last file
-/// has this suffix at startup, the store knows that the newest file is missing.
+/// The suffix that is added to the name of a log file when a newer file exists. If the
+/// last file has this suffix at startup, the store knows that the newest file is missing.
 const FOLLOWED: &str = ".full";
 
-/// How much space is preallocated after the last frame.
+/// The number of bytes that are preallocated after the last frame of a log file.
 pub(super) const AHEAD_BYTES: usize = 256 << 10;
 
 /// The pause before the directory is synced again, if no file descriptor was free for the sync.

@@ -5,8 +5,8 @@
 //!
 //! A file is removed when all of its entries are purged. So reading may begin with a later file.
 //! Such a file starts with the id of the last entry in the earlier files ([`Change::Begin`]). All
-//! entries up to this id count as purged. A later file can have replacements for some of these
-//! entries. The replacements have the same indices, so they count as purged too, and are ignored.
+//! entries up to this id count as purged. A later file can contain entries that replaced some of
+//! the purged entries. These new entries have the same indices, so they are ignored as well.
 //!
 //! ```text
 //!   frame body   change · change · …
@@ -34,10 +34,11 @@ pub(super) enum Change {
     Append(Arc<Entry>),
     /// Removes the entries after this index. `None` removes all entries.
     TruncateAfter(Option<u64>),
-    /// Removes the entries up to this one, because a snapshot has them.
+    /// Removes all entries up to and including this id, because a snapshot contains them.
     Purge(LogId),
     Committed(Option<LogId>),
-    /// Begins a file. The id belongs to the last entry in the earlier files.
+    /// Marks the start of a file. The value is the id of the last entry in the earlier
+    /// files.
     Begin(LogId),
 }
 
@@ -106,7 +107,7 @@ impl Change {
     }
 }
 
-/// See the [module](self).
+/// The in-memory copy of a Raft group's log and vote. See the [module](self).
 #[derive(Clone, Debug, Default)]
 pub(super) struct Held {
     vote: Option<Vote>,
@@ -116,8 +117,8 @@ pub(super) struct Held {
     entries: VecDeque<Kept>,
     /// The size of the entries on disk.
     entry_bytes: u64,
-    /// The size of all entries that this process has read or added. A removed entry
-    /// still counts.
+    /// The total size in bytes of all entries that this process has read or added,
+    /// including entries that were removed later.
     appended_bytes: u64,
 }
 
@@ -172,8 +173,8 @@ impl Held {
         self.entries.range(start..end.max(start))
     }
 
-    /// The size of all entries that this process has read or added. A removed entry
-    /// still counts.
+    /// The total size in bytes of all entries that this process has read or added,
+    /// including entries that were removed later.
     pub(super) fn appended_bytes(&self) -> u64 {
         self.appended_bytes
     }
@@ -279,7 +280,8 @@ impl Held {
         }
     }
 
-    /// The state with which the next file begins. It has no entries.
+    /// Returns the initial contents of the next log file: the vote, the commit index and
+    /// the id of the last entry. The result has no entries.
     pub(super) fn next_file(&self) -> Self {
         Self {
             vote: self.vote,

@@ -34,9 +34,9 @@ pub struct LogStore(Arc<Owner>);
 #[derive(Debug, Default)]
 struct Owner {
     shared: Arc<Shared>,
-    /// `None` for an in-memory store, and after the thread has exited.
+    /// The writer thread. `None` for an in-memory store, and after the thread has exited.
     thread: Mutex<Option<JoinHandle<()>>>,
-    /// `None` for an in-memory store.
+    /// The disk that stores the log. `None` for an in-memory store.
     disk: Option<Arc<dyn Disk>>,
     /// In simulations, the writer has no thread and is stored here.
     #[cfg(feature = "simulation")]
@@ -80,7 +80,8 @@ impl LogStore {
         self.0.shared.look(Held::purged)
     }
 
-    /// The records from this index on that are known to be committed.
+    /// Returns the records from `index` up to the last record that is known to be
+    /// committed.
     pub(crate) fn committed_from(&self, index: u64) -> Vec<Arc<Entry>> {
         let committed = |held: &Held| {
             let last = held.committed()?.index;
@@ -100,7 +101,8 @@ impl LogStore {
         shared.look(|held| held.count_within(end, bytes))
     }
 
-    /// Whether every file is still in place.
+    /// Returns an error if a file of the log was removed or replaced, or if the check
+    /// itself fails.
     pub(crate) fn check(&self) -> io::Result<()> {
         self.0.disk.as_ref().map_or(Ok(()), |disk| disk.check())
     }

@@ -10,20 +10,21 @@
 //!   snapshot              the agreed state, which has at least all purged entries
 //! ```
 //!
-//! One thread writes, and syncs all waiting changes at once. No change is
-//! acknowledged before it is synced. After a failed sync, the contents of the disk
-//! are unknown, and the page cache may have data that is not on the disk. So if the
-//! disk has failed, the store stays failed. For the same reason, the store does not
-//! append to the newest file at startup, but rewrites this file (Rebello et al.,
-//! "Can Applications Recover from fsync Failures?", USENIX ATC 2020). The other
-//! files were synced before the newest one was created.
+//! One thread writes, and syncs all waiting changes at once. No change is acknowledged
+//! before it is synced. After a failed sync, the contents of the disk are unknown, and
+//! the page cache may have data that is not on the disk. So after a disk error, the store
+//! refuses all further operations. For the same reason, the store does not append to the
+//! newest file at startup, but rewrites this file (Rebello et al., "Can Applications
+//! Recover from fsync Failures?", USENIX ATC 2020). The other files were synced before
+//! the newest one was created.
 //!
-//! A sync does not check whether the file was deleted or renamed. So a frame is acknowledged only
-//! if every file is still in place after the sync. Otherwise, the store has failed as well. A
-//! manager that continued from an empty directory, or from an old copy, could vote twice. So if
-//! files are missing, the same process continues from its memory ([`open_again`]), and a new
-//! process does not continue at all ([`is_in`]). The name of a file shows whether a newer file
-//! exists. So a missing newest file is detected at startup, too.
+//! A sync succeeds even if the file was deleted or renamed. So after each sync, the store checks
+//! that all its files still exist. If a file is missing, the frame is not acknowledged, and the
+//! store fails. A manager must not continue from an empty directory or from an old copy, because
+//! it could vote twice. So if files are missing, a running process continues from its memory
+//! ([`open_again`]), and a new process does not continue at all ([`is_in`]). The name of a file
+//! shows whether a newer file exists. So the store also detects at startup that the newest file
+//! is missing.
 
 mod attempts;
 mod error;
@@ -93,7 +94,7 @@ pub fn open_written(directory: Directory) -> Result<Opened, StoreError> {
     open(directory)
 }
 
-/// The same as [`open`], for a store of this process that has failed or was closed. The
+/// Reopens a store that has failed or was closed in this process. See also [`open`]. The
 /// store continues from its files if they are still in place. Otherwise it continues from
 /// its memory and from the state machine's `snapshot`. Together, these two contain
 /// everything that the store has ever acknowledged, and perhaps more.
@@ -239,9 +240,9 @@ fn go_on(
         // only for a moment, which often happens when a machine starts.
         sync = sync.min(measure()?);
     }
-    // Rewrite the newest file. `publish` also syncs the directory. So a later crash cannot
-    // undo a rename that an earlier crash interrupted, or change the set of files that was
-    // just read.
+    // Rewrite the newest file. `publish` also syncs the directory. An earlier crash may
+    // have left a rename that is not durable yet. After this sync, a later crash cannot
+    // change the set of files that was just read.
     let newest = Prepared::write(&*disk, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
     let newest = (log.number, newest.map_err(failed)?);

@@ -1,6 +1,6 @@
 //! Purged: frees the entries that are removed from the log, a few at a time.
 //!
-//! There can be a million of them, and it takes tens of milliseconds to free them.
+//! One purge can remove a million entries, and freeing them takes tens of milliseconds.
 //! Syncs and requests must not wait that long.
 
 use std::collections::VecDeque;

@@ -1,9 +1,8 @@
 //! Shared: the log and vote in memory, and the changes that wait for the disk.
 //!
-//! Readers see a change at once. Under the same lock it is queued for the disk,
-//! so the queue contains the same changes as the memory, in the same order. A
-//! caller that must wait for the disk passes a callback, which the writer
-//! calls.
+//! Readers see a change at once. The change is applied in memory and queued for the disk
+//! under one lock. So the disk gets the same changes as the memory, in the same order. A
+//! caller that must wait for the disk passes a callback, which the writer calls.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -23,11 +22,11 @@ use crate::bugs::Bug;
 use crate::lock::lock;
 use crate::types::{LogId, Types};
 
-/// The maximum size of a frame, unless a single change is larger. Further changes go into a
-/// new frame.
+/// The maximum size of a frame, in bytes. A frame can be larger only if it contains a
+/// single larger change.
 const FRAME_BYTES: usize = 4 << 20;
 
-/// The maximum size of a change. A change of this size still fits into a frame
+/// The maximum size of a change, in bytes. A change of this size still fits into a frame
 /// together with the commit index.
 const CHANGE_BYTES_MAX: usize = BODY_BYTES_MAX - 1024;
 
@@ -112,8 +111,8 @@ struct Counts {
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) frames: Vec<Frame>,
-    /// The state with which the next file begins. `None` if the writer continues in
-    /// the current file after these frames.
+    /// The initial contents of the next log file. `None` if the writer continues in the
+    /// current file after these frames.
     pub(super) next_file: Option<Held>,
     /// The index of the last entry that these or earlier frames purge.
     pub(super) purged: Option<u64>,
@@ -305,8 +304,8 @@ impl State {
 }
 
 impl Held {
-    /// Checks that the changes can be applied. Only appended entries can be
-    /// invalid, and they never come together with other kinds of changes.
+    /// Checks that the changes can be applied. Only an `Append` can be invalid. Callers
+    /// never mix `Append` with other kinds of changes in one call.
     fn check(&self, changes: &[Change]) -> io::Result<()> {
         let mut before = None;
         for change in changes {
@@ -344,9 +343,9 @@ impl Shared {
 
         let last = state.closing;
         if last {
-            // When the log is closed, append one extra frame. If the last real frame is
-            // damaged later, the extra frame proves that this damage is not an incomplete
-            // write from a crash.
+            // When the log is closed, append one extra frame. Suppose that the last real
+            // frame is unreadable at the next start. Then the extra frame proves that the
+            // cause is damage, and not a write that a crash interrupted.
             state.queue.push(Frame::default());
         }
         if mem::take(&mut state.committed_changed) || last {

@@ -43,18 +43,20 @@ const FORMAT: Format = Format {
 const VERSION_1: &[u8] = b"duisnap\0\x01\0\0\0";
 /// The position of the checksum in a file of version 1.
 const CHECK: std::ops::Range<usize> = 24..56;
-/// Header fields. They are constant, because there is only one snapshot file.
+/// The values of the header fields `kind` and `number`. They are constant, because there
+/// is only one snapshot file.
 const KIND: u32 = 0;
 const NUMBER: u64 = 0;
 
 /// The maximum size of a frame body, in bytes. A larger piece is split into several frames.
 const FRAME_BYTES: usize = 1 << 20;
-/// The number of bytes that are written between two syncs of the snapshot file. Syncs of the
-/// log have to wait for such a sync, so several short syncs are better than a long one.
+/// The number of bytes that are written between two syncs of the snapshot file. While the
+/// snapshot is synced, a sync of the log has to wait. So several short syncs are better than
+/// one long sync.
 pub(crate) const SYNC_BYTES: u64 = 4 << 20;
-/// The size limit for a snapshot from another manager. A snapshot contains all consistent
-/// entries. These entries must fit into memory, so any realistic storage quota is far below
-/// this limit.
+/// The maximum size of a snapshot from another manager, in bytes. A snapshot contains all
+/// consistent entries. These entries must fit into memory, so any realistic storage quota
+/// is far below this limit.
 pub(crate) const SNAPSHOT_BYTES_MAX: u64 = 64 << 30;
 
 /// The pieces of a saved snapshot, from first to last.
@@ -68,7 +70,8 @@ pub struct Snapshots {
     /// is `None` after `close`. The mutex is held during a save, because two concurrent
     /// saves would write to the same file.
     latest: Arc<Mutex<Option<u64>>>,
-    /// The prepared snapshot. The mutex is held while a snapshot is written.
+    /// The snapshot from another manager that is on disk but not in use yet. The mutex is
+    /// held while a snapshot is written.
     prepared: Arc<Mutex<Option<Prepared>>>,
     /// Set when `close` begins. A running save then fails at once.
     is_closing: Arc<AtomicBool>,

@@ -5,8 +5,8 @@
 //! the writer has a thread of its own. Other threads answer heartbeats in that time.
 //!
 //! When a file is large enough, the next frames go to a new file. A file is removed when
-//! all of its entries are purged. So while the log is open, no entry is written a second
-//! time, and no change has to wait for such work.
+//! all of its entries are purged. So an open log never copies entries from one file to
+//! another, and no change has to wait for such a copy.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ const CHECK_AGAIN: Duration = Duration::from_millis(100);
 /// The maximum number of retries after a failed check of the files.
 const CHECKS_MAX: usize = 20;
 
-/// See the [module](self).
+/// Writes the queued changes to the log files, and syncs them. See the [module](self).
 #[derive(Debug)]
 pub(super) struct Writer {
     disk: Arc<dyn Disk>,
@@ -46,11 +46,12 @@ pub(super) struct Writer {
     /// The size in bytes that a file must exceed before the writer begins the next file.
     file_bytes_min: u64,
     /// The size of the current file at which the writer tries again to create the next file.
-    /// It is 0, unless the last attempt found no space or no file descriptor.
+    /// It is set after an attempt has failed for lack of space or file descriptors.
+    /// Otherwise, it is 0.
     next_attempt: u64,
 }
 
-/// A file that gets no more frames.
+/// A log file that is complete. No more frames are appended to it.
 #[derive(Debug)]
 pub(super) struct Older {
     name: String,
@@ -66,7 +67,7 @@ impl Older {
     }
 }
 
-/// Why a frame is not durable.
+/// The step that failed while a frame was written, and its error.
 type Failed = (&'static str, io::Error);
 
 /// Encodes `held` as a sequence of changes, and splits the changes into frame bodies.

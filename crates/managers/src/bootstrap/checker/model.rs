@@ -7,8 +7,8 @@
 //! Raft group of a proposal is simplified to one step: a majority that holds the
 //! proposal makes one final decision.
 //!
-//! A query and its answer are also one step, and the answer may be lost. This is
-//! enough, because the answers that matter never change.
+//! A query and its answer are also one step, and the answer may be lost. The model need
+//! not delay answers, because an answer that decides a proposal never changes later.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,13 +35,15 @@ pub(super) enum Without {
 pub(super) struct Bounds {
     /// How many managers bootstrap a cluster.
     n: usize,
-    /// The number of managers at the start, and the maximum number of ids.
+    /// `alive` is the number of managers at the start. `ids` is the largest number of
+    /// node ids in one run.
     alive: usize,
     ids: usize,
     /// The maximum number of proposals.
     proposals: usize,
-    /// The maximum number of crashes that keep the data directory, and the maximum
-    /// number of crashes that lose it.
+    /// `crashes` is the largest number of crashes after which a manager still has its
+    /// data directory. `losses` is the largest number of crashes that destroy the data
+    /// directory.
     crashes: usize,
     losses: usize,
 }

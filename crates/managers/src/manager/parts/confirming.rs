@@ -7,8 +7,7 @@ use dui_core::LeaderNews;
 
 use crate::ids::ClusterId;
 
-/// The shortest time between two requests to confirm the leader news that a node already
-/// uses.
+/// The shortest time between two requests to confirm the node's current leader news.
 const AGAIN: Duration = Duration::from_secs(5);
 /// The shortest time between two warnings about unconfirmed news.
 const REPORT_AGAIN: Duration = Duration::from_secs(60);
@@ -18,14 +17,14 @@ const REPORT_AGAIN: Duration = Duration::from_secs(60);
 pub(crate) struct Confirming {
     /// Whether this manager waits for an answer.
     pub(crate) asking: bool,
-    /// When this node last asked about the news that it uses.
+    /// The time of the last request to confirm the node's current leader news.
     held_asked: Option<Duration>,
     reported: Option<Duration>,
 }
 
 impl Confirming {
-    /// Returns how long this node must wait before it asks again about the unconfirmed news
-    /// that it already uses. If the result is zero, the caller must ask now.
+    /// Returns how long this node must wait before it asks again for a confirmation of its
+    /// current leader news. If the result is zero, the caller must ask now.
     pub(crate) fn ask_about_held(&mut self, now: Duration) -> Duration {
         let due = self.held_asked.map_or(now, |at| at + AGAIN);
         let wait = due.saturating_sub(now);

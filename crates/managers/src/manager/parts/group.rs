@@ -11,8 +11,8 @@ use crate::ids::ClusterId;
 use crate::join::Observed;
 use crate::status::RaftStatus;
 
-/// When the leader is dead, the voters campaign one after the other. This is the
-/// delay from one voter to the next.
+/// The delay between the campaigns of two voters. When the leader is dead, the voters
+/// campaign one after the other, in the order of their ids.
 const CAMPAIGN_STEP: Duration = Duration::from_millis(80);
 
 /// What the manager knows about its part in a group.
@@ -20,8 +20,8 @@ const CAMPAIGN_STEP: Duration = Duration::from_millis(80);
 pub(crate) struct GroupPart {
     /// The group that this manager runs, or is starting.
     pub(crate) runs: Option<ClusterId>,
-    /// The group whose data is on disk. Without a data directory, the data is in
-    /// memory.
+    /// The id of the Raft group for which this manager has stored data. The data is on
+    /// disk, or in memory if there is no data directory.
     pub(crate) written: Option<ClusterId>,
     /// The voters of a new group, until its first configuration is written.
     pub(crate) voters: Option<Vec<NodeId>>,
@@ -30,7 +30,7 @@ pub(crate) struct GroupPart {
     /// Groups that were only in memory and have stopped. This node has lost the record of
     /// its votes in these groups. So it never votes in them again with the same id.
     pub(crate) unusable: BTreeSet<ClusterId>,
-    /// No group is started before this time.
+    /// The earliest time at which a group may be started again after a failure.
     pub(crate) not_before: Duration,
     /// The lower limit of the election timeout. It rises while there is no leader.
     pub(crate) floor: TimeoutFloor,
@@ -39,7 +39,7 @@ pub(crate) struct GroupPart {
     pub(crate) lost: Option<(NodeId, Option<Duration>)>,
     /// Whether this manager campaigns when it has no contact with a leader.
     pub(crate) campaigns: Option<bool>,
-    /// Whether this manager doubts the news that there is a leader.
+    /// Whether this manager's Raft status contradicts the news that there is a leader.
     pub(crate) doubts: bool,
     /// The problems of the Raft log that were already reported.
     pub(crate) trouble: Trouble,

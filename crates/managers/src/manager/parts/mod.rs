@@ -21,11 +21,11 @@ pub(super) use quorum::Quorum;
 pub(super) use recovery::{By, Recovery, Reset, Source, Step};
 pub(super) use trouble::RETRY;
 
-/// Whether this manager is about to stop its work.
+/// The progress of a manager that is leaving or was reset.
 #[derive(Debug, Default)]
 pub(super) struct Leaving {
-    /// Whether this manager is leaving. If so, it accepts no vote, proposes nothing
-    /// and does not campaign.
+    /// Whether this manager is leaving. If so, it does not become a voter, makes no
+    /// proposal and does not campaign.
     pub(super) departing: bool,
     /// Whether this manager was reset. If so, it becomes a new node at its next
     /// start.

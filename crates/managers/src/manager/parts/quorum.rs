@@ -10,11 +10,12 @@ use crate::join::Observed;
 use crate::manager::{GroupFacts, NotDone};
 use crate::status::RaftStatus;
 
-/// A recovery waits at least this long for a majority to elect a leader. It also waits for
-/// at least the election timeout multiplied by `ELECTION_TIMEOUTS`.
+/// The shortest time that a recovery waits for the live voters to elect a leader. If
+/// `ELECTION_TIMEOUTS` election timeouts take longer, the recovery waits that long.
 const ELECTION_MAX: Duration = Duration::from_secs(3);
 const ELECTION_TIMEOUTS: u32 = 4;
-/// How long a manager remembers when an operator first requested a recovery.
+/// How long a manager remembers the time of an operator's first recovery request. After
+/// this time, another request starts the wait for an election again.
 const ASKED_MAX: Duration = Duration::from_secs(600);
 
 /// A majority of the voters that is alive, as far as this manager knows.
@@ -24,7 +25,8 @@ pub(crate) struct Quorum {
     own: Option<ClusterId>,
     alive: usize,
     voters: usize,
-    /// The leaders that this manager knows of and that are alive.
+    /// The live managers that are the leader according to this manager's log or the
+    /// leader news.
     pub(crate) leaders: Vec<NodeId>,
     /// The leader according to this manager's log.
     leads: Option<NodeId>,
@@ -60,7 +62,8 @@ impl Quorum {
         })
     }
 
-    /// Returns an error if the cluster works, or may work in a moment.
+    /// Returns an error if the cluster has a working leader, or may soon elect one. In
+    /// both cases, the cluster must not be recovered.
     ///
     /// - `led`: whether one of the leaders has a majority.
     /// - `hasty`: whether to ignore an election that may be in progress.

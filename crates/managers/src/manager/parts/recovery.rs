@@ -62,7 +62,8 @@ pub(crate) enum By {
 #[derive(Debug)]
 pub(crate) enum Reset {
     Operator(Ticket),
-    /// Another cluster continues the cluster of this node.
+    /// The cluster `other` is the successor of this node's cluster (`own`): a recovery on
+    /// another manager has created it.
     Elsewhere {
         own: ClusterId,
         other: ClusterId,

@@ -15,13 +15,13 @@ use std::time::Duration;
 use crate::election_timeout::Elections;
 use crate::status::StoreMetrics;
 
-/// Time until the group is started again after a failure of the disk or of the Raft
-/// library.
+/// The pause before a Raft group is started again after a failure of the disk or of the
+/// Raft library.
 pub(crate) const RETRY: Duration = Duration::from_secs(10);
-/// A log counts as healthy after it has worked for this long.
+/// How long a Raft log must work after a failure before the failure counts as over.
 const WELL_AFTER: Duration = RETRY.saturating_mul(3);
-/// How many different problems are remembered. If there are more, the list is
-/// cleared, and each problem is reported again.
+/// The maximum number of different problems that are remembered. When this limit is
+/// reached, the list is cleared, so each problem is reported again.
 const REPORTED_MAX: usize = 16;
 /// The limit for the 99th percentile of the sync time. A disk above this limit is reported
 /// as slow.
@@ -57,8 +57,9 @@ impl Trouble {
         self.reported.insert(what.into())
     }
 
-    /// Returns `true` if a failure is in progress, and this message was already logged
-    /// during the failure. Several messages may alternate during one failure.
+    /// Whether this message was already logged during the current failure. Returns
+    /// `false` if there is no failure. All messages of a failure are remembered, because
+    /// several messages may alternate.
     pub(crate) fn repeats(&mut self, what: &str) -> bool {
         !self.reported.is_empty() && !self.is_new(what)
     }

@@ -1,4 +1,5 @@
-//! Recover: creates a new cluster that continues an old cluster which has lost its majority.
+//! Recover: creates a new cluster from the state of an old cluster that has lost its
+//! majority.
 //!
 //! Managers cannot decide by themselves that other managers are lost. During a
 //! partition, each side would decide that the other side is lost. So an operator
@@ -161,8 +162,8 @@ impl Manager {
     }
 
     /// Creates a new cluster from `source`, unless the old cluster still works. The leader
-    /// news may show a leader that no longer has a majority. So this manager asks the known
-    /// leaders directly.
+    /// news may be outdated, so this manager asks each known leader whether it still has a
+    /// majority.
     fn ask_for_majority(&mut self, by: By, source: Source) -> Result<(), NotDone> {
         let own = self.bootstrap.record().member;
         let raft = self.facts.group.as_ref().map(|group| &group.raft);
@@ -217,7 +218,7 @@ impl Manager {
         Ok(())
     }
 
-    /// The id and the first revision of a new cluster that continues this state.
+    /// Returns the id and the first revision for a new cluster that starts from `state`.
     fn beginning(&mut self, state: &State, by: By) -> Result<(ClusterId, u64), NotDone> {
         let known = self.facts.observed.highest_revision();
         let wall_ms = self.now.wall_ms;
@@ -313,8 +314,8 @@ impl Manager {
         self.resume();
     }
 
-    /// Moves aside the data of groups to which this manager no longer belongs. The
-    /// data is kept, but never used again.
+    /// Renames the data directories of groups to which this manager no longer belongs.
+    /// The data is kept, but never used again.
     pub(super) fn put_lost_groups_aside(&mut self) {
         let record = self.bootstrap.record();
         let lost = record.abandoned.iter().copied();

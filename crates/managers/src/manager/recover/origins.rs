@@ -96,9 +96,9 @@ impl Manager {
         self.join.handle_abandoned();
         self.recovery.abandons = held;
         if held.is_some() {
-            // Only the leader of the proposal's group can abandon the proposal, and
-            // only this manager knows that an operator wants that. So this manager
-            // asks for the leadership.
+            // Only the leader of the proposal's Raft group can abandon the proposal. But
+            // only this manager has received the operator's command. So this manager asks
+            // to become the leader.
             self.push(Output::AskForLead);
         }
         self.wake_in(Duration::ZERO);
@@ -107,8 +107,9 @@ impl Manager {
 
     // --- another cluster ---
 
-    /// Asks the voters of the cluster `other` whether their cluster continues this
-    /// manager's cluster. This manager may have missed the recovery that created `other`.
+    /// Asks the voters of the cluster `other` whether their cluster is the successor of
+    /// this manager's cluster. This manager may have missed the recovery that created
+    /// `other`.
     pub(in crate::manager) fn ask_origins(&mut self, other: ClusterId) {
         let now = self.now.mono;
         let asked = self.recovery.origins_asked;

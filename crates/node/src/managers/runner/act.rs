@@ -40,9 +40,9 @@ impl Runner {
             None => Group::start(cluster, me, self.place(cluster), past, wire, floor).await,
         };
         let group = group.map_err(|error| error.to_string())?;
-        // The started group may vote from now on, so the data of the stopped group is outdated.
-        // That data was kept until now because a start can fail, for example while the data
-        // directory is missing. The next attempt then needs the data again.
+        // Drop the data of the stopped group. It is outdated now, because the started group may
+        // vote. The data must not be dropped earlier: if a start fails, the next attempt needs
+        // it. For example, a start fails while the data directory is missing.
         self.groups.stopped = None;
         self.run_group(group).await
     }

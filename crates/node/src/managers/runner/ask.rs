@@ -16,7 +16,8 @@ use crate::managers::lead::ASK_MAX;
 use crate::managers::state::Message;
 use crate::rpc::RpcClient;
 
-/// The total time for asking other managers to confirm one claim of leadership.
+/// The longest total time for all requests that ask other managers to confirm one item of
+/// leader news.
 const CONFIRM_MAX: Duration = Duration::from_secs(4);
 /// The timeout for checking whether a majority of the voters still confirms a leader.
 const LED_MAX: Duration = Duration::from_secs(3);
@@ -88,8 +89,8 @@ async fn answer_to(question: Output, calls: &RpcClient, me: NodeId) -> Option<In
             Some(Input::Claim(claim, word.ok().flatten()))
         }
         Output::AskOrigins(other, voters) => {
-            // A voter that has just started might not know any members yet, and then cannot answer.
-            // So ask each voter several times.
+            // A voter that has just started might not be able to answer, because its member list is
+            // still empty. So ask each voter several times.
             for voter in voters.iter().cycle().take(voters.len() * 5) {
                 if let Some(Response::Origins(reported)) =
                     call(calls, *voter, &Request::Origins(other)).await

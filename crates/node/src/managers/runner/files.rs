@@ -15,7 +15,7 @@ use crate::clock;
 use crate::managers::record_file;
 use crate::storage::{GONE_REMEDY, remedy};
 
-/// Time until a failed write is repeated.
+/// The pause before a failed write of the bootstrap record is retried.
 const WRITE_AGAIN: Duration = Duration::from_secs(1);
 
 impl Runner {
@@ -83,7 +83,7 @@ impl Runner {
         if let Ok(Err(error)) = moved.await {
             tracing::warn!(
                 target: "dui", event = "old_data_not_moved", %error,
-                remedy = "it is not used again, and moved at the next start",
+                remedy = "the old data is not used again, and will be moved at the next start",
             );
         }
     }
@@ -94,8 +94,8 @@ impl Runner {
         cluster: ClusterId,
         state: State,
     ) -> Result<(), String> {
-        // Drop our copy of the state now. Then the thread that writes the state has the last copy,
-        // and frees the entries.
+        // Drop the runner's copy of the state now. Then the thread that writes the state has the
+        // last copy, so that thread does the slow work of freeing the entries.
         self.groups.restoring = None;
         let me = self.setup.me;
         let created = match self.place(cluster) {

@@ -16,10 +16,11 @@ pub(super) struct Groups {
     pub(super) running: Option<Running>,
     /// The last group that has stopped. Its log can still be read.
     last: Option<Group>,
-    /// The data of a group that has stopped. The group needs this data for its next start. If its
-    /// files have been deleted by then, the group must still remember its votes.
+    /// The data of a group that has stopped. The group needs this data for its next start. With
+    /// this data, the group remembers its votes even if its files have been deleted.
     pub(super) stopped: Option<(ClusterId, StoppedGroup)>,
-    /// A group without a data directory. It was created, but has not started yet.
+    /// The in-memory store of a group that was created but has not started yet. It is
+    /// used only if there is no data directory.
     pub(super) created: Option<(ClusterId, Opened)>,
     /// The state from a backup. It is kept until the new group is created, or until the manager
     /// refuses the backup. Freeing the last copy of a state takes time, so the runner then passes

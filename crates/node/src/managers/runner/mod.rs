@@ -49,7 +49,7 @@ pub(crate) struct Runner {
     events: EventStream,
     loopback_lock: Option<LoopbackLock>,
     groups: Groups,
-    /// The senders for requests that the manager has not answered yet.
+    /// The reply channels of the requests that the manager has not answered yet.
     open: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: Ticket,
     began: Instant,
@@ -322,8 +322,8 @@ impl Runner {
             | Output::AskViews(..)
             | Output::AskWitnesses(..)
             | Output::AskOrigins(..) => self.ask(output),
-            // The next three outputs go to the core. `ask` fails only if the node has stopped, so
-            // its errors are ignored.
+            // The next three outputs are passed to `dui-core`. `ask` fails only if the node has
+            // stopped, so its errors are ignored.
             Output::PublishLeader(news) => {
                 let reported = self.core.ask(|peer, now| peer.tell_leader(now, news));
                 let _ = reported.await;
@@ -384,8 +384,8 @@ impl Runner {
 fn is_wanted(event: &NodeEvent, manager: bool) -> bool {
     match event {
         NodeEvent::Core(Event::LeaderNews(_) | Event::LeaderClaimed(_)) | NodeEvent::Reset => true,
-        // A worker also needs this event for managers, because the member that is alive again may
-        // be the leader.
+        // A worker also needs this event if the member is a manager, because that manager may be
+        // the leader.
         NodeEvent::Core(Event::MemberAlive(member)) => manager || member.role == Role::Manager,
         NodeEvent::Core(event) => Manager::handles(event, manager),
         NodeEvent::View(..) | NodeEvent::Leaving => false,

@@ -50,7 +50,7 @@ struct Follower {
     old: bool,
     /// Whether the disk of this follower is full.
     full: bool,
-    /// Which call is lost. The first call is number 1.
+    /// The number of the request that is lost. The first request has the number 1.
     lost: usize,
     calls: AtomicUsize,
     /// How long each call may take.

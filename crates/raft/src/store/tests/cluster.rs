@@ -29,8 +29,8 @@ pub(super) struct Cluster {
     disks: Arc<Mutex<BTreeMap<NodeId, Memory>>>,
     /// These managers are cut off from all other managers.
     cut: Arc<Mutex<BTreeSet<NodeId>>>,
-    /// If set, this manager cannot reach any manager that has received the first record of
-    /// a change of the voters.
+    /// A manager that is cut off during a change of the voters. It cannot reach a manager
+    /// after that manager has received the first record of the change.
     cut_once_changing: Arc<Mutex<Option<NodeId>>>,
     /// How long a request takes, unless it is a heartbeat or a vote.
     log_call_takes: Arc<Mutex<Duration>>,

@@ -113,7 +113,7 @@ fn data_that_only_the_cache_has_after_a_failed_sync_is_written_anew_before_it_is
         let error = log.save_vote(&vote(2)).await.unwrap_err();
         let reported = "raft: a sync failed: the disk lost it; look at the disk";
         assert_eq!(error.to_string(), reported);
-        // The store has failed for good, even if the disk works again.
+        // The store keeps refusing all operations, even if the disk works again.
         disk.fail_syncs(false);
         log.save_vote(&vote(3)).await.unwrap_err();
         log.read_vote().await.unwrap_err();

@@ -14,9 +14,9 @@ use super::{
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// A flipped bit is reported at any position, with one exception: in the last
-    /// frame, it can look like a crash. After a clean close, the last frame has no
-    /// data that could be lost.
+    /// A flipped bit is reported at any position, except in the last frame. A damaged
+    /// last frame can look like a write that a crash interrupted. After a clean close,
+    /// the last frame has no data that could be lost.
     #[test]
     fn a_flipped_bit_is_reported_and_never_served(at in any::<prop::sample::Index>(), bit in 0..8_u8) {
         let (disk, history) = closed();

@@ -27,7 +27,8 @@ fn a_store_on_a_full_disk_keeps_acknowledged_changes_and_no_refused_ones() {
         assert!(error.to_string().ends_with("free some space"), "{error}");
         assert!(model.entries.len() > 10, "{}", model.entries.len());
         assert!(disk.used() < 20_000, "what was refused was cut off");
-        // The store stays failed even when there is space again. The group has to restart.
+        // The store keeps refusing writes even when there is space again. The group has to
+        // restart.
         disk.room(None);
         let error = log.save_vote(&vote(1)).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);

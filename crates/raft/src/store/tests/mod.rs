@@ -40,7 +40,8 @@ use crate::codec::encode_entry;
 use crate::state_machine::StateMachine;
 use crate::types::{Entry, LogId, RaftId, Types, Vote};
 
-/// This limit is small, so that a few steps already need several files.
+/// The size in bytes that a log file must exceed before the next file begins. It is
+/// small, so that a few steps already need several files.
 const FILE_BYTES_MIN: u64 = 6_000;
 
 // --- the steps ---
@@ -48,7 +49,8 @@ const FILE_BYTES_MIN: u64 = 6_000;
 #[derive(Clone, Debug)]
 enum Step {
     Vote(u64),
-    /// Appends this many entries, each of about this many bytes.
+    /// Appends entries. The values are the number of entries, and the approximate size of
+    /// each entry in bytes.
     Append(usize, usize),
     /// Removes this many entries from the end.
     Truncate(u64),

@@ -1,4 +1,4 @@
-//! Tests with files that are removed while a store has them open.
+//! Tests that remove the files of a store while the store is open.
 
 use std::path::Path;
 
@@ -8,9 +8,9 @@ use openraft::storage::RaftLogStorage;
 use super::super::{StoreError, is_in, open, open_again, open_written};
 use super::{block_on, contents, live, load, story, vote};
 
-/// A write to a file that is no longer in place is not acknowledged. The store
-/// continues from memory with all acknowledged changes, because a manager with an
-/// empty log could vote twice.
+/// A write to a file that is no longer in place is not acknowledged. The reopened store
+/// must restore all acknowledged changes from memory. With an empty log, the manager
+/// could vote twice.
 #[test]
 fn a_store_whose_files_are_removed_acknowledges_nothing_and_forgets_nothing() {
     type Take = fn(&Path);

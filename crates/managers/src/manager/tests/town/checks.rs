@@ -30,8 +30,8 @@ impl Town {
             self.complain("there are two clusters");
         }
         // Check that managers with a disk and managers without a disk have not bootstrapped
-        // together. Only groups whose voters have never changed still show which managers
-        // have bootstrapped.
+        // together. Check only groups whose voters have never changed, because these voters
+        // are the managers that bootstrapped.
         let just_created = |group: &&Group| {
             group.state.decision() == Some(Decision::Created) && group.changes == 0
         };
@@ -50,8 +50,8 @@ impl Town {
         let group = &self.groups[&cluster];
         let alive = group.voters.iter().filter(|id| self.nodes.contains_key(id));
         let lost = alive.count() <= group.voters.len() / 2;
-        // Also count a removed voter that still believes that it votes. All nodes that knew
-        // of its removal may be lost.
+        // Also count a removed voter that still believes that it votes. It may never learn
+        // of its removal, because all nodes that knew of the removal may be lost.
         let votes = |(id, node): (&NodeId, &Node)| {
             let news = node.manager.join.own_news();
             let news = news.filter(|news| news.cluster_id == cluster.0);

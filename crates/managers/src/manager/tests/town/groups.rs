@@ -277,8 +277,8 @@ impl Town {
     // --- what a leader does ---
 
     /// Decides the outcome of a round of the leader `id`. Returns the cluster, whether the
-    /// round takes effect, and whether the leader learns of the success. These can differ,
-    /// because the leader may be replaced during the round.
+    /// round takes effect, and whether the leader learns of the success. The last two can
+    /// differ, because the leader may be replaced during the round.
     fn round(&mut self, id: NodeId, term: u64) -> Option<(ClusterId, bool, bool)> {
         let cluster = self.runs_what(id)?;
         let group = self.groups.get(&cluster)?;

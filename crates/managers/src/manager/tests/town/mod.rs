@@ -53,8 +53,8 @@ const WALL_MS: u64 = 1_797_000_000_000;
 pub(super) enum End {
     /// All managers belong to one cluster, and all know its leader.
     Led,
-    /// Most voters are lost, but some managers cannot know that. The cluster waits
-    /// for an operator.
+    /// Most voters are lost permanently, but the remaining managers cannot be sure of the
+    /// loss. The cluster waits for an operator.
     Lost,
 }
 
@@ -68,11 +68,12 @@ pub(super) enum Mistake {
     /// The kernel lets a manager bootstrap although the cluster already has
     /// members.
     IgnoresMembers,
-    /// The wall clocks stand still.
+    /// The wall clocks always show zero.
     NoClock,
     /// Managers do not say whether they have a disk.
     HidesItsKind,
-    /// Elections wait only as long as the manager's own disk needs.
+    /// Each manager derives its election timeout only from its own disk, and never raises
+    /// the timeout.
     NeverWaitsLonger,
 }
 
@@ -310,7 +311,7 @@ impl Town {
     }
 
     /// Lets a random manager leave. The manager first gives up its vote, if possible. If it
-    /// is the only voter, it makes another manager a voter before that.
+    /// is the only voter, another manager becomes a voter first.
     fn leave(&mut self) {
         let Some(id) = self.somebody() else {
             return;
