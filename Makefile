@@ -14,7 +14,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test install fuzz shows fmt clippy deny unit binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
+.PHONY: run check test install fuzz shows fmt clippy deny unit nodes binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
 	mistakes loopback beside-unit beside-stories
 
 FUZZ_SECONDS ?= 60
@@ -58,8 +58,8 @@ check: fmt deny clippy
 # and cargo builds them again. Tests with real nodes mostly wait. So they run at the same
 # time as the other builds, which get only the processor time that the tests do not use.
 test: tools manifests fmt binary
-	@$(AT_ONCE) unit beside-unit
-	@$(AT_ONCE) network docker loopback beside-stories
+	@$(AT_ONCE) unit loopback beside-unit
+	@$(AT_ONCE) nodes network docker beside-stories
 
 # These steps must not wait for the lock of cargo to learn that their binaries are built.
 SUBMAKE = $(MAKE) --no-print-directory --old-file=binary
@@ -67,10 +67,11 @@ AT_ONCE = $(SUBMAKE) --old-file=stripped --jobs --output-sync=target
 IN_TURN = $(SUBMAKE) --jobs=1
 
 beside-unit:
-	@nice -n 19 $(IN_TURN) stripped deny clippy
+	@nice -n 19 $(IN_TURN) stripped
 
+# `deny` comes first, so that `nodes` gets the lock of cargo before the builds do.
 beside-stories:
-	@nice -n 19 $(IN_TURN) mistakes docs
+	@nice -n 19 $(IN_TURN) deny clippy mistakes docs
 
 # These steps use ports of the host.
 loopback:
@@ -95,7 +96,11 @@ deny:
 
 # Includes `tidy`, the rules that no compiler checks (see xtask).
 unit:
-	@cargo nextest run --workspace
+	@cargo nextest run --workspace -E 'group(@global)'
+
+# Tests with real nodes or real elections, one at a time.
+nodes:
+	@cargo nextest run --workspace -E 'group(nodes)'
 
 # Nodes make mistakes on purpose, which the simulator has to find. Groups of managers in
 # virtual time need a build of their own.
