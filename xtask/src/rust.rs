@@ -36,7 +36,8 @@ pub fn tokens(code: &str) -> Vec<(usize, &str)> {
 /// The code without comments, strings and tests. All lines keep their numbers.
 pub fn shipped(source: &str) -> String {
     let mut code = split(source).code;
-    for test in tests(&code) {
+    // Begin with the last test, because a replacement can move the text after it.
+    for test in tests(&code).into_iter().rev() {
         let blank = code[test.clone()]
             .chars()
             .map(|c| if c == '\n' { '\n' } else { ' ' })
@@ -160,6 +161,12 @@ mod tests {
     #[test]
     fn blank_lines_comments_and_tests_are_no_lines_of_code() {
         assert_eq!(lines_of_code(SOURCE), 6);
+    }
+
+    #[test]
+    fn a_wide_character_in_one_test_does_not_move_the_next_test() {
+        let code = shipped("#[cfg(test)]\nfn ää() {}\nfn kept() {}\n#[cfg(test)]\nfn b() {}");
+        assert_eq!(code.trim(), "fn kept() {}");
     }
 
     #[test]

@@ -255,7 +255,7 @@ fn check_limits(app: &App, client: Option<&Consumer>, request: &Request) -> Resu
     match app.rates() {
         Some(rates) if !rates.admit(client, Instant::now()) => Err(Refusal::new(
             Code::TooManyRequests,
-            "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or many operations in one (POST /v1/batch)",
+            "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or combine many operations in one request (POST /v1/batch)",
         )),
         _ => Ok(()),
     }
@@ -398,7 +398,7 @@ fn check_host(request: &Request) -> Result<&str, Refusal> {
 fn forbidden_host() -> Refusal {
     Refusal::new(
         Code::ForbiddenHost,
-        "the Host header must be an IP address or localhost, so that no web page can drive this node through a name of its own: address the node by IP, for example http://127.0.0.1:7777",
+        "the Host header must be an IP address or localhost, so that no web page can control this node through its own domain name: address the node by IP, for example http://127.0.0.1:7777",
     )
 }
 

@@ -79,7 +79,7 @@ impl From<HandleError> for Refusal {
             HandleError::Forget(ForgetError::Alive) => Code::MemberAlive,
             HandleError::Forget(ForgetError::Myself) => Code::ForgetSelf,
             HandleError::Forget(ForgetError::Full { .. }) => Code::ForgottenFull,
-            HandleError::NotKept { .. } => Code::StorageFailed,
+            HandleError::NotKept { .. } | HandleError::NotDurable { .. } => Code::StorageFailed,
             HandleError::NotParted(_) => Code::NotParted,
             // The error may come from a newer node, with a variant that this `match`
             // does not know.
@@ -88,6 +88,7 @@ impl From<HandleError> for Refusal {
         let remedy = match code {
             Code::Stopped | Code::Leaving => ": ask another node",
             Code::MemberAlive | Code::UnknownMember => " (force=true)",
+            Code::StorageFailed if matches!(error, HandleError::NotDurable { .. }) => "",
             Code::StorageFailed => "; free some space or repair the disk, or ask another node",
             Code::ClockAhead => ", or publish on another node",
             Code::NotParted => ": ask the node that has \"shared_parted\" in its log",

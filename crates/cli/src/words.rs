@@ -48,7 +48,31 @@ pub(crate) fn of_commands(reason: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::path::Path;
+
     use super::*;
+
+    /// Returns the text of all files below `path`. A string literal that continues on the
+    /// next line is joined.
+    fn sources(path: &Path) -> String {
+        if let Ok(entries) = std::fs::read_dir(path) {
+            return entries
+                .map(|entry| sources(&entry.unwrap().path()))
+                .collect();
+        }
+        let text = String::from_utf8_lossy(&std::fs::read(path).unwrap()).replace("\\\"", "\"");
+        text.split("\\\n").map(str::trim_start).collect()
+    }
+
+    #[test]
+    fn a_node_still_uses_each_phrase() {
+        let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let code = ["api", "node", "core"].map(|name| sources(&crates.join(name).join("src")));
+        for (phrase, _) in WORDS {
+            assert!(code.iter().any(|code| code.contains(phrase)), "{phrase}");
+        }
+    }
 
     #[test]
     fn a_reason_names_commands_and_flags() {

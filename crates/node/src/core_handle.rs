@@ -43,8 +43,8 @@ pub enum HandleError {
     /// The change is in effect, but the data directory has not stored it. The node repeats the
     /// write. If the node restarts before a write succeeds, the change may be lost.
     #[error(
-        "the change is in effect, but the data directory has not stored it: {reason}; repair the \
-         disk, and do not restart the node before it logs storage_recovered"
+        "the change is in effect, but the data directory has not stored it: {reason}; do not \
+         restart the node before it logs storage_recovered"
     )]
     NotDurable {
         /// The error of the system.

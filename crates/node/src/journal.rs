@@ -233,7 +233,7 @@ mod tests {
         };
         for (refusal, begins) in [
             (Some(refusal), "10.0.0.7:40000 speaks HTTP"),
-            (None, "others,"),
+            (None, "other refusals,"),
         ] {
             let again = Event::RefusedAgain { refusal, times: 99 };
             let (level, fields) = logged(&again);

@@ -107,7 +107,7 @@ impl Policy {
                 })
             }
             (Self::Tokens(tokens), None, None) => {
-                let mut detail = "this node requires a token, in the header \"Authorization: Bearer TOKEN\": give a dui command the file that holds it, by --token-file or DUI_TOKEN_FILE".to_owned();
+                let mut detail = "this node requires a token in the header \"Authorization: Bearer TOKEN\": for a dui command, pass the token's file with --token-file or DUI_TOKEN_FILE".to_owned();
                 if tokens.take_certificates() {
                     detail += "; or pass a client certificate with --client-cert and --client-key";
                 }

@@ -149,7 +149,7 @@ pub(crate) fn refusal(status: &Status, unanswered: Code) -> Refusal {
     let (code, remedy) = match status.code() {
         _ if message == NO_LEADER => (
             Code::NoLeader,
-            ": GET /v1/leader says why; reads with stale=true need none",
+            ": GET /v1/leader says why; reads with stale=true need no leader",
         ),
         // dui's own error messages already tell the client what to do, so append no advice.
         tonic::Code::ResourceExhausted if message.starts_with("dui: ") => (Code::Overloaded, ""),

@@ -267,8 +267,8 @@ fn held(name: &str, first: &[u8]) -> Refusal {
         who => format!("'{}'", short(&String::from_utf8_lossy(who))),
     };
     let detail = format!(
-        "{who} holds '{name}': this client keeps its place; send the same request again to wait \
-         on, or release it"
+        "{who} holds '{name}': this client keeps its place in the queue; send the same request \
+         again to keep waiting, or release the place"
     );
     Refusal::new(Code::LockHeld, detail)
 }

@@ -285,14 +285,14 @@ impl Judge {
             return;
         }
         let off = |ms: i64| ms.unsigned_abs() > CLOCK_OFF.as_millis() as u64;
-        let direction = |ms: i64| if ms > 0 { "ahead" } else { "behind" };
+        let direction = |ms: i64| if ms > 0 { "ahead of" } else { "behind" };
         if let [(peer, ahead)] = told[..] {
             if off(ahead) {
                 self.find(
                     Code::ClockOff,
                     label(peer),
                     format!(
-                        "its clock is {} {} of this node's, and there is no third node to show \
+                        "its clock is {} {} this node's, and there is no third node to show \
                          which clock is wrong",
                         span(ahead.unsigned_abs()),
                         direction(ahead)
@@ -311,7 +311,7 @@ impl Judge {
         let mut judge = |subject: String, ahead: i64| {
             if off(ahead) {
                 let detail = format!(
-                    "its clock is {} {} of most others",
+                    "its clock is {} {} most others",
                     span(ahead.unsigned_abs()),
                     direction(ahead)
                 );

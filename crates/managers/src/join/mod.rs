@@ -240,8 +240,15 @@ impl Join {
     // --- getters ---
 
     /// The latest news of this manager's own cluster.
-    pub fn own_news(&self) -> Option<&LeaderNews> {
+    #[cfg(test)]
+    pub(crate) fn own_news(&self) -> Option<&LeaderNews> {
         self.own_news.as_ref()
+    }
+
+    /// The managers that this manager may wait for, until an operator forgets them.
+    pub fn awaited(&self) -> impl Iterator<Item = &NodeId> {
+        let voters = self.own_news.iter().flat_map(|news| &news.voters);
+        voters.chain(&self.unseen)
     }
 
     /// This manager's status, as the answer to another manager.

@@ -524,5 +524,6 @@ fn the_last_voter_waits_for_a_silent_manager_but_not_for_a_silent_worker() {
         });
         let actions = join.next_actions(&member_of(7), group, &observed);
         assert_eq!(actions, [next, JoinAction::WakeIn(CHECK_AGAIN)], "{role:?}");
+        assert_eq!(join.awaited().any(|id| *id == BO), role == Role::Manager);
     }
 }

@@ -188,9 +188,11 @@ impl Manager {
     /// [`Observed::forgotten`](join::Observed::forgotten). It must also check the voters in
     /// the current leader news, because this list does not include them.
     pub fn concerned(&self) -> Vec<NodeId> {
-        let news = self.join.own_news().into_iter();
-        let named = news.flat_map(|news| &news.voters);
-        named.chain(self.group.voters()).copied().collect()
+        self.join
+            .awaited()
+            .chain(self.group.voters())
+            .copied()
+            .collect()
     }
 
     // --- events ---
