@@ -25,8 +25,8 @@ fn seal(keys: Vec<Key>) -> Seal {
 }
 
 fuzz_target!(|bytes: &[u8]| {
-    // This key must not open any input. The packets in the seed corpus are encrypted with a
-    // different key, which comes from the golden test vectors.
+    // Decryption with this key must fail for every input. The packets in the seed corpus are
+    // encrypted with a different key, which comes from the golden test vectors.
     let key = Key::from_slice(&[0x11; 32]).expect("32 bytes");
     let mut keyed = seal(vec![key]);
     for channel in [Channel::Packet, Channel::Beacon] {

@@ -1,4 +1,4 @@
-//! HTTP: a client without a token must only get errors.
+//! HTTP: checks that a node refuses the requests of a client without a token.
 //!
 //! The input is everything that a client sends on one connection to the client port of a
 //! real node. This node requires a token that no input contains. So the node reads the
@@ -60,9 +60,9 @@ async fn start() -> SocketAddr {
     // Rust programs normally ignore SIGPIPE, but the fuzzer has its own `main`. Without a
     // handler, a write to a connection that the client has closed would kill the process.
     drop(signal(SignalKind::pipe()).expect("a handler for SIGPIPE"));
-    // Put the process id into the cluster name, so that each fuzzer process has its own
-    // cluster. On one host, only the first manager of a cluster creates the cluster. The
-    // nodes of the other processes would not become leaders.
+    // Put the process id into the cluster name, so that each fuzzer process has its own cluster. If
+    // the processes on one host used the same name, only the first node would create a cluster and
+    // become a leader.
     let cluster = format!("fuzz-{}", process::id());
     let options = Options {
         cluster: cluster.parse().expect("letters, digits and a dash"),

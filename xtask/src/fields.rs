@@ -56,7 +56,7 @@ pub fn check<'a>(
     complaints
 }
 
-/// The line, the name and the number of named fields of each struct.
+/// Returns three values for each struct: its line, its name, and how many named fields it has.
 fn structs(code: &str) -> Vec<(usize, String, usize)> {
     let tokens = tokens(code);
     let mut found = Vec::new();

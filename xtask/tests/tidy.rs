@@ -14,7 +14,8 @@ const PURE: &[&str] = &[CORE, "crates/kv/src/", "crates/sim/src/"];
 /// Crates that must be pure, but whose tests are exempt. One of these tests reads a clock
 /// to print its own duration.
 const PURE_BUT_TESTS: &[&str] = &["crates/managers/src/"];
-/// This program of `dui-sim` may read a clock, because it prints how long a run took.
+/// The main file of the `dui-sim` command. It may read a clock, because it prints how long a run
+/// took.
 const SIM_PROGRAM: &str = "crates/sim/src/main.rs";
 
 #[test]

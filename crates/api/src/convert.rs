@@ -232,8 +232,8 @@ pub(crate) fn managers(
                 (_, _, true) => api::Part::Learner,
                 _ => api::Part::Standby,
             },
-            // If the Raft group has no information about this manager, use `news`. Its
-            // flag `ephemeral` means that no voter has a data directory.
+            // If the Raft group has no information about this manager, use the leader's
+            // announcement (`news`). Its flag `ephemeral` means that no voter has a data directory.
             durable: kind.or_else(|| news.filter(|it| votes && it.ephemeral).map(|_| false)),
             matched: own.or_else(|| leading.and_then(|status| status.matched.get(&id).copied())),
         }

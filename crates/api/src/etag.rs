@@ -6,9 +6,8 @@ use std::fmt::{Display, Write};
 use axum::http::header::IF_NONE_MATCH;
 use axum::http::{HeaderMap, HeaderValue};
 
-/// The length of a shared entry's etag. `etag` allocates exactly this capacity, because
-/// a string without spare capacity is converted to a header value without another
-/// allocation.
+/// The length of a shared entry's etag, in bytes. The function `etag` allocates exactly this
+/// capacity. With spare capacity, the conversion to a header value would need another allocation.
 const SHARED_BYTES: usize = 51;
 
 /// Creates the etag of a version. The version consists of hexadecimal digits,

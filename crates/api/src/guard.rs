@@ -1,15 +1,15 @@
 //! Guard: decides which requests are served.
 //!
-//! If the node uses tokens, a request needs a valid token. Otherwise the guard checks
-//! two things:
+//! If the node uses tokens, a request needs a valid token. If the node uses no tokens, the guard
+//! checks two things:
 //!
 //! - *The host of the client.* Other hosts can control the node only if the node was
 //!   started with an option that allows this.
-//! - *Requests from web pages.* A page in a browser on this host can also send requests
-//!   to loopback. The domain of such a page may resolve to our address (DNS rebinding).
-//!   Then the browser treats the page and the node as the same origin. So a request is
-//!   refused if it addresses the node by a host name, or if it comes from another
-//!   origin (`Origin`).
+//! - *Requests from web pages.* A page in a browser on this host can send requests to loopback. So
+//!   the guard refuses requests from another origin (header `Origin`). An attacker can also make
+//!   the page's domain resolve to the node's address (DNS rebinding). The browser then treats the
+//!   page and the node as the same origin. So the guard also refuses requests that address the node
+//!   by a host name.
 //!
 //! With TLS, DNS rebinding fails, because the browser notices that the node's
 //! certificate is not valid for the domain of the page. Web pages cannot send gRPC, so
@@ -48,7 +48,8 @@ pub(crate) struct Routes {
     /// The node that the guard protects, or `None` if the port has no guard.
     pub(crate) app: Option<App>,
     pub(crate) router: Router,
-    /// Finds frequent handlers without the router. Only a port with a guard uses the shortcut.
+    /// Finds the handlers of frequent requests faster than the router does. Used only if the port
+    /// has a guard.
     pub(crate) shortcut: Shortcut,
 }
 
@@ -223,10 +224,9 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
     })
 }
 
-/// Returns the key under which per-client limits count this request. The key is the
-/// name of an authenticated client, and the IP address of any other client. Returns
-/// `None` if the client is on this host and needs no token. No per-client limits apply
-/// to such a client.
+/// Returns the key under which per-client limits count this request. For an authenticated client,
+/// the key is its name. For other clients, the key is the IP address. Returns `None` if the client
+/// is on this host and needs no token. No per-client limits apply to such a client.
 fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
     match client {
         Some(Principal::Token(token)) => Some(Consumer::Named(token.shared_name().clone())),
@@ -296,8 +296,8 @@ fn check_rebinding(request: &Request) -> Result<(), Refusal> {
     if !is_local(request) {
         return Ok(());
     }
-    // A browser sends the domain of the web page in the `Host` header. So if this
-    // header is missing, or has a name without a dot, the request comes from a program.
+    // With DNS rebinding, the `Host` header contains the attacker's domain, which has a dot. So
+    // allow an IP address, a name without a dot, and a missing header.
     let host = request.headers().get(HOST).map(|host| host.to_str());
     match host {
         Some(Ok(host)) if is_address(host) || !host.contains('.') => {

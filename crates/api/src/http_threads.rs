@@ -1,15 +1,14 @@
 //! HTTP threads: starts more threads when there are many connections.
 //!
-//! An idle node has one thread. One thread is also best for a few clients. With many
-//! clients, most of the work is reading and writing HTTP, which does not need the
-//! node's main loop. So above a certain number of connections, the node starts more
-//! threads. New connections are divided among them, and the first thread is free for
-//! the main loop. Each additional thread takes more than half a megabyte. So it exits
-//! after it has been idle for a while.
+//! An idle node has one thread. One thread is also best for a few clients. With many clients, most
+//! of the work is reading and writing HTTP, which does not need the node's main loop. So above a
+//! certain number of connections, the node starts more threads. These threads serve new
+//! connections, and the node's own thread stays free for the main loop. Each additional thread
+//! needs more than half a megabyte of memory, so idle threads exit after a while.
 //!
-//! The first connections start on the node's own thread. If they are busy, they also
-//! move to the other threads. Otherwise, they would interrupt the main loop for each
-//! request, and the total throughput would be a tenth lower.
+//! The first few connections start on the node's own thread. If such a connection has many
+//! requests, it moves to an additional thread. Without this move, each of its requests would
+//! interrupt the main loop, and the total throughput would be 10% lower.
 
 use std::future::poll_fn;
 use std::pin::Pin;

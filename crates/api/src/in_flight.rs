@@ -1,12 +1,13 @@
 //! In flight: counts the memory that one request takes from the node's budget.
 //!
-//! The request body is counted when it arrives. The response is counted before it is
-//! created. Both stay counted until the client has received the response. Small
-//! requests are not counted, so that a node can still report its state if its budget is
-//! used up. But an HTTP/2 connection can have any number of open requests. So if a
-//! connection already has an open request, each further request is charged a fixed
-//! amount. Such a request also has a much smaller free allowance for its body and its
-//! response.
+//! The request body is counted when it arrives. The response is counted before it is created. Both
+//! stay counted until the client has received the response. The first bytes of the body and of the
+//! response are not counted (the *free allowance*). So a node with a full budget can still answer
+//! small requests, and report its state.
+//!
+//! An HTTP/2 connection can have many open requests, and their allowances would add up. So if a
+//! connection already has an open request, each further request is charged a fixed amount, and gets
+//! a much smaller allowance.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -29,8 +30,8 @@ use crate::refusal::Refusal;
 /// memory budget. The response has the same allowance.
 pub(crate) const FREE_BYTES: usize = 16 << 10;
 
-/// The number of bytes that the memory budget is charged for each open request on an HTTP/2
-/// connection, except the first request. The body and the response are counted separately.
+/// The fixed cost of an open HTTP/2 request in the memory budget, in bytes. The first open request
+/// of a connection is free. The body and the response are counted separately.
 pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 
 /// The free allowance of a request that is charged [`REQUEST_BYTES`]. Such a request

@@ -1,5 +1,5 @@
-//! The HTTP API of a dui node: JSON, Server-Sent Events, OpenAPI, health and
-//! metrics. It also has the API of etcd, by gRPC and JSON.
+//! The HTTP API of a dui node: JSON, Server-Sent Events, OpenAPI, health and metrics. The crate
+//! also serves etcd's API, over gRPC and JSON.
 //!
 //! There are two routers. [`client_router`] serves the routes that control the node,
 //! and refuses unauthorized clients. [`health_router`] answers the probes of

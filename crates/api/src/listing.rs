@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 
 /// The maximum number of entries on a page if the client sets no `limit`.
 const LIMIT: usize = 100;
-/// The highest number of entries on a page that a client can request.
+/// The largest page that a client can request, as a number of entries.
 const LIMIT_MAX: usize = 1_000;
 /// The size limit of a page in bytes. When the entries reach this size, the page ends, even
 /// if the client has requested more entries.

@@ -1,8 +1,8 @@
 //! Log limit: logs many events of the same kind in one line.
 //!
-//! Each source of events, such as an address, gets one line a minute. So a source with
-//! many events does not hide another source. If there are too many sources, the
-//! additional sources share one line.
+//! Each source of events, such as an address, gets one line a minute. So a source with many events
+//! cannot suppress the lines of other sources. If there are too many sources, the additional
+//! sources share one line.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -46,9 +46,9 @@ impl<Source: Ord> LogLimit<Source> {
         let mut sources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Sources { own, others } = &mut *sources;
         if !own.contains_key(&source) && own.len() == SOURCES_MAX {
-            // The table is full, so remove the sources whose last line is at least
-            // `INTERVAL` old. Their unlogged events are added to `others`, the line
-            // that all sources outside the table share.
+            // The table is full, so remove the sources whose last line is at least `INTERVAL` old.
+            // Add their unlogged events to `others`, the common counter for all sources outside the
+            // table.
             let ended = own.extract_if(.., |_, lines| lines.is_due(now));
             others.events += ended.map(|(_, lines)| lines.events).sum::<u64>();
             if own.len() == SOURCES_MAX {

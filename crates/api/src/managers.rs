@@ -42,10 +42,10 @@ pub(crate) async fn managers(State(app): State<App>) -> Result<Json<ManagerList>
 
 /// Allow a demoted manager to vote again.
 ///
-/// The manager can become a voter only if there are fewer voters than `--voters-max`
-/// allows. It must first receive all records of the Raft log. If there is room for another
-/// voter, the node waits up to 3 s for the change before it responds. If several members
-/// have the given name, the node chooses the manager that is alive.
+/// The manager can become a voter only if there are fewer voters than `--voters-max` allows. The
+/// manager must also receive all records of the Raft log first. If there is room for another voter,
+/// the node waits up to 3 s for the change before it responds. If several members have the given
+/// name, the node chooses the manager that is alive.
 #[utoipa::path(
     post, path = "/v1/managers/{member}/promote", operation_id = "promoteManager", tag = "leader",
     params(("member" = String, Path, description = NAMED)),
@@ -106,9 +106,8 @@ fn stands_by(_: &[Manager], manager: &Manager) -> bool {
     manager.part == Part::Standby
 }
 
-/// Whether the manager is a voter, or cannot become one yet because too few managers
-/// are alive. The number of voters must stay odd, so voters may have to be added two at
-/// a time.
+/// Whether the manager is a voter, or cannot become one yet because too few managers are alive. The
+/// number of voters must stay odd, so a new voter may have to wait for a second new voter.
 fn votes_or_waits(managers: &[Manager], manager: &Manager) -> bool {
     let votes = |manager: &&Manager| matches!(manager.part, Part::Leader | Part::Voter);
     let alive = |manager: &&Manager| manager.state == MemberState::Alive;

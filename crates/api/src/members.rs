@@ -148,10 +148,11 @@ pub(crate) struct ForgetQuery {
 /// left, even with `force`. A name selects a live member only if no other member has this
 /// name.
 ///
-/// To remove a node that is not in the member list, pass all 32 digits of its id. You also
-/// need `force`, unless that node is a voter. For such a node, `name`, `address` and
-/// `version` are empty in the response. The response is always sent after the responding
-/// node has stored the removal.
+/// To remove a node that is not in the member list, pass all 32 digits of its id. The response then
+/// has an empty `name`, `address` and `version`. If that node is not a voter, you must also set
+/// `force`.
+///
+/// The node responds only after it has stored the removal.
 #[utoipa::path(
     post, path = "/v1/members/{member}/forget", operation_id = "forgetMember", tag = "members",
     params(("member" = String, Path, description = resolve::NAMED), ForgetQuery),

@@ -35,7 +35,7 @@ impl Needs {
         }
     }
 
-    /// Returns a refusal if the client does not have the role. For an operator command,
+    /// Returns a refusal if the client does not have the required role. For an operator command,
     /// returns the `Command` that writes the audit log line.
     pub(crate) fn check(self, app: &App, request: &Request) -> Result<Option<Command>, Refusal> {
         let client = self.client(request);
@@ -46,8 +46,7 @@ impl Needs {
         })
     }
 
-    /// The client of a request. Returns a refusal if the client does not have the
-    /// role.
+    /// The client of a request. Returns a refusal if the client does not have the required role.
     fn client(self, request: &Request) -> Result<&Principal, Refusal> {
         let client = client(request.extensions())?;
         client.check(self.role())?;
@@ -55,7 +54,7 @@ impl Needs {
     }
 }
 
-/// The handler of a route. It serves only clients that have the role.
+/// The handler of a route. It serves only clients that have the required role.
 ///
 /// This type is a handler and not a middleware layer, because with a layer axum would
 /// copy the route several times for each request.

@@ -49,8 +49,8 @@ impl Permit {
     pub(crate) async fn revoked(&mut self) {
         let client = &self.client;
         let revoked = self.policies.wait_for(|policy| !policy.admits(client));
-        // An error means that the node has stopped, which is not a revocation. So never
-        // resolve. The stream is closed anyway, because the node has stopped.
+        // An error means that the node has stopped. The client's access was not revoked, so wait
+        // forever. The shutdown closes the client's stream anyway.
         if revoked.await.is_err() {
             std::future::pending().await
         }

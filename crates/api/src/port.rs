@@ -1,9 +1,9 @@
 //! Port: a port of the API, with its routes and its limits.
 //!
-//! All listeners of a port share its limits. The limits depend on how many files the
-//! process can open (`ulimit -n`). A few additional connections are reserved for
-//! refused clients. Such a client gets the reason, and then its connection is closed.
-//! So refused clients take no connections away from other clients.
+//! All listeners of a port share its limits. The limits depend on how many files the process can
+//! open (`ulimit -n`). If the port refuses a client, it sends the reason, and then closes the
+//! connection. Such connections have a small separate limit, so they take no connections away from
+//! other clients.
 
 use std::future::{pending, ready};
 use std::io;
@@ -45,8 +45,8 @@ pub struct Port(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    /// The node that the guard protects. The guard also decides which hosts are served.
-    /// Without a guard, all hosts are served.
+    /// The node whose access policy applies to this port. If this is `None`, the port has no guard,
+    /// and serves all hosts.
     app: Option<App>,
     /// The router is built when the first connection arrives. Building it takes a sixth of
     /// a node's startup time, and many nodes never have a client.
@@ -214,10 +214,9 @@ impl Port {
         &self.0.strangers
     }
 
-    /// Whether this client may use plain HTTP, although the port has TLS. A client on
-    /// loopback may do so if the node's client address is not a loopback address. In
-    /// that case, only commands on the node's own host use 127.0.0.1, and they need no
-    /// certificate.
+    /// Whether this client may use plain HTTP, although the port has TLS. This is allowed if the
+    /// client connects through loopback, while the node's client address is not a loopback address.
+    /// So commands on the node's own host need no certificate files.
     pub(crate) fn takes_plain(&self, peer: SocketAddr) -> bool {
         let is_local = peer.ip().to_canonical().is_loopback();
         let is_elsewhere = |app: &App| !app.settings().client_address.ip().is_loopback();
@@ -293,9 +292,9 @@ impl Port {
 }
 
 impl From<Router> for Port {
-    /// Creates a port with the limits of a client port. The router itself can refuse hosts.
-    /// Such a port applies no limits for unauthenticated clients. If untrusted clients can
-    /// reach the port, use [`Port::clients`] or [`Port::health`].
+    /// Creates a port with the limits of a client port. The port itself accepts all hosts, and has
+    /// no special limits for unauthenticated clients. If untrusted clients can reach the port, use
+    /// [`Port::clients`] or [`Port::health`].
     fn from(router: Router) -> Self {
         Self::new(None, || router, Kind::Clients, None)
     }

@@ -21,7 +21,7 @@ const CLIENTS_MAX: usize = 10_000;
 /// Limits the requests of all clients.
 #[derive(Debug)]
 pub(crate) struct Rates {
-    /// How far one request advances the timestamp of its client.
+    /// The time that one request uses up: one second divided by the rate limit.
     part: Duration,
     paid_until: Mutex<HashMap<Consumer, Instant>>,
 }

@@ -209,11 +209,11 @@ pub(crate) async fn backup(
 
 /// Create a cluster from a backup.
 ///
-/// The node must be a manager that belongs to no cluster. It creates the cluster alone, and
-/// other managers can join later. The first revision of the new cluster is at least 2^40
-/// higher than the last revision in the backup. The first revision is also calculated from
-/// the current time. With a correct clock, it is higher than the revisions of earlier
-/// restores. So fencing tokens never decrease.
+/// The node must be a manager that belongs to no cluster. It creates the cluster alone, and other
+/// managers can join later. The first revision of the new cluster is at least 2^40 higher than the
+/// last revision in the backup. The first revision also depends on the current time. If the clock
+/// is correct, this revision is higher than the revisions of earlier restores. So fencing tokens
+/// never decrease.
 #[utoipa::path(
     put, path = "/v1/restore", operation_id = "restoreBackup", tag = "leader",
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "A backup from `GET /v1/backup`"),
@@ -243,10 +243,9 @@ pub(crate) async fn restore(
     while let Some(part) = body.next().await? {
         let is_beginning = bytes < BEGINNING_BYTES;
         bytes += part.len() as u64;
-        // If the manager refuses the restore, it decodes only the beginning of the backup.
-        // A whole decoded backup might not fit into memory next to the current state. The
-        // manager still reads the whole body, because many clients do not read a response
-        // before they have sent everything.
+        // If the restore is refused, decode only the beginning of the backup. The whole backup and
+        // the current state might not fit into memory together. But still read the whole body,
+        // because many clients read the response only after they have sent everything.
         if allowed.is_ok() || is_beginning {
             // Sending fails only if the runtime is shutting down, so the error is ignored.
             let _ = parts.send(part).await;

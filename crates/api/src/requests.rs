@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use dui_node::Timings;
 use dui_node::core::Histogram;
 
-/// The classes of statuses. No request is answered with 1xx.
+/// The classes of HTTP status codes. No request is answered with 1xx.
 const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
 
 /// Counts the answered requests of a node.
@@ -38,7 +38,7 @@ impl Requests {
         [("read", self.reads.read()), ("write", self.writes.read())]
     }
 
-    /// How many requests there were, for each class of statuses.
+    /// How many requests there were, for each class of HTTP status codes.
     pub(crate) fn counts(&self) -> Vec<(&'static str, u64)> {
         let counts = self.by_class.iter();
         let counts = counts.map(|count| count.load(Ordering::Relaxed));

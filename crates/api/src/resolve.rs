@@ -4,12 +4,13 @@
 //! module tries the three forms in that order. So a name cannot hide the id of another
 //! member, and an id prefix cannot hide a name.
 //!
-//! Several members may have the same name. For example, suppose that a node without a
-//! data directory is killed and started again. Then it is a new member, and the old
-//! member is still in the list for a day. So each request prefers members in certain
-//! states, and a name only needs to be unique among these members. An id prefix must be
-//! unique among all members: it is easy to type a wrong digit, and a removed member can
-//! never come back.
+//! Several members may have the same name. For example, suppose that a node without a data
+//! directory is killed and started again. Then it is a new member, and the old member is still in
+//! the list for a day. So each request prefers some members, such as the live ones. A name only
+//! needs to be unique among the preferred members.
+//!
+//! An id prefix must be unique among all members. It is easy to type a wrong digit, and removing
+//! the wrong member cannot be undone.
 
 use std::fmt::Write;
 

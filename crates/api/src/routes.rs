@@ -1,9 +1,8 @@
 //! Routes: a table with the method, path, role and handler of each route.
 //!
-//! Both routers and the OpenAPI document are generated from this table. The document is
-//! generated only when a client requests it. Generating it at startup took more than
-//! half of the CPU instructions of the startup. The paths of etcd's API are in the
-//! table of [`dui_etcd`].
+//! The client router, the health router and the OpenAPI document are generated from this table. The
+//! document is generated only when a client requests it. Otherwise the startup would need more than
+//! twice as many CPU instructions. The paths of etcd's API are in the table of [`dui_etcd`].
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -202,8 +201,8 @@ pub fn client_router(app: App) -> Router {
     })
 }
 
-/// The routes of [`client_router`] without the guard. Our own server calls the guard
-/// itself, because a router around the guard would take time for each request.
+/// The routes of [`client_router`] without the guard. The server of this crate calls the guard
+/// directly, which is faster than calling it through a second router.
 pub(crate) fn unguarded(app: App) -> Router {
     client_routes()
         // A request without an event name gets the same refusal as a request with an
@@ -214,8 +213,8 @@ pub(crate) fn unguarded(app: App) -> Router {
         .with_state(app)
 }
 
-/// Finds the handler of a frequent request of the client port, without the router. The
-/// router would find the same handler, but it would copy the route and the path first.
+/// Finds the handler directly for the most frequent kinds of request on the client port. The router
+/// would find the same handler, but it would copy the route and the path first.
 pub(crate) fn shortcut(request: &Request) -> Option<fn(Request, App) -> Answering> {
     if request.method() == Method::POST && request.uri().path().starts_with("/etcdserverpb.") {
         return Some(|request, app| other_path.call(request, app));

@@ -102,9 +102,9 @@ pub async fn serve_moving(
 
 /// Starts the task of a connection.
 ///
-/// This function is neither generic nor async. So the whole HTTP server is compiled as
-/// part of this crate, which is optimized for speed. Otherwise the server would be
-/// compiled as part of the calling crate, and the dui binary is optimized for size.
+/// This function must not be generic or async. Such a function would be compiled in the calling
+/// crate, together with the whole HTTP server. The calling crate (the dui binary) is optimized for
+/// size, but this crate is optimized for speed.
 #[inline(never)]
 fn spawn(
     connections: &mut Connections,

@@ -1,11 +1,11 @@
 //! Socket: wraps a client connection for hyper, the HTTP library.
 //!
-//! It adds three things to the library:
+//! The wrapper has three tasks:
 //!
 //! - It tells the port whether the connection waits for its client.
 //! - It closes the connection if the client does not read its answer.
-//! - If a request cannot be read, it sends an answer with a reason. The library's
-//!   own answer has only a status, and is not sent.
+//! - If hyper cannot parse a request, the wrapper sends an error response with the reason. This
+//!   replaces hyper's own response, which has only a status.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -24,9 +24,9 @@ use crate::patience::Patience;
 use crate::refusal::Refusal;
 use crate::tls::{RECORD, Stream};
 
-/// The longest time that a client may take to read each mebibyte of a response. If less
-/// than a mebibyte is left, the client must read the rest within this time. Otherwise the
-/// node closes the connection. Event streams send something every 15 s.
+/// The longest time that a client may take to read each mebibyte of a response. If less than a
+/// mebibyte is left, the client must read the rest within this time. If the client is slower, the
+/// node closes the connection.
 pub(crate) const UNREAD_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How long the node keeps a connection open after the last response if the client is
@@ -38,8 +38,8 @@ const LINGER: Duration = Duration::from_secs(1);
 /// programs on this host.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
 
-/// The maximum size in bytes of a response whose head and body are copied into one buffer.
-/// The kernel sends one small buffer faster than two.
+/// Up to this response size in bytes, the head and the body are copied into one buffer. The kernel
+/// sends one small buffer faster than two buffers.
 const JOINED_BYTES_MAX: usize = 1024;
 
 /// What a connection is doing now.
@@ -130,7 +130,7 @@ pub(crate) struct Socket {
     stage: Arc<Stage>,
     /// The timeout for a client that does not read.
     patience: Patience,
-    /// Whether the library has written its own answer to an unreadable request.
+    /// Whether hyper has written its own error response, because it could not parse a request.
     rejected: bool,
     /// Whether the client's first bytes are a TLS record.
     is_tls: bool,
@@ -183,8 +183,8 @@ impl Socket {
         let _ = timeout(LINGER, ending).await;
     }
 
-    /// Whether the bytes that are being written are the library's own response to an
-    /// unreadable request head.
+    /// Whether hyper is now writing its own error response, because it could not parse a request
+    /// head.
     fn rejects(&mut self) -> bool {
         self.rejected |= self.stage.is(HEAD);
         // hyper writes nothing before the response, except "100 Continue". So a write

@@ -63,9 +63,10 @@ pub(crate) struct Cli {
 
 /// Parses the command line. If it is invalid, the process exits here.
 ///
-/// A node needs only a few of the commands and flags, and defining all of them would slow down
-/// each start. So the first pass defines only `run` and the flags that the user typed. If that
-/// pass fails, a second pass defines all commands and flags. `--help` also uses the second pass.
+/// A node needs only a few of the commands and flags, and defining all of them would slow down each
+/// start. So the command line is parsed in up to two passes. The first pass defines only `run` and
+/// the flags that the user typed. If that pass fails, a second pass defines all commands and flags.
+/// `--help` also uses the second pass.
 pub(crate) fn parse() -> Cli {
     node(std::env::args_os().skip(1).collect()).unwrap_or_else(|| {
         let matches = command().try_get_matches();
@@ -170,7 +171,7 @@ pub(crate) enum Command {
     /// gets a fencing token in the variable DUI_TOKEN_REVISION. This number is higher for each new
     /// holder of the lock. "dui lock" exits with the exit code of your command.
     ///
-    /// If "dui lock" cannot reach any node for the time of --ttl, the lock expires, and another
+    /// If "dui lock" cannot reach any node for as long as --ttl, the lock expires, and another
     /// process can get it. Before the lock expires, your command gets SIGTERM, and then SIGKILL.
     /// When your command ends, its background processes are killed. Your command cannot read from a
     /// terminal.
@@ -563,7 +564,7 @@ pub(crate) struct BenchArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
-    // This is not an `Ask`, because the settings also contain `--token-file`.
+    // `Ask` cannot be used here, because both `Ask` and `flags` define `--token-file`.
     #[command(flatten)]
     pub(crate) address: Address,
     /// Prints JSON, in the form of the HTTP API.

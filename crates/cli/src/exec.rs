@@ -205,9 +205,9 @@ impl Group {
         Self { leader, lock: None }
     }
 
-    /// Also includes the command's processes that have moved to another process group. For example,
-    /// the program `timeout` creates its own group. Such a process is recognized by the lock key
-    /// `key` in its environment.
+    /// Makes this `Group` also include the command's processes that have moved to another process
+    /// group. For example, the program `timeout` creates its own group. These processes are found
+    /// by their environment, which contains the lock key `key`.
     pub(crate) fn with_lock(mut self, key: &str) -> Self {
         self.lock = Some(key.into());
         self

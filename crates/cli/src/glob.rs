@@ -6,8 +6,8 @@ pub(crate) fn fits(pattern: &str, text: &str) -> bool {
     let pattern: Vec<char> = pattern.chars().collect();
     let text: Vec<char> = text.chars().collect();
     let (mut at, mut read) = (0, 0);
-    // The backtracking point: the position in the pattern after the last `*`, and the
-    // position in the text at which the rest of the pattern is being tried.
+    // Where to continue after a mismatch. The first number is the position in the pattern after the
+    // last `*`. The second is the position in the text after the part that this `*` matches.
     let mut star = None;
     while let Some(next) = text.get(read) {
         match pattern.get(at) {

@@ -80,8 +80,8 @@ pub(crate) fn stand(key: &str, mut ends_ms: u64) -> Failure {
         }
     }
     let group = Group::led_by(Some(getpgrp())).with_lock(key);
-    // Leave the process group first. Otherwise, the guard would kill itself before it has killed
-    // those processes of the command that are outside the group.
+    // Leave the process group first. Otherwise, the signal to the group would kill the guard too.
+    // The guard must survive, to kill the command's processes in other groups.
     let this = Pid::from_raw(0);
     let _ = setpgid(this, this);
     group.signal(Signal::SIGKILL);

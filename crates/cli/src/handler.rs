@@ -1,8 +1,9 @@
 //! Handler: runs the command of `dui run --handler` to answer queries.
 //!
-//! The command reads the payload of the query from stdin. Its stdout is the answer. Its stderr may
-//! repeat the payload, which comes from another node. That payload could forge log lines, so stderr
-//! is never copied directly to the log. Stderr appears only as a field of a log event.
+//! The command reads the payload of the query from stdin, and writes the answer to stdout.
+//!
+//! The command's stderr is logged only as a field of a log event, and never as raw lines.
+//! Otherwise, another node could forge log lines with a payload that the command copies to stderr.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -82,8 +83,8 @@ async fn answer(command: String, query: Query, failures: Arc<Failures>) {
             query.answer(stdout);
             return;
         }
-        // The timeout differs for each query. Leave it out of the reason, because the rate limit
-        // for log lines compares reasons.
+        // Do not include the length of the timeout, which differs for each query. The rate limit
+        // for log lines works only if repeated failures have the same text.
         Ok(End::Late(_)) => "it got SIGTERM, because the query timed out".into(),
         Ok(end) => format!("it ended with {end}"),
         Err(error) => format!("it cannot be started: {error}"),

@@ -1,8 +1,7 @@
 //! Keys: reads and creates files with cluster keys.
 //!
-//! Each line has one key in base64. A line that begins with `#` is a comment. The first
-//! key encrypts, and all keys decrypt. A key has 32 random bytes, so nobody can guess
-//! it. Unlike a password, a key needs no protection against guessing.
+//! Each line has one key in base64. A line that begins with `#` is a comment. The first key
+//! encrypts, and all keys decrypt. A key has 32 random bytes, so nobody can guess it.
 //!
 //! A user who can write the file can move this node into another cluster. So the file
 //! is refused if other users can write it. A user who can read the file can join this

@@ -56,8 +56,8 @@ pub(crate) struct Mover {
 }
 
 impl Mover {
-    /// Creates a mover for these listeners. Also returns a channel that receives the new listener
-    /// after each move.
+    /// Creates a `Mover`, which opens this port again when the node's address changes. Also returns
+    /// a channel that receives each new listener.
     pub(crate) fn of(listeners: &Listeners) -> (Self, mpsc::Receiver<TcpListener>) {
         let (moves, moved) = mpsc::channel(1);
         let mover = Self {

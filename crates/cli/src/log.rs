@@ -90,8 +90,8 @@ impl Subscriber for Log {
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
         let all = [Level::INFO, Level::DEBUG, Level::TRACE];
-        // Lines with the target `ALWAYS` can have the level info. With a lower hint,
-        // `tracing` would drop them before it calls `enabled`.
+        // Return at least the level info, because lines with the target `ALWAYS` can have that
+        // level. Otherwise, `tracing` would drop these lines before it calls `enabled`.
         let shown = self.level.load(Relaxed).max(rank(Level::INFO));
         let level = all.into_iter().find(|level| rank(*level) == shown);
         level.map(LevelFilter::from_level)
@@ -259,8 +259,8 @@ fn push_json_text(line: &mut String, text: &str) {
 
 fn text(ts: &str, level: Level, fields: &Fields) -> String {
     let mut line = format!("{ts} {level:<5} ");
-    // For an event of a library, `event` can be a whole sentence that contains text from other
-    // programs. So shorten and escape it.
+    // If a library logged this line, `fields.event` can be a whole sentence with untrusted text. So
+    // shorten and escape it.
     line.push_str(&escape(&short(&fields.event).collect::<String>()));
     for (name, value) in &fields.rest {
         let _ = write!(line, " {name}=");

@@ -94,8 +94,8 @@ fn main() {
 /// The work of a command. Its result is the exit code.
 type Work = Pin<Box<dyn Future<Output = Result<u8, Failure>>>>;
 
-/// Creates the future of a command. `dui run` bypasses [`dispatch`] to save memory: the future of
-/// `dispatch` needs ten more pages of stack.
+/// Creates the future of a command. `dui run` does not use [`dispatch`], because the future of
+/// `dispatch` needs ten more memory pages on the stack.
 fn start(command: Command) -> Work {
     match command {
         Command::Run(args) => boxed(|| run::run(args)),
@@ -132,8 +132,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Managers(args) => ask::managers(args).await,
         Command::Why(args) => ask::why(args).await,
         Command::Watch(args) => {
-            // With --exec, only the user's commands write to stdout. These commands must not
-            // outlive the watch. So with --exec, a closed stdout does not stop the watch.
+            // With --exec, do not exit when stdout is closed. The watch itself prints nothing then,
+            // and it must keep running as long as the user's commands run.
             let writes = args.handlers.exec.is_none();
             while_read(writes, ask::watch(args)).await
         }

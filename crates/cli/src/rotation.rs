@@ -1,9 +1,8 @@
 //! Rotation: replaces the keys of a running node when its key file changes.
 //!
 //! The file is read every few seconds, and its keys are compared with the previous keys. The
-//! modification time of the file is ignored. Editors, copy tools and the symbolic links of
-//! Kubernetes change files in different ways, and the modification time does not always show the
-//! change. SIGHUP makes the node read the file at once.
+//! modification time of the file is ignored, because some ways of replacing a file do not update
+//! it. SIGHUP makes the node read the file at once.
 //!
 //! Another program may be writing the file while the node reads it, and a partly written file can
 //! look valid. So the node accepts a change only if two consecutive reads return the same keys. If
@@ -21,7 +20,8 @@ use crate::signals::Signals;
 
 /// Time between two reads of the file.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between the two reads that must return the same keys.
+/// How long the node waits before it reads a changed key file again. The node accepts the change
+/// only if both reads return the same keys.
 const SETTLE: Duration = Duration::from_millis(200);
 const REMEDY: &str =
     "correct the file: the node keeps its keys, and reads the file again within seconds";

@@ -3,8 +3,8 @@
 //! The order of the steps matters. At startup, the process sets up the signals first, and then the
 //! settings, the sockets, the node, and the API. `ready` is logged after all ports accept
 //! connections. At shutdown, the node is first marked as not ready. Then the node waits for the
-//! time of `--drain`. After that, the node leaves the cluster while streams and requests finish.
-//! Finally, the node closes its ports.
+//! duration that `--drain` sets. After that, the node leaves the cluster while streams and requests
+//! finish. Finally, the node closes its ports.
 //!
 //! File I/O can hang: a file may be a pipe without a writer, or its disk might not respond. So
 //! files are read and written in separate threads, and each of these operations has a time limit.
@@ -45,8 +45,8 @@ use crate::{handler, keys, plan, rotation, stderr, supervisor};
 const LEAVE_MARGIN: Duration = Duration::from_millis(500);
 /// How long a node keeps memory that it no longer needs.
 const UNUSED_MEMORY_KEPT: Duration = Duration::from_secs(30);
-/// An allocation size that always fails. The size is still small enough that the allocator really
-/// attempts the allocation.
+/// A number of bytes that can never be allocated. The number must not be much larger, or the
+/// allocator would refuse it without trying.
 const MORE_THAN_THERE_IS: usize = 1 << 47;
 /// How long the shutdown waits for the last disk writes, and for the handler task.
 const LAST_WRITE: Duration = Duration::from_secs(1);
@@ -56,8 +56,9 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     let (mut signals, mut held) = Signals::hold(Children::Orphans)?;
     let no_log = |error| Failure::failed(format!("cannot write a log: {error}"));
     stderr::hold().map_err(no_log)?;
-    // Starting the signal thread and the log thread here would delay `ready` by 20 %. So these
-    // threads are started after `ready`, or earlier if the startup has to wait for something.
+    // Starting the signal thread and the log thread here would make the startup 20 % longer. So
+    // these threads are started when the node is ready, or earlier if the startup has to wait for
+    // something.
     let mut start_threads = || {
         held.release()
             .and_then(|()| stderr::start().map_err(no_log))
@@ -105,10 +106,11 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     code
 }
 
-/// Periodically makes the allocator return unused memory to the system. The allocator returns
-/// memory whenever an allocation fails, so this function requests an impossible allocation.
-/// Otherwise, the allocator would return memory only after it has searched for a free page 10,000
-/// times. On an idle node, that takes hours.
+/// Periodically makes the allocator return unused memory to the system. To do so, this function
+/// requests an impossible allocation: the allocator returns memory whenever an allocation fails.
+///
+/// Without this function, the allocator would return memory only after 10,000 searches for a free
+/// page. On an idle node, that takes hours.
 async fn give_memory_back() {
     loop {
         tokio::time::sleep(UNUSED_MEMORY_KEPT).await;
@@ -187,9 +189,9 @@ async fn settings(args: &Arc<RunArgs>) -> Result<Loaded, Failure> {
     read(args.start.config.is_some(), move || loaded(&args)).await
 }
 
-/// Calls `read`, a function that loads settings. If that function reads a file (`has_file`), it
-/// runs in a separate thread, because the read might hang. Otherwise, it is called directly. Most
-/// nodes have no such file, and a thread would make their startup 10 % longer.
+/// Calls `read`, a function that loads settings. If `has_file` is true, `read` runs in a separate
+/// thread, because reading a file might hang. Otherwise, `read` is called directly, because a
+/// thread would make the startup 10 % longer.
 async fn read<T: Send + 'static>(
     has_file: bool,
     read: impl FnOnce() -> Result<T, Failure> + Send + 'static,

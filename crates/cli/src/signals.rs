@@ -1,11 +1,12 @@
 //! Signals: converts Unix signals to requests to leave or to reload.
 //!
 //! All threads mask the signals, and one separate thread waits for them. So signals work even if
-//! other threads hang, for example on a key file that is a pipe, or on a disk that does not
-//! respond. When a second termination signal arrives, the signal thread exits the process.
+//! other threads hang, for example while they read a file. When a second termination signal
+//! arrives, the signal thread exits the process.
 //!
 //! In a container, this process may be PID 1. For PID 1, the kernel discards signals that have no
-//! handler. This does not affect masked signals, which stay pending until a thread reads them.
+//! handler. But the kernel keeps masked signals until a thread reads them. So this module also
+//! works for PID 1.
 
 use std::fmt::Display;
 use std::process;

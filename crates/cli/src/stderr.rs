@@ -5,11 +5,11 @@
 //! thread writes the lines. If the queue is full, lines are dropped. Later, the thread writes a
 //! line that says how many lines were dropped.
 //!
-//! Waking the thread takes more time than writing a line. So after a few writes in quick
-//! succession, the thread waits for more lines before each write.
+//! Waking the thread takes more time than writing a line. So if lines arrive in quick succession,
+//! the thread pauses between writes, and writes several lines together.
 //!
-//! A node starts the thread only when the node is ready. Until then, a line is written directly if
-//! stderr is a pipe that has room for the line. All other lines wait in the queue.
+//! The thread normally starts only when the node is ready. Until then, a line is written directly
+//! if stderr is a pipe that has room for the line. All other lines wait in the queue.
 //!
 //! A full disk may accept only a part of a line. The thread writes the rest when there is space
 //! again, so no line stays incomplete.
@@ -110,7 +110,8 @@ struct Shared {
 struct State {
     /// The output file. When the thread starts, it takes the file, and this field becomes `None`.
     file: Option<File>,
-    /// If the file is a pipe, a non-blocking descriptor for it. It is used until the thread starts.
+    /// A non-blocking descriptor for the output file, if that file is a pipe. The descriptor is
+    /// used until the thread starts.
     pipe: Option<File>,
     /// The lines that the thread has not taken yet.
     queue: Vec<u8>,
@@ -186,8 +187,8 @@ impl Lines {
             return;
         }
         let fits = state.queue.len() + line.len() <= QUEUE_BYTES_MAX || state.queue.is_empty();
-        // If lines were dropped, their count must be written before any later line. So
-        // drop this line as well.
+        // If earlier lines were dropped, drop this line too. The message with the number of dropped
+        // lines must be written before any new line.
         if state.dropped > 0 || !fits {
             state.dropped += 1;
             return;
@@ -256,8 +257,8 @@ impl Shared {
 struct Writer {
     file: File,
     shared: Arc<Shared>,
-    /// The state of the rate limiter: the time at which all writes so far would be
-    /// finished if each write took [`GATHER`].
+    /// The state of the rate limit for writes. Each write moves this time forward by [`GATHER`]. If
+    /// this time is too far in the future, the thread pauses between writes.
     paid_until: Instant,
 }
 
@@ -287,9 +288,9 @@ impl Writer {
         self.shared.done.notify_all();
     }
 
-    /// Counts a write. Returns `true` if there were so many recent writes that the
-    /// thread must wait for more lines. After a large write, the thread does not wait,
-    /// because the queue could overflow meanwhile.
+    /// Records a write. Returns `true` if the thread must pause to collect more lines. It must
+    /// pause after several writes in quick succession. It never pauses after a large write, because
+    /// the queue could overflow during the pause.
     fn gathers(&mut self, now: Instant, bytes: usize) -> bool {
         let latest = now + GATHER * PROMPT_WRITES_MAX;
         self.paid_until = latest.min(self.paid_until.max(now) + GATHER);
@@ -410,16 +411,16 @@ mod tests {
             let mut text = String::new();
             reader.read_to_string(&mut text).map(|_| text)
         });
-        // Wait until the thread has taken all lines from the queue. After that, the next line is
-        // accepted, and follows the count of dropped lines.
+        // Wait until the thread has taken all lines from the queue. After that, the queue accepts a
+        // new line again. That line is written after the message about dropped lines.
         while !lines.0.state().queue.is_empty() {
             thread::yield_now();
         }
         lines.add("last\n");
         lines.finish(PATIENCE);
         let text = reading.join().unwrap().unwrap();
-        // Check that each line was either written or counted as dropped. There can be two counts of
-        // dropped lines, if the queue was full before the thread began to work.
+        // Check that each line was either written or counted as dropped. If the queue was full
+        // before the thread began to work, there can be two messages about dropped lines.
         let (mut next, mut dropped) = (0, 0);
         for text in text.strip_suffix("last\n").unwrap().split_inclusive('\n') {
             match text.strip_suffix(" lines dropped\n") {

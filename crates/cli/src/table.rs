@@ -1,8 +1,8 @@
 //! Table: prints rows for people, so that they fit the width of the terminal.
 //!
-//! Users compare and copy names, ids and numbers, so these are never truncated. Values
-//! may be truncated. Sentences are wrapped. If the terminal is still too narrow, each
-//! row is printed on several lines.
+//! Names, ids and numbers are never truncated, because users compare and copy them. Long values,
+//! such as the value of an entry, may be truncated. Sentences are wrapped. If the terminal is still
+//! too narrow, each row is printed on several lines.
 
 use crate::text::{Paint, Text, cut, escape, width, wrap};
 
@@ -117,8 +117,8 @@ impl Table {
         self.rows.push(cells);
     }
 
-    /// The table as text. If it is too wide, the widest columns with values or
-    /// sentences become narrower.
+    /// The table as text. If the table is too wide, the widest columns are narrowed first. Only
+    /// columns whose text may be truncated or wrapped are narrowed.
     pub(crate) fn render(&self, layout: Layout) -> Text {
         let widths = self.widths(layout.columns);
         if layout.folds && self.rows.len() > 1 && sum(&widths) > layout.columns {
@@ -192,7 +192,7 @@ fn sum(widths: &[usize]) -> usize {
     widths.iter().sum::<usize>() + GAP * widths.len().saturating_sub(1)
 }
 
-/// The text of a row. It has several lines if its sentences need them.
+/// Renders one row. The result has several lines if the text of a cell is wrapped.
 fn lines(row: &[Cell], widths: &[usize], colour: bool) -> Text {
     let both = row.iter().zip(widths);
     let cells: Vec<_> = both.map(|(cell, columns)| cell.fitted(*columns)).collect();

@@ -67,7 +67,7 @@ impl Task<'_> {
         }
     }
 
-    /// Waits until the command ends, or stops it before the lock can be lost.
+    /// Waits until the command ends. If the lock is about to expire, stops the command.
     async fn watch(
         &self,
         child: &mut Child,
@@ -85,9 +85,9 @@ impl Task<'_> {
             }
         };
         let why = tokio::select! {
-            // If the lock is almost lost, the guard may already have killed the command. In that
-            // case, report the lost lock instead of the command's exit code. So check the lock
-            // first.
+            // Check the lock first. If the lock is about to expire, the guard process may already
+            // have killed the command. In that case, the result must be the lost lock, and not the
+            // command's exit code.
             biased;
             () = lock.nearly_lost(self.ttl / TERM) => Why::Lost,
             ended = child.wait() => return Ok(code(ended.map_err(failed)?)),

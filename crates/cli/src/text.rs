@@ -1,11 +1,13 @@
 //! Text: makes output safe for terminals, even if it contains text of other
 //! programs.
 //!
-//! Names, keys, values and reasons come from other nodes and programs. They can
-//! contain dangerous characters. An ESC can change the whole screen. A line break
-//! can look like a new line of our output. U+202E reverses the text after it. So a
-//! [`Screen`](crate::screen::Screen) only shows a [`Text`] to people, and every
-//! function that creates a [`Text`] calls [`escape`]. Colours are added after that.
+//! Names, keys, values and reasons come from other nodes and programs. They can contain dangerous
+//! characters. An ESC can change the whole screen. A line break can look like a new line of our
+//! output. U+202E reverses the text after it.
+//!
+//! For this reason, a [`Screen`](crate::screen::Screen) accepts output for people only as a
+//! [`Text`]. Every function that creates a [`Text`] calls [`escape`]. Colours are added after the
+//! escaping.
 
 use std::fmt::Write as _;
 
@@ -42,7 +44,8 @@ impl Text {
         let json = serde_json::to_string(value)?;
         let mut line = String::with_capacity(json.len() + 1);
         for c in json.chars() {
-            // Hidden characters can occur only inside JSON strings, where an escape is valid.
+            // Escaping keeps the JSON valid, because invisible characters can occur only inside its
+            // strings.
             push_json(&mut line, c);
         }
         line.push('\n');
@@ -152,8 +155,8 @@ fn is_hidden(c: char) -> bool {
     if c.is_ascii() {
         return c.is_ascii_control();
     }
-    // Unicode does not list these characters as ignorable, because some programs show them. So
-    // check them separately.
+    // Check these characters separately, because they are not in Unicode's list of invisible
+    // ("default ignorable") characters.
     let separators = matches!(c, '\u{2028}' | '\u{2029}' | '\u{fff9}'..='\u{fffb}');
     let ignorable = CodePointSetData::new::<DefaultIgnorableCodePoint>();
     c.is_control() || separators || ignorable.contains(c)

@@ -47,7 +47,8 @@ impl TokenFile {
             problem: None,
             was_valid: false,
         };
-        // The start of the node must not wait, and usually no program writes the file at that time.
+        // Do not wait to see whether the file is still being written. That would delay the startup,
+        // and the file is usually complete at startup.
         let tokens = file.changed(Duration::ZERO).await;
         (file, tokens)
     }
@@ -69,7 +70,8 @@ impl TokenFile {
     }
 
     /// Reads the file if it has changed. Returns its tokens, or `None` if the file is unchanged or
-    /// not valid. The file must stay unchanged for the time `settle`.
+    /// not valid. After the read, waits for the time `settle`. Also returns `None` if the file
+    /// changes again during this wait.
     async fn changed(&mut self, settle: Duration) -> Option<Tokens> {
         let (path, seen) = (self.path.clone(), self.seen);
         // Read in a separate thread, so that a hanging file system does not block the node.

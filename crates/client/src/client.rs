@@ -1,10 +1,11 @@
 //! The client: the HTTP API of a node, as async methods.
 //!
-//! Clones of a client share their connections, which stay open between requests. If a
-//! node has a token file or TLS, clients may address it by any host name. Otherwise the
-//! node serves only requests that address it by IP. Without this rule, a web page could
-//! control the node through a domain that resolves to the node. Because of this rule,
-//! the client replaces `localhost` with 127.0.0.1.
+//! Clones of a client share their connections, which stay open between requests.
+//!
+//! A node without a token file and without TLS refuses requests whose URL has a host name instead
+//! of an IP address. This rule prevents DNS rebinding, in which a web page controls the node
+//! through a domain that resolves to the node. Because of the rule, the client replaces `localhost`
+//! with 127.0.0.1.
 
 use std::fmt::Display;
 use std::io;
@@ -226,9 +227,9 @@ impl Client {
         self.get(&member_path(id_or_name, "")).await
     }
 
-    /// The reasons for the state of a member, as the node knows them. If several
-    /// members have this name, the answer is about the one that is alive, and lists
-    /// the others as namesakes.
+    /// The reasons for the state of a member, as the node knows them. If several members have this
+    /// name, the answer is about the member that is alive. The other members are listed in
+    /// `namesakes`.
     pub async fn why(&self, id_or_name: &str) -> Result<Why, Error> {
         self.get(&member_path(id_or_name, "/why")).await
     }
@@ -292,10 +293,9 @@ impl Client {
         self.operate(query("/v1/leader", &[("to", Some(to))])).await
     }
 
-    /// Publishes an event to every node. `name` has 1 to 128 bytes without control
-    /// characters, and `payload` has at most 8 KiB. The client never sends an event
-    /// twice. If it is unknown whether the event was published, the returned error
-    /// shows this.
+    /// Publishes an event to every node. `name` has 1 to 128 bytes without control characters, and
+    /// `payload` has at most 8 KiB. The client never sends an event twice. After some errors, such
+    /// as a timeout, it is unknown whether the event was published.
     pub async fn publish(&self, name: &str, payload: Vec<u8>) -> Result<UserEvent, Error> {
         let call = Call::new(Method::POST, event_path(name))
             .with(CONTENT_TYPE, "application/octet-stream")

@@ -79,8 +79,8 @@ impl ConsistentOptions {
         self
     }
 
-    /// Writes only while the client has this lock, or leads this election. Take the
-    /// key and the token from [`Lock`](crate::Lock).
+    /// Writes only if the client still holds the lock with this key and fencing token. The lock can
+    /// also belong to an election. Take the key and the token from [`Lock`](crate::Lock).
     #[must_use]
     pub fn guarded(mut self, key: impl Into<String>, token: u64) -> Self {
         self.guard = Some((key.into(), token.to_string()));
@@ -199,8 +199,8 @@ impl Client {
         self.write_once(Call::new(Method::POST, path)).await
     }
 
-    /// Sends a write, and returns the answer. Even if the client sends the write
-    /// several times, the managers do it only once.
+    /// Sends a write, and returns the answer. Even if the client sends the write several times, the
+    /// managers apply it only once.
     pub(crate) async fn write_once<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
         // The id is released when this function returns, or when the caller drops this future.
         let id = self.request_ids.take();
@@ -227,8 +227,8 @@ mod tests {
 
     use super::*;
 
-    /// The next write must reuse the request id series of the abandoned write.
-    /// Otherwise a node could still apply the abandoned write after the next write.
+    /// If a caller stops waiting for a write, the next write must use the next request id of the
+    /// same series. Otherwise, a node could still apply the first write after the second write.
     #[tokio::test]
     async fn the_next_write_ends_one_whose_caller_has_stopped_waiting() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();

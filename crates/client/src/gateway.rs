@@ -13,11 +13,11 @@ use serde::de::DeserializeOwned;
 use crate::client::{Call, Client, no_answer, not_understood};
 use crate::error::Error;
 
-/// Maximum length of a message in a stream. A message may have several changes.
-/// Each change has up to 1.5 MiB, and base64 adds a third.
+/// Maximum length of a message in a stream. A message may have several changes. Each change has up
+/// to 1.5 MiB, or 2 MiB when it is encoded as base64.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// The messages of a stream of the gateway, in order.
+/// A response stream from etcd's JSON gateway. It returns the messages in order.
 #[derive(Debug)]
 pub struct Messages {
     body: Incoming,

@@ -26,7 +26,7 @@ const HEADERS_MAX: usize = 64;
 /// The initial size of the receive buffer. Most responses fit into it.
 const BUFFER_BYTES: usize = 16 * 1024;
 
-/// Requests that are equal, except for the number at the end of their key.
+/// A template for requests. The requests differ only in the number at the end of the key.
 #[derive(Clone, Debug)]
 pub struct Prepared {
     /// The part of the head before the number.

@@ -181,7 +181,7 @@ impl Client {
             .await
     }
 
-    /// Makes the node drop its proposal to create a cluster, at once.
+    /// Makes the node immediately drop its proposal to create a cluster.
     pub async fn abandon_bootstrap(&self) -> Result<Abandoned, Error> {
         let path = query("/v1/recover", &[("abandon_bootstrap", Some("true"))]);
         self.json(Call::new(Method::POST, path), OPERATE_TIMEOUT)

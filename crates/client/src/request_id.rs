@@ -1,5 +1,4 @@
-//! Request ids: the managers do a write only once, even if its client sends it
-//! several times.
+//! Request ids: the managers apply a write only once, even if its client sends it several times.
 //!
 //! An id consists of a *series* and a number. A client has only one open request in
 //! each series. So the managers need only the last answer of each series to
@@ -28,7 +27,7 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// The last id of each series that has no open request.
+/// The idle series of request ids. For each series, the list holds the last id that was used.
 #[derive(Debug, Default)]
 pub(crate) struct RequestIds(Mutex<Vec<RequestId>>);
 

@@ -1,10 +1,10 @@
-//! Retry: what a client of several nodes does if a node does not answer or fails.
+//! Retry: if a node fails or does not answer, the client tries another node.
 //!
-//! Every node has all data, so any node can answer. A client uses the same node as long
-//! as that node answers. Then it switches to the next node. After it has tried all
-//! nodes, it waits. Each wait is longer than the one before, and half of it is random
-//! jitter. So if a node with a thousand clients is lost, the clients do not all reach
-//! the next node at the same moment.
+//! Every node has all data, so any node can answer. A client uses the same node as long as that
+//! node answers. If the node stops answering, the client switches to the next node. After it has
+//! tried all nodes, it waits. Each wait is longer than the one before, and half of it is random
+//! jitter. So if a node with a thousand clients is lost, the clients do not all reach the next node
+//! at the same moment.
 //!
 //! A client retries a request in three cases: no node has received it, the node has
 //! refused it, or it is idempotent. Writes of shared entries are idempotent, because

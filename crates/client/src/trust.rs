@@ -97,7 +97,7 @@ fn bad(why: impl Into<String>) -> Error {
     Error::BadCertificate(why.into())
 }
 
-/// If this is an error of TLS, returns what is wrong and what to do.
+/// For a TLS error, returns a text that explains the problem and how to fix it.
 pub(crate) fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
     let mut cause = Some(error);
     while let Some(error) = cause {

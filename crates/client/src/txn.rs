@@ -71,7 +71,7 @@ pub struct Compare {
     pub value_base64: Option<Binary>,
 }
 
-/// How a condition compares an entry with its number or value.
+/// The comparison operator of a condition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum Comparison {

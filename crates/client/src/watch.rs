@@ -53,7 +53,7 @@ pub enum EventFilter {
 }
 
 impl WatchFilter {
-    /// Watches members, the leader with the views, and user events.
+    /// Watches members, the leader, the numbered views and user events.
     pub fn all() -> Self {
         Self {
             members: true,

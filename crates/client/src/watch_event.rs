@@ -36,7 +36,7 @@ pub enum WatchEvent {
     /// A shared entry has changed. Between a reset and [`Self::Complete`], this event also
     /// reports each entry that already existed. An older state never follows a newer one.
     SharedChanged(SharedChange),
-    /// The stream has sent everything that existed at the last reset.
+    /// The stream has sent all state that existed at the time of the last `Reset` event.
     Complete,
     /// A consistent entry changed.
     ConsistentChanged(ConsistentChange),

@@ -21,9 +21,9 @@ const NOT_READY: &str = r#"{"type":"about:blank","title":"Not ready","status":50
 async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32) -> Client {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    // Lock requests are answered only after `is_refused` becomes true. With a long
-    // lease, the test ends before the first renewal, so the flag is true from the
-    // start.
+    // Lock requests are answered only after `is_refused` becomes true. With a long lease, the test
+    // ends before the first renewal, and no renewal is ever refused. So in that case the flag is
+    // true from the start.
     let (is_refused, _) = watch::channel(ttl_ms > 1_000);
     tokio::spawn(async move {
         let mut answers = answers.iter();

@@ -34,9 +34,9 @@ pub enum Bug {
     ToldTwice,
     /// Nodes do not start a comparison when their digests differ.
     DeafDigest,
-    /// Older leader news replaces newer leader news.
+    /// An older announcement of a leader replaces a newer announcement.
     ForgetfulLeader,
-    /// A node believes impossible leader news without asking a manager.
+    /// A node accepts an impossible announcement of a leader without asking a manager.
     GullibleNews,
     /// A node stops if a single packet claims that an operator has removed this node.
     GullibleEnd,

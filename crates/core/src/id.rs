@@ -22,8 +22,8 @@ pub struct NodeId(pub u128);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RunId(pub u128);
 
-/// Orders the claims about one node id. The claim with the highest incarnation
-/// wins at once.
+/// The version number of a node's state. If two reports about one node id differ, the report with
+/// the higher incarnation wins.
 ///
 /// When a node starts, its incarnation is `max(wall clock in ms, last persisted + 1)`.
 /// The node adds 1 when it refutes a suspicion or changes its address.

@@ -17,8 +17,8 @@ use crate::clock::Mono;
 const ADDRESSES_MAX: usize = 4_096;
 /// The smallest table size, in buckets, at which full buckets are dropped.
 const ADDRESSES_FEW: usize = 64;
-/// The shortest time between two scans for full buckets, while the table has its maximum
-/// size.
+/// The shortest time between two cleanups when the table has its maximum size. A cleanup drops the
+/// token buckets that are full.
 const TIDY_EVERY: Duration = Duration::from_secs(1);
 
 /// A rate limit: the average number of events per second, and the burst size.

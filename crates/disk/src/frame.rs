@@ -21,7 +21,8 @@ pub const BODY_BYTES_MAX: usize = 16 << 20;
 /// The largest size of a frame (head and body), in bytes.
 pub const FRAME_BYTES_MAX: usize = HEAD_BYTES + BODY_BYTES_MAX;
 
-/// Encodes a frame for this offset of the file that has this salt.
+/// Encodes a frame. `place` is the offset of the frame in its file, and `salt` is the salt from the
+/// header of that file.
 ///
 /// # Panics
 /// If the body is empty, or longer than [`BODY_BYTES_MAX`].

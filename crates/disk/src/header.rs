@@ -21,7 +21,7 @@ pub struct Format {
     pub magic: [u8; 8],
     /// The newest format version that this build of dui can read. New files get this version.
     pub version: u32,
-    /// The error message for a file that begins with other bytes.
+    /// The error message for a file that does not begin with `magic`.
     pub mismatch: &'static str,
 }
 

@@ -47,8 +47,8 @@ pub struct Frames {
 pub struct Rest {
     /// The number of remaining bytes, without trailing zeros.
     pub bytes: u64,
-    /// Whether these bytes contain a valid frame. If so, that frame was written after the
-    /// invalid frame.
+    /// Whether the remaining bytes contain a valid frame. If so, that frame was written after the
+    /// invalid frame at which the reader stopped.
     pub good: bool,
 }
 

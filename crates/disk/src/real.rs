@@ -74,10 +74,9 @@ impl Directory {
         }
     }
 
-    /// Creates the directory if it is missing, and its missing parents inside of
-    /// the outer directory. Only the owner gets access to them. The outer directory
-    /// itself is never created: it may be on a disk that an operator has not
-    /// mounted yet.
+    /// Creates this directory if it is missing. Also creates its missing parents inside the outer
+    /// directory. Only the owner can access the new directories. The outer directory itself is
+    /// never created: it may be on a disk that an operator has not mounted yet.
     ///
     /// # Errors
     /// An error of the system. It is also an error if one of these directories is a
@@ -122,8 +121,8 @@ impl Directory {
         Ok(())
     }
 
-    /// Checks that `name` still refers to the same file. Files that are not watched
-    /// always pass.
+    /// Checks that `name` still refers to the same file. The check always succeeds if the file was
+    /// not passed to `hold`.
     ///
     /// # Errors
     /// An error of the system. It contains a [`Missing`] if the file was removed, moved

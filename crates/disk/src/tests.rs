@@ -132,7 +132,7 @@ fn a_bad_frame_is_told_apart_from_a_torn_one_by_a_good_one_behind() {
         assert_eq!(found.len(), bad, "{at}");
         assert_eq!(rest.good, bad < 2, "{at}");
         assert!(rest.bytes > 0, "{at}");
-        // If the end of a file is known, the reader does not read beyond it.
+        // If the caller passes an end offset, the reader stops at that offset.
         let end = Some(places[bad] as u64);
         assert_eq!(read(&bytes, end).unwrap().0.len(), bad, "{at}");
     }

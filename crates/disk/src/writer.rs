@@ -94,7 +94,7 @@ impl Appender {
     /// because writes also work without zeros.
     ///
     /// # Errors
-    /// Any error of the disk except that it is full.
+    /// An error of the disk, other than a full disk.
     pub fn make_room(&mut self, bytes: usize) -> io::Result<bool> {
         if self.written + bytes as u64 / 4 < self.ahead {
             return Ok(true);

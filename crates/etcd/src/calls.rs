@@ -34,9 +34,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// The longest time that a node still waits for a response from the old leader after a new
 /// leader becomes known. This limit applies only to requests that can be retried.
 const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
-/// The time that an attempt of a long-running request must exceed to reset the request's
-/// deadline. If such an attempt fails, the request has the full [`TIME_MAX`] again to find
-/// a node for the next attempt.
+/// The threshold for resetting the deadline of a long-running request. If an attempt fails after
+/// more than this time, the request gets the full [`TIME_MAX`] again for its retries.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// The largest number of requests of one stream that run concurrently. Concurrent requests
@@ -88,9 +87,9 @@ impl Etcd {
         }
     }
 
-    /// Waits before the next attempt. `asked` is the node that got the failed attempt.
-    /// `is_first` is true if that attempt was the first in a row to go to `asked`. If
-    /// `is_first` is true, the wait ends as soon as another node leads.
+    /// Waits before the next attempt. The failed attempt was sent to the node `asked`. `is_first`
+    /// is true unless the attempt before it was sent to the same node. If `is_first` is true, the
+    /// wait ends as soon as another node leads.
     async fn pause(&self, asked: Option<Place>, is_first: bool) {
         tokio::select! {
             () = sleep(PAUSE) => {}
@@ -211,10 +210,10 @@ fn is_harmless(method: &Method) -> bool {
     method.access == Access::Read || [once::PATH, WAIT, KEEP_ALIVE].contains(&method.path)
 }
 
-/// Waits for `response` from the leader. The future `replaced` completes when another node
-/// becomes the leader. Shortly after `replaced` completes, this function returns an error.
-/// Otherwise the request could wait for seconds, because a connection needs that long to
-/// detect that the old leader's host has vanished.
+/// Waits for `response` from the leader. The future `replaced` completes when another node becomes
+/// the leader. Shortly after `replaced` completes, this function returns an error. This avoids a
+/// long wait: if the old leader's host has vanished, the connection fails only after several
+/// seconds.
 async fn unless(
     replaced: impl Future<Output = ()>,
     response: impl Future<Output = Result<Bytes, Status>>,
@@ -265,10 +264,8 @@ fn for_client(status: Status) -> Status {
     }
 }
 
-/// Replaces the errors `NotLeader` and `NoLeader` with [`Problem::LeaderLost`]. After
-/// `LeaderLost`, etcd's clients reopen their stream. After the other two errors, they would
-/// cancel their watches. If a client requires a leader (header `hasleader`), the module
-/// `leaderless` closes the client's stream.
+/// Replaces the errors `NotLeader` and `NoLeader` with [`Problem::LeaderLost`]. After `LeaderLost`,
+/// etcd's clients reopen their stream. After the other two errors, they would cancel their watches.
 fn for_stream(status: Status) -> Status {
     match Problem::NotLeader.is(&status) || Problem::NoLeader.is(&status) {
         true => Problem::LeaderLost.status(),

@@ -74,7 +74,7 @@ pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
     Ok(response(&leader, revision, &header))
 }
 
-/// Sends the client each new leader, and each value that a leader announces.
+/// Notifies the client of each new leader, and of each value that a leader announces.
 pub(crate) async fn observe(etcd: &Etcd, request: Bytes) -> Result<Responses, Status> {
     let LeaderRequest { name } = decode(request)?;
     // This read waits until this node's copy of the store has all earlier changes.

@@ -84,7 +84,7 @@ impl Problem {
     }
 }
 
-/// Converts a failed request to the managers into the gRPC status for the client.
+/// Returns the gRPC status that the client gets when a request to the managers has failed.
 pub(crate) fn status(failure: Failure) -> Status {
     match failure {
         Failure::Refused(error) => refused(error),

@@ -12,8 +12,8 @@ use crate::error::{refused, status};
 use crate::memory;
 use crate::service::{Etcd, apart};
 
-/// The largest number of keys in a range that the current thread reads. Another thread
-/// reads larger ranges.
+/// The largest number of keys that a request reads on the current thread. A larger read runs on
+/// another thread.
 const KEYS_HERE_MAX: usize = 1_000;
 
 /// Whether any manager can answer this `RangeRequest` from its own copy, even if that copy
@@ -133,10 +133,9 @@ pub(crate) fn is_read_only(txn: &TxnRequest) -> bool {
     txn.success.iter().chain(&txn.failure).all(reads)
 }
 
-/// Whether `txn` has at least one operation, and all its operations are serializable reads.
-/// A transaction without operations is not serializable here, although it is serializable
-/// in etcd. Its client wants to know whether the conditions are true now, so a stale copy
-/// must not answer.
+/// Whether `txn` has at least one operation, and all its operations are serializable reads. Unlike
+/// etcd, dui does not treat a transaction without operations as serializable. Such a transaction
+/// asks whether its conditions are true now, so it must not run on a stale copy.
 fn has_only_serializable_reads(txn: &TxnRequest) -> bool {
     let mut operations = txn.success.iter().chain(&txn.failure).peekable();
     operations.peek().is_some()

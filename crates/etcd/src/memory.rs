@@ -24,7 +24,8 @@ pub(crate) fn place_for(bytes: usize, budget: &Budget) -> Result<Option<Account>
     Ok(Some(account))
 }
 
-/// Encodes the response to a read. Its bytes count in the budget until they are dropped.
+/// Encodes the response to a read. Its bytes count towards the memory budget until they are
+/// dropped.
 ///
 /// # Errors
 /// An error for the client, if the budget is used up. In that case, the response is not encoded.
@@ -64,7 +65,7 @@ fn held(bytes: Bytes, place: Option<Account>) -> Bytes {
     }
 }
 
-/// Bytes that count in the budget until they are dropped.
+/// Bytes that count towards the memory budget until they are dropped.
 struct Held {
     bytes: Bytes,
     _place: Account,

@@ -1,9 +1,8 @@
 //! Once: writes that are safe to retry, because the managers detect duplicates by a request id.
 //!
-//! If the leader is lost before its response arrives, it is unknown whether the write was
-//! applied. If the write has a request id, the node then sends it to the next leader. If
-//! the write was already applied, the next leader returns the stored response of the first
-//! attempt.
+//! If the leader is lost before its response arrives, it is unknown whether the write was applied.
+//! If the write has a request id, the node sends the write again, to the next leader. If the write
+//! was already applied, the next leader returns the stored response of the first attempt.
 
 use bytes::Bytes;
 use dui_kv::{Change, Once, RequestId};

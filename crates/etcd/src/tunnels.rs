@@ -4,9 +4,9 @@
 //! and one for streams. The called node trusts the caller because the caller is a cluster
 //! member. So a request needs no token.
 //!
-//! This node reads a forwarded stream only as fast as the client reads it. So each stream
-//! has a small flow-control window, and the connection has no limit of its own. Otherwise a
-//! few clients that do not read would block all other clients (RFC 9113, section 5.2.2).
+//! This node reads a forwarded stream only as fast as the client reads it. A small flow-control
+//! window limits the unread data of each stream. The connection as a whole has no such limit. If it
+//! had one, a few slow clients could block all other clients (RFC 9113, section 5.2.2).
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -57,8 +57,8 @@ enum Kind {
 /// The connections from this node to other nodes.
 pub(crate) struct Tunnels {
     consistent: Consistent,
-    /// The runtime that drives the connections. Other runtimes of this process may shut
-    /// down before the node stops.
+    /// The runtime that drives the connections. The connections cannot use the runtime of each
+    /// caller, because that runtime may shut down before the node stops.
     runtime: OnceLock<Handle>,
     all: Mutex<BTreeMap<(NodeId, Kind), Slot>>,
 }

@@ -319,8 +319,8 @@ async fn a_client_that_waits_in_rounds_keeps_its_place_at_any_node() {
     };
     let first: Standing = ask(&manager, WAIT, &wanted(1, 0)).await;
     assert!(first.is_held && first.key == b"lock/1", "{first:?}");
-    // A late duplicate of an earlier request must not change the value that the client has
-    // announced since.
+    // A late duplicate of an earlier request must not change the newer value that the client has
+    // announced.
     let late = Wanted {
         value: b"earlier".into(),
         ..wanted(1, 0)

@@ -149,7 +149,7 @@ fn operation(operation: Operation) -> RequestOp {
     }
 }
 
-/// The condition that the key has this value, or does not exist.
+/// Creates the condition that `key` has `value`. `None` means that the key must not exist.
 fn is_still(key: &str, value: Value) -> Compare {
     let (target, operand) = match value {
         Some(value) => (

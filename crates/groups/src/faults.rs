@@ -15,11 +15,10 @@ use crate::world::{MANAGERS, Trouble, World};
 const TROUBLE: Duration = Duration::from_secs(15);
 /// The longest pause between two faults, in ms.
 const EVERY_MS: u64 = 900;
-/// The upper limit for the number of operations that a disk still completes after it is
-/// chosen to fail.
+/// The upper limit for the number of operations that a faulty disk completes before it fails.
 const CALLS: u64 = 12;
-/// The upper limit for the free space on a disk that is made full, in bytes. A log often
-/// fits into this space, but a snapshot does not fit.
+/// The upper limit for the free space on a nearly full disk, in bytes. A log often fits into this
+/// space, but a snapshot does not fit.
 const SPACE_BYTES: u64 = 64 << 10;
 /// The longest time to wait for a change of the voters.
 pub(crate) const CHANGE_MAX: Duration = Duration::from_secs(3);

@@ -208,7 +208,8 @@ impl Process {
     }
 }
 
-/// Writes to the disk until the store is closed. If the disk fails, kills the process.
+/// Writes the changes of `log` to the disk until `log` is closed. If the disk fails, kills the
+/// process.
 async fn write(log: LogStore, life: Arc<Life>, sync_time: impl Fn() -> Duration) {
     loop {
         log.wait_for_changes().await;

@@ -65,7 +65,7 @@ impl Record {
         &self.story
     }
 
-    /// Whether a broken rule is known already. Some rules can only be checked at the end.
+    /// Whether any rule has been broken so far. Some rules can only be checked at the end.
     pub(crate) fn is_broken(&self) -> bool {
         !self.broken.is_empty()
     }

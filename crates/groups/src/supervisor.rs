@@ -18,8 +18,8 @@ const SOON_MS: u64 = 150;
 const LATER_MS: u64 = 3_000;
 /// On average, one in this many processes gets a disk that will fail.
 const ONE_FAILS_OF: u64 = 4;
-/// The upper limit for the number of operations that a disk still completes after it is
-/// chosen to fail. The first operations happen while the process starts.
+/// The upper limit for the number of operations that a faulty disk completes before it fails. The
+/// count includes the operations during the start of the process.
 const CALLS: u64 = 300;
 
 /// Runs the manager until the end of the simulation.

@@ -12,9 +12,9 @@ use tokio::time::timeout;
 use crate::life::Life;
 use crate::world::World;
 
-/// The longest normal delay of a heartbeat, in ms. Heartbeats are deliberately faster than
-/// requests with records. So a majority can confirm a leader before the leader knows which
-/// records this majority has.
+/// The longest normal delay of a heartbeat, in ms. Heartbeats are deliberately faster than requests
+/// with records. So a majority can acknowledge a leader's heartbeat before it acknowledges the
+/// leader's records.
 const HEARTBEAT_MS: u64 = 3;
 /// The longest normal delay of a request with log records, in ms.
 const RECORDS_MS: u64 = 25;

@@ -32,7 +32,7 @@ const TWICE_PPM: u32 = 10_000;
 /// The active faults.
 #[derive(Debug, Default)]
 pub(crate) struct Trouble {
-    /// Messages from the first manager do not reach the second.
+    /// Pairs of managers. Messages from the first manager of a pair do not reach the second.
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
     /// The disks of these managers are slow.
     pub(crate) slow: BTreeSet<NodeId>,

@@ -137,7 +137,7 @@ pub struct RangeRequest {
     /// The largest number of keys in the response. 0 means no limit.
     #[prost(int64, tag = "3")]
     pub limit: i64,
-    /// Reads the state after this revision. 0 means the newest state.
+    /// The revision at which the keys are read. 0 means the newest revision.
     #[prost(int64, tag = "4")]
     pub revision: i64,
     /// The order of the keys in the response.
@@ -353,8 +353,8 @@ pub struct CompactionRequest {
     /// The first revision that is kept.
     #[prost(int64, tag = "1")]
     pub revision: i64,
-    /// Whether the client waits until the memory of these revisions is free.
-    /// See [`Store::is_swept`](crate::Store::is_swept).
+    /// Whether the client waits until the memory of the compacted revisions is free. See
+    /// [`Store::is_swept`](crate::Store::is_swept).
     #[prost(bool, tag = "2")]
     pub physical: bool,
 }
@@ -409,7 +409,7 @@ pub enum AlarmAction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum AlarmType {
-    /// All kinds. Only requests that list alarms use this.
+    /// All kinds. This value is used only to list alarms.
     None = 0,
     /// The quota is used up.
     NoSpace = 1,

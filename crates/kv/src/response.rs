@@ -39,7 +39,7 @@ pub enum Body {
     Delete {
         /// Number of deleted keys.
         deleted: usize,
-        /// The last versions of these keys, if the client wants them.
+        /// The last versions of the deleted keys, if the client wants them.
         prev_kvs: Vec<Record>,
     },
     /// A transaction has run.

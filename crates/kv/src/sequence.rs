@@ -15,8 +15,8 @@ use std::sync::Arc;
 /// The largest number of items in a node. A change copies at most this many
 /// items on each level of the tree.
 const WIDTH: usize = 32;
-/// The number of items at or below which a tree node is merged with a neighbour, if the
-/// neighbour has enough room.
+/// The threshold for merging tree nodes. If a node has at most this many items, it is merged with a
+/// neighbour that has enough room.
 const FEW: usize = WIDTH / 4;
 
 /// A list whose copies share their items.

@@ -7,11 +7,10 @@
 //! The file contains only the agreed state. A restore creates a new group, which
 //! has its own voters and its own log.
 //!
-//! A state can be gigabytes in size. So the file is written and read in pieces, and is
-//! never in memory as a whole. The header contains the length and the checksum of the
-//! state. So before the first piece is returned, the state is encoded twice: once to
-//! compute the length, and once to compute the checksum. The output of both passes is
-//! discarded.
+//! A state can be gigabytes in size. So the file is written and read in pieces, and is never in
+//! memory as a whole. The header is written first, but its length and checksum depend on the whole
+//! state. So the state is encoded in two extra passes before the header is written. One pass
+//! computes the length, and the other pass computes the checksum.
 
 use std::iter;
 
@@ -111,7 +110,7 @@ impl Backup {
     /// Decodes a backup from the bytes of a file.
     ///
     /// # Errors
-    /// [`BadBackup`], if the file is no valid backup.
+    /// [`BadBackup`], if the file is not a valid backup.
     pub fn decode(bytes: &[u8]) -> Result<Self, BadBackup> {
         let mut file = Loading::default();
         file.read(bytes);
@@ -158,7 +157,7 @@ pub struct Loading {
     head: Vec<u8>,
     /// The number of bytes that were read.
     length: u64,
-    /// `None` until the start of the state has been read.
+    /// The decoder for the state. `None` until the start of the state has been read.
     body: Option<Body>,
 }
 
@@ -217,7 +216,7 @@ impl Loading {
     /// Returns the backup. Call this after the last piece.
     ///
     /// # Errors
-    /// [`BadBackup`], if the file is no valid backup.
+    /// [`BadBackup`], if the file is not a valid backup.
     pub fn finish(self) -> Result<Backup, BadBackup> {
         let Self { head, length, body } = self;
         if !head.starts_with(MAGIC) {

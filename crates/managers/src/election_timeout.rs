@@ -13,13 +13,13 @@
 //!               0              1                 2                3        syncs
 //! ```
 //!
-//! But a manager can only measure its own disk. Suppose that two of three voters remain,
-//! and one of them has a slow disk. The vote of the slow voter always arrives too late for
-//! the fast voter. Each new campaign of the fast voter also restarts the timeout of the
-//! slow voter. So no manager would be elected. Therefore each voter includes its own
-//! election timeout in its answers. While there is no leader, [`TimeoutFloor`] raises a
-//! manager's timeout to the longest timeout that another voter has reported. If there is
-//! still no leader, or if no answer has arrived, the timeout doubles.
+//! But a manager can only measure its own disk. Suppose that two of three voters remain, and one of
+//! them has a slow disk. The vote of the slow voter always arrives too late for the fast voter.
+//! Each new campaign of the fast voter also restarts the timeout of the slow voter. So no manager
+//! would be elected. To prevent this, each voter includes its own election timeout in its answers.
+//! While there is no leader, [`TimeoutFloor`] raises a manager's timeout to the longest timeout
+//! that another voter has reported. If there is still no leader, or if no answer has arrived, the
+//! timeout doubles.
 //!
 //! A voter's election timeout starts when the voter votes. The new leader sends nothing
 //! until it has saved its leadership to disk. So the voter must wait for two more syncs, or

@@ -99,7 +99,7 @@ pub struct FullCopy {
 pub struct StoreMetrics {
     /// Log records (Raft entries) that this process has made durable.
     pub records_appended: u64,
-    /// Bytes that were written for log records and for all other changes.
+    /// The number of bytes written to the log, for records and for all other changes.
     pub appended_bytes: u64,
     /// How often the log was synced, and how long the syncs took.
     pub fsyncs: Histogram,

@@ -9,9 +9,8 @@
 //! change can replace several voters. But the voters that stay must be a majority, so
 //! that they can commit the change alone.
 //!
-//! When a leader without a data directory leaves, it first makes another manager a
-//! voter, and keeps its own vote until then. So there is one more voter for a
-//! moment. The next leader removes the old leader.
+//! When a leader without a data directory leaves, it first makes another manager a voter, and keeps
+//! its own vote. So for a moment there is one extra voter. The next leader removes the old leader.
 //!
 //! The leader asks for the next [`Step`], carries it out, and asks again.
 
@@ -272,7 +271,7 @@ pub(crate) fn has_caught_up(matched: Option<&u64>, last: u64) -> bool {
 mod tests {
     use super::*;
 
-    /// A simulated group whose leader is manager 1, and other managers.
+    /// A simulated group, and the managers outside of it. Manager 1 is the leader.
     #[derive(Clone)]
     struct Group {
         voters: BTreeSet<NodeId>,

@@ -1,10 +1,10 @@
 //! Admission: limits the connections of a port, and decides which one to close at a limit.
 //!
 //! A port has a limit for all connections together, and one for each host. At a limit, a new
-//! connection replaces the connection that has waited longest for its client. Such a connection is
-//! idle, or its request is incomplete, or its client has not read an answer. A connection is never
-//! replaced while the node processes its request. So a slow or idle client cannot block the
-//! connections that other clients need.
+//! connection replaces the connection that has waited longest for its client. A connection waits
+//! for its client if it is idle, if its request is incomplete, or if the client has not read an
+//! answer. A connection is never replaced while the node processes its request. So a slow or idle
+//! client cannot block the connections that other clients need.
 //!
 //! A new connection from host A can replace a connection of host B only if B has more connections
 //! than A. So the host with the most connections replaces only its own connections.
@@ -166,9 +166,9 @@ impl Table {
     }
 
     /// Closes one connection that waits for its client. The callback `may` gets a client and its
-    /// connection count, and returns whether a connection of this client can be closed. Among these
-    /// clients, this function selects the client with the most connections. It closes that client's
-    /// longest-waiting connection.
+    /// connection count, and returns whether a connection of this client can be closed. Among the
+    /// allowed clients, this function selects the client with the most connections. It closes that
+    /// client's longest-waiting connection.
     fn evict(&mut self, may: impl Fn(&Consumer, usize) -> bool) -> Option<()> {
         let waiting = |of_consumer: &BTreeMap<u64, Arc<State>>| {
             let all = of_consumer.iter();
@@ -396,8 +396,9 @@ mod tests {
         assert_eq!(admission.count(), 8);
         assert!(!known.iter().any(is_evicted));
         assert_eq!(strangers.iter().filter(|one| is_evicted(one)).count(), 28);
-        // A new client can still authenticate. Then the reserve for unauthenticated clients is too
-        // small, so the next new connection replaces an authenticated one.
+        // A new client can still authenticate. After that, unauthenticated clients have fewer
+        // connections than are reserved for them. So the next new connection replaces an
+        // authenticated one.
         let newcomer = strangers.last().unwrap();
         assert!(newcomer.belongs_to(&names[1]));
         let next = admission.admit(host(50)).unwrap();

@@ -27,7 +27,7 @@ pub(crate) struct Arrivals {
     /// a system call.
     driver: Option<Id>,
     arrived: Notify,
-    /// The tokio runtimes on which a task has been spawned that will wake the driver soon.
+    /// The tokio runtimes that already have a task for waking the driver.
     planned: Mutex<Vec<Id>>,
 }
 
@@ -77,9 +77,9 @@ impl Arrivals {
             id,
         };
         // Tokio runs ready tasks in order, so the new task starts after the tasks that are ready
-        // now. After each `yield_now`, the new task continues after the tasks that new I/O events
-        // have made ready. If the runtime shuts down, it drops the new task and its `plan`.
-        // Dropping the plan also wakes the driver.
+        // now. Each `yield_now` lets the runtime poll for I/O, and run the tasks that become ready.
+        // If the runtime shuts down, it drops the new task and its `plan`. Dropping the plan also
+        // wakes the driver.
         runtime.spawn(async move {
             let mut known = 0;
             while let now = waiting(&plan.requests)
@@ -161,8 +161,7 @@ mod tests {
                     send(&arrivals, &requests);
                     assert!(!is_woken(&arrivals), "{round}: {waiting}");
                 }
-                // The driver is not woken until the tasks that have just become ready have
-                // run.
+                // First the newly ready tasks run. Only then is the driver woken.
                 yield_now().await;
                 assert!(!is_woken(&arrivals), "{round}");
                 yield_now().await;

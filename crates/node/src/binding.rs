@@ -12,7 +12,7 @@ use std::net::IpAddr;
 
 use crate::error::StartError;
 
-/// Checks whether a node can use these addresses as its bound and its advertised address.
+/// Checks whether a node can listen on the address `bind`, and advertise the address `advertise`.
 ///
 /// - `for_all`: whether an address is the broadcast address of a network of this
 ///   machine.

@@ -1,10 +1,10 @@
 //! Budget: limits the bytes that a node holds for requests, calls and unread
 //! answers.
 //!
-//! The budget is for all connections together. It counts request bodies, answers, and calls
-//! between nodes. Each request or call has an account. The account takes bytes from the
-//! budget as data arrives or is produced. It returns the bytes after the answer was
-//! written. When the budget is used up, a request is refused, and a call waits.
+//! All connections share one budget. It counts the requests of clients, the requests of other nodes
+//! (*calls*), and the answers. Each request or call has an account. The account takes bytes from
+//! the budget as data arrives or is produced. It returns the bytes after the answer was written.
+//! When the budget is used up, a client's request is refused, but a call waits.
 //!
 //! If only one account holds bytes, it may exceed the budget. So a node that does nothing else can
 //! serve the largest request of any route, even if this request is larger than the budget.

@@ -2,10 +2,10 @@
 //! memory returns to the operating system at once.
 //!
 //! An allocator keeps freed memory until the same thread allocates again. An idle node rarely
-//! allocates. So after many large requests at once, a node kept ten times its usual memory.
-//! Therefore, large data has a memory mapping of its own. The mapping is larger than almost all
-//! messages, so data can grow without being copied. The unused part of a mapping costs nothing,
-//! because only written pages take memory.
+//! allocates. So with the allocator, a node could keep ten times its usual memory after many large
+//! requests. To avoid this, each large buffer has its own memory mapping. The mapping is larger
+//! than almost all messages, so data can grow without being copied. The unused part of a mapping
+//! costs nothing, because only written pages take memory.
 
 use std::io;
 use std::ops::Deref;

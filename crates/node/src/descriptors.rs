@@ -9,8 +9,8 @@ use std::io;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// The highest number of descriptors that are reserved for the node itself. A node never needs so
-/// many descriptors.
+/// The largest number of file descriptors that are reserved for the node itself. A node always
+/// needs fewer.
 const OWN_MAX: usize = 1_024;
 const PEERS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 256;

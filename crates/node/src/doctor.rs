@@ -2,9 +2,9 @@
 //!
 //! The core examines the connections and explains the results. This module adds the facts that need
 //! I/O: ports, interfaces and DNS names. The examination needs a node. If no node runs on this
-//! host, this module starts an *examiner*: a node that joins nothing. If a peer differs only in its
-//! cluster name, a second examiner repeats the examination with the peer's cluster name. If no peer
-//! is known, this module searches the network.
+//! host, this module starts an *examiner*: a node that joins nothing. If a peer refuses this node
+//! only because of the cluster name, a second examiner repeats the examination with the peer's
+//! cluster name. If no peer is known, this module searches the network.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
@@ -220,8 +220,8 @@ async fn look_closely(
     let mut seen = examine(handle, also.clone()).await?;
     seen.drop_explained();
     if seen.has_late_stranger() {
-        // Repeat the examination, because the first packet of a node with another key has arrived
-        // during the first examination. The core must examine that node as well.
+        // During the examination, a packet has arrived from an unknown node with another cluster
+        // key. Repeat the examination, so that it includes that node.
         seen = examine(handle, also).await?;
         seen.drop_explained();
     }
@@ -233,8 +233,8 @@ async fn look_closely(
         options.cluster = cluster;
         options.keys = handle.security.keys();
         options.peer_port = any_port();
-        // Keep only the providers that send beacons, because the second examiner must not join
-        // these peers.
+        // Keep only multicast and broadcast discovery. The second examiner must not join the peers
+        // that the other providers find.
         options
             .discovery
             .retain(|provider| matches!(provider, Provider::Multicast | Provider::Broadcast));

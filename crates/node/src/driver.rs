@@ -31,9 +31,9 @@ use crate::udp::{self, Look, PeerSocket};
 /// batch.
 const BATCH_MAX: usize = 64;
 
-/// The number of client writes after which the driver ends a batch and handles other inputs. So
-/// many writes take a few hundred microseconds. So a busy client cannot make this node miss a
-/// probe.
+/// The number of client writes after which the driver ends a batch and handles other inputs. This
+/// number of writes takes only a few hundred microseconds, so a busy client cannot make this node
+/// miss a probe.
 const WRITES_MAX: usize = 128;
 
 /// A running node, with everything that its driver needs.
@@ -95,17 +95,17 @@ impl Driver {
 
         shell.carry_out().await;
         while shell.fatal.is_none() {
-            // The core can allow a pause, in which the driver does not read the socket. The driver
-            // also delays the core's timers until the pause ends. Otherwise, the core could time
-            // out on an answer that is already in the socket.
+            // The core can allow the driver to stop reading the socket for a while. During such a
+            // pause, the driver also delays the core's timers. Otherwise, a timeout could expire
+            // although the answer is already in the socket.
             if !home.udp.is_due() {
                 let next = home.udp.pause_end().or(shell.next_timer());
                 alarm.set(next.unwrap_or(Mono::MAX));
             }
             let wake = {
                 let others = async {
-                    // `select!` picks a ready input at random. So many inputs of
-                    // one kind cannot block the others.
+                    // `select!` picks a ready input at random. This prevents a flood of one kind of
+                    // input from blocking the other kinds.
                     tokio::select! {
                         find = shell.discovery.next(&mut buffer) => Wake::Found(find),
                         accepted = home.listener.accept() => Wake::Accepted(accepted),

@@ -1,4 +1,4 @@
-//! Errors: why a node did not start, the value that caused it, and what to do.
+//! Errors: why a node did not start. Each error includes the value that caused it, and a remedy.
 //!
 //! All of these errors concern the configuration, and an operator can fix them. The node has not
 //! joined a cluster. The failed start has changed nothing that could disturb a later start.

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 /// How long to wait for the disk.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Finds out the free space. Only one request runs at a time.
+/// Queries the free space of a disk. Only one query runs at a time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FreeSpace(Arc<Mutex<()>>);
 

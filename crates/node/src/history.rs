@@ -26,8 +26,7 @@ use crate::clock;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sequenced {
     /// The sequence number of the event. After each start of the node, the numbers begin at 1 and
-    /// have no gaps. A [`NodeEvent::Reset`] has the sequence number of the newest event that the
-    /// current state includes.
+    /// have no gaps. A [`NodeEvent::Reset`] repeats the sequence number of the node's newest event.
     pub sequence: u64,
     /// When the event happened, by this node's wall clock, in ms since the Unix
     /// epoch.
@@ -51,9 +50,9 @@ pub enum NodeEvent {
     Reset,
 }
 
-/// The largest number of events that the history keeps. A client that writes many entries causes
-/// this many events in a few seconds. Readers need the kept events to continue after a broken
-/// connection.
+/// The largest number of events that the history keeps. Readers need these events to resume after a
+/// broken connection. The limit is high, because a busy client can cause thousands of events per
+/// second.
 const EVENTS_MAX: usize = 16_384;
 
 /// The largest total size of the user events and entries that the history keeps, in bytes. A user

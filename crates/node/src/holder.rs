@@ -42,8 +42,8 @@ impl Holder {
         }
     }
 
-    /// Returns the holder and a remedy, as the end of a sentence that begins with "port 7777 is
-    /// taken".
+    /// Describes which process uses the port, and what the operator can do. The text continues a
+    /// sentence that begins with "port 7777 is taken".
     pub(crate) fn remedy(&self, port: u16) -> String {
         match self {
             Self::Ourselves => {

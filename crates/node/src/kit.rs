@@ -30,7 +30,7 @@ impl Kit {
     }
 
     /// Whether a diagnosis may scan the network for unknown peers. This is allowed if multicast or
-    /// broadcast is among the providers.
+    /// broadcast is among the discovery methods.
     pub(crate) fn looks_around(&self) -> bool {
         let link =
             |provider: &Provider| matches!(provider, Provider::Multicast | Provider::Broadcast);

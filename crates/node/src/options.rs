@@ -57,16 +57,16 @@ pub struct PeerPlace {
 pub enum Host {
     /// An IP address.
     Address(IpAddr),
-    /// A link-local address, and the local interface through which it is reached. This must
-    /// be the interface that the node uses.
+    /// A link-local address, and the local interface through which it is reached. This interface
+    /// must be the one that this node uses for its own address.
     LinkLocal {
         /// The address, from fe80::/10.
         address: Ipv6Addr,
         /// A name of the interface, or its index.
         interface: String,
     },
-    /// A name that has to be looked up. It has at most 253 letters, digits, `-`,
-    /// `_` and `.`, and at most 63 of them between two dots.
+    /// A name that has to be looked up. It consists of letters, digits, `-`, `_` and `.`. The
+    /// limits are 253 characters in total, and 63 characters between two dots.
     Name(String),
 }
 
@@ -216,17 +216,17 @@ pub struct Options {
     /// which are kept for `tombstone_life`. Writes above this limit are refused.
     /// Use the same value on all nodes.
     pub tombstone_bytes_max: u64,
-    /// How long tombstones are kept. Default 30 days. After a longer partition, two nodes exchange
-    /// no entries until an operator decides which entries to keep.
+    /// How long tombstones are kept. Default 30 days. If two nodes are separated for longer than
+    /// this, they exchange no entries until an operator decides which entries to keep.
     pub tombstone_life: Duration,
     /// How far this node's clock may be ahead of the median of its peers' clocks. Above
     /// this limit, the node refuses to write shared entries and to publish events. A wrong
     /// clock can also make an entry expire too early, by up to this duration. Default 60 s,
     /// at least 1 s.
     pub clock_ahead_max: Duration,
-    /// The memory limit for request bodies and unread answers of clients and other
-    /// nodes, in bytes. Default 64 MiB. Above this limit, requests are refused, and
-    /// calls between nodes wait. A single request is always accepted.
+    /// The memory limit for requests from clients and other nodes, in bytes. It covers the request
+    /// bodies, and the answers that have not been read yet. Default 64 MiB. Above this limit,
+    /// requests are refused, and calls between nodes wait. A single request is always accepted.
     pub request_bytes_max: u64,
     /// How many managers create the cluster together, including this manager: 1 to 15, preferably
     /// an odd number. The default is `None`. With `None`, the first manager on loopback creates the

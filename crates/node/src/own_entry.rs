@@ -34,7 +34,7 @@ pub(crate) struct Kind {
     pub(crate) remedy: &'static str,
 }
 
-/// The entry that a running node has for one kind of data.
+/// A shared entry in which this node publishes one kind of data about itself, such as its tags.
 pub(crate) struct OwnEntry<'a> {
     handle: &'a Handle,
     kind: &'static Kind,

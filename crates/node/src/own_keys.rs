@@ -1,12 +1,13 @@
 //! Own keys: replaces the cluster keys of a running node, and publishes their
 //! fingerprints.
 //!
-//! Nothing is published while all members have a single key that never changes. In that case, all
-//! members must have the same key, because a node with another key could not reach them. After a
-//! node gets several keys, or a new one, every node publishes the fingerprints of its keys. For
-//! this, each node has an [own entry](crate::own_entry) with the key `dui/keys/ID`. Its value is a
-//! JSON object, such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is the one that encrypts.
-//! So each node knows which step of a key rotation is safe: see [`dui_core::rotation`]. The keys
+//! If every member has only one key, this key is the same on all members. So nothing is published
+//! at first. As soon as one node has several keys or gets a new key, every node publishes the
+//! fingerprints of its keys.
+//!
+//! Each node writes its fingerprints to its [own entry](crate::own_entry) `dui/keys/ID`, as a JSON
+//! object such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is the one that encrypts. The
+//! fingerprints show which step of a key rotation is safe: see [`dui_core::rotation`]. The keys
 //! themselves are never sent.
 
 use std::time::Duration;
@@ -27,8 +28,8 @@ const KEYS: Kind = Kind {
     remedy: "\"dui keys\" shows no keys of this node until its shared entries can be written; it keeps trying",
 };
 
-/// The time between two checks whether this node must publish the fingerprints of its keys. After
-/// one node has published its fingerprints, each other node notices this at its next check.
+/// The time between two checks whether this node must publish the fingerprints of its keys. A node
+/// publishes its fingerprints as soon as it sees those of another node.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// The value of the entry.

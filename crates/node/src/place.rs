@@ -20,8 +20,8 @@ const INTERFACE_BYTES_MAX: usize = 127;
 pub enum Place {
     /// A fixed address.
     Address(IpAddr),
-    /// A fixed link-local address of this interface, such as `fe80::1%eth0`. The
-    /// node can only use this interface to reach other nodes.
+    /// A fixed link-local address with its interface, such as `fe80::1%eth0`. The node can reach
+    /// other nodes only through this interface.
     LinkLocal {
         /// The address, from fe80::/10.
         address: Ipv6Addr,
@@ -31,9 +31,8 @@ pub enum Place {
     /// The address that this machine has in this network, such as `10.77.0.0/24`.
     /// The node follows changes of the address.
     Subnet(Network),
-    /// The address of the interface with this name. The node follows changes of the
-    /// address. For `--advertise`, this can also be a host name. The node resolves this
-    /// name periodically.
+    /// The address of the interface with this name. The node follows changes of the address. For
+    /// `--advertise`, the string can also be a host name, which the node resolves periodically.
     Named(String),
     /// The address that the rules of [`Options::locate`](crate::Options::locate)
     /// select. The node follows changes of the result.

@@ -34,8 +34,7 @@ pub(crate) struct Readiness {
 #[derive(Debug)]
 enum Wakes {
     Packet(AsyncFd<Arc<PeerSocket>>),
-    /// The node wakes at this time, when a pause ends. During the pause, packets do not wake the
-    /// node.
+    /// The end of a pause. Until this time, packets do not wake the node.
     Time(Mono),
 }
 

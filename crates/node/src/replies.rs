@@ -5,8 +5,8 @@
 //! delivers the results to the waiting tasks without further system calls.
 //!
 //! It is slow to free memory that another thread has allocated, or to update a reference count that
-//! another thread also updates. So the task that waits allocates a slot for its result, and the
-//! thread of this task frees the slot.
+//! another thread also updates. So the slot for a result is both allocated and freed on the thread
+//! of the waiting task.
 
 use std::fmt;
 

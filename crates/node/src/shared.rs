@@ -88,9 +88,9 @@ pub(crate) struct WriteRequest {
     pub(crate) reply: ReplyTo<Answer>,
 }
 
-/// The results of a request, and its original writes. The writes go back to the caller so that the
-/// caller's thread frees them: that thread has allocated them, and another thread would take longer
-/// to free them. If the request waits for other members, the list of writes is empty.
+/// The results of a request, and its original writes. The writes are returned so that the caller
+/// frees them. Freeing memory is faster on the thread that has allocated it. If the request waits
+/// for other members, the list of writes is empty.
 type Answer = (Vec<WriteResult>, Vec<SharedWrite>);
 
 /// Requests that wait for results of the core. The key is the ticket of a request's
@@ -116,9 +116,9 @@ struct Waiting {
 }
 
 impl Writes {
-    /// Passes the writes of several requests to the core together, in their order. This takes
-    /// little more time than the writes of one request. If the core accepts no write of a request,
-    /// the reply for this request is ready at once. Returns these replies.
+    /// Passes the writes of several requests to the core together, in their order. This is almost
+    /// as fast as passing a single request. Returns the replies that are ready at once. A reply is
+    /// ready at once if the core has accepted none of the request's writes.
     pub(crate) fn begin(
         &mut self,
         peer: &mut Peer,
@@ -215,7 +215,7 @@ impl Waiting {
     }
 }
 
-/// The highest number of entries, and of their bytes, in one part of a checkpoint.
+/// The limits for one part of a checkpoint: the number of entries, and their total size in bytes.
 /// The driver can do other work between two parts.
 const PART_ENTRIES_MAX: usize = 1_000;
 const PART_BYTES_MAX: usize = 1 << 20;
@@ -227,7 +227,7 @@ pub(crate) struct Copying {
 }
 
 impl Copying {
-    /// The next part, and whether it is the last one.
+    /// Returns the next entries to copy to the checkpoint, and whether they are the last entries.
     pub(crate) fn part(&mut self, peer: &Peer) -> (Vec<Entry>, bool) {
         let mut part = peer.contents(self.after.as_ref(), PART_ENTRIES_MAX);
         let mut bytes = 0;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// The largest ratio of the amount that one client uses to the amount that remains free.
 const SHARE: usize = 15;
 
-/// A client or a host that has its own share.
+/// A client or a host whose use of a resource is limited separately.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Consumer {
     /// A host whose clients have not authenticated. An IPv6 host can have any number of
@@ -55,9 +55,9 @@ pub struct Shares {
 /// A limit is reached, so nothing was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Full {
-    /// All clients together use this much, and not enough is left.
+    /// Too little of the resource is free. The value is the amount that all clients use together.
     ForAll(usize),
-    /// This client uses this much, and the rest is for others.
+    /// This client has reached its own limit. The value is the amount that it uses.
     ForOne(usize),
 }
 
@@ -67,8 +67,8 @@ impl Shares {
         self.used
     }
 
-    /// Takes `more` for this client. `limit` is the size of the resource. Without a
-    /// `consumer`, there is no limit for a single client.
+    /// Reserves `more` units of the resource for `consumer`. `limit` is the size of the resource.
+    /// If `consumer` is `None`, only this total limit applies.
     ///
     /// # Errors
     /// [`Full`]. Then nothing has changed.

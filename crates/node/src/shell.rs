@@ -26,7 +26,8 @@ use crate::streams::Streams;
 use crate::udp::PeerSocket;
 use crate::{clock, journal};
 
-/// The largest number of known peers whose addresses help to select the node's own address.
+/// The largest number of peer addresses that the node uses as hints when it selects its own
+/// address.
 const KNOWN_MAX: usize = 8;
 
 /// The writers of a data directory.
@@ -52,7 +53,7 @@ pub(crate) struct Shell {
     pub(crate) data_dir: Option<DataDir>,
     copying: Option<Copying>,
     writes: Writes,
-    /// Replies for handles. They are sent at the end of [`Self::carry_out`].
+    /// The replies to requests from a `Handle`. They are sent at the end of [`Self::carry_out`].
     replies: Replies,
     history: Arc<History>,
     /// The last addresses of peers, latest first. When the network changes, they
@@ -197,8 +198,8 @@ impl Shell {
         if let Some(dir) = &mut self.data_dir
             && let Err(reason) = dir.state.write(record).await
         {
-            // The writer would retry the failed record later, and so store the removal after all.
-            // To prevent that, replace the record with one that does not contain the removal.
+            // The writer retries a failed write, so the removal could still reach the disk later.
+            // To prevent that, give the writer a newer record without the removal.
             let _ = dir.state.write(self.peer.to_keep(false)).await;
             return Err(HandleError::NotKept { reason });
         }

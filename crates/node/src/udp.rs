@@ -57,8 +57,8 @@ pub(crate) fn watched<T: AsRawFd>(socket: T, interest: Interest) -> io::Result<A
 #[derive(Debug)]
 pub(crate) enum Look<T> {
     Found(T),
-    /// A useless item was removed from the queue. The caller must count it toward its batch limit.
-    /// Otherwise, the caller might read useless items for ever.
+    /// An item was read and discarded, such as a packet that is too long. A caller that reads in a
+    /// loop must also count these items. Otherwise, the loop might never end.
     Useless,
     Empty,
 }
@@ -120,8 +120,8 @@ impl PeerSocket {
                 io::ErrorKind::WouldBlock | io::ErrorKind::InvalidInput => return true,
                 io::ErrorKind::PermissionDenied => return false,
                 // Most likely, this error belongs to an earlier packet, perhaps one to another
-                // peer. So try again. The kernel reports each error once, so several attempts in a
-                // row can fail.
+                // peer. So try again. Errors of several earlier packets may arrive, and each of
+                // them can make one attempt fail.
                 _ => {}
             }
         }

@@ -9,8 +9,8 @@ use std::cell::Cell;
 
 #[cfg(feature = "simulation")]
 thread_local! {
-    /// The active mistake. A thread-local value is enough, because a simulation runs on one
-    /// thread.
+    /// The deliberate bug that is switched on, if any. A thread-local value is enough, because a
+    /// simulation runs on one thread.
     static MADE: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 

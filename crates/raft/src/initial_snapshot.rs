@@ -1,10 +1,10 @@
 //! Initial snapshot: a group that begins with a state instead of an empty log.
 //!
-//! After a cluster is lost, a single manager creates a new cluster from its own copy of
-//! the agreed state, or from a backup. The state is written as a snapshot, and the log
-//! begins after the snapshot. Later members get the snapshot in the usual way. All this
-//! data is synced before the manager records that it belongs to the new cluster. No node
-//! uses the data before that write.
+//! After a cluster is lost, a single manager creates a new cluster from its own copy of the agreed
+//! state, or from a backup. The state is written as a snapshot, and the log begins after the
+//! snapshot. Later members get the snapshot in the usual way. The manager first syncs the snapshot
+//! and the log. Only then does it record that it belongs to the new cluster. Until this moment, no
+//! node uses the new files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,11 +25,11 @@ const TERM: u64 = 1;
 /// The log index of the initial snapshot. The first record of the new log has the next index.
 const INDEX: u64 = 1;
 
-/// Writes the first data of a group to `dir`, which must be unused. `me` is the
-/// only voter. The data is durable on return.
+/// Writes the initial state of a group to `directory`, which must be unused. `me` is the only
+/// voter. The data is durable when this function returns.
 ///
 /// # Errors
-/// [`StoreError`]. Then the contents of `dir` are useless.
+/// [`StoreError`]. After an error, the contents of `directory` are useless.
 pub async fn on_disk(directory: Directory, me: NodeId, state: State) -> Result<(), StoreError> {
     let dir = directory.path().to_owned();
     let opened = off_the_runtime(&dir, move || store::open(directory)).await??;
@@ -71,7 +71,7 @@ async fn write_to(
         applied: Some(id),
         membership: StoredMembership::new(Some(id), membership),
     };
-    // The log begins after the snapshot, so the snapshot must be saved first.
+    // Save the snapshot before the log, because the log is invalid without the snapshot.
     let snapshots = opened.snapshots.clone();
     off_the_runtime(dir, move || snapshots.save(INDEX, pieces(&agreed)))
         .await?

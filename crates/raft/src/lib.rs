@@ -1,12 +1,12 @@
 //! The Raft group of the managers, run by the library openraft.
 //!
-//! [`group`] is one manager's part in the group. [`store`] is the manager's log on
-//! disk. [`initial_snapshot`] writes the first state of a group that continues an
-//! earlier group. No other crate uses openraft directly. `dui-managers` defines the
-//! state that the group agrees on, and the decisions of its managers.
+//! [`group`] runs Raft on one manager. [`store`] is the manager's log on disk. [`initial_snapshot`]
+//! writes the first state of a group that continues an earlier group. No other crate uses openraft
+//! directly. `dui-managers` defines the state that the group agrees on, and the decisions of its
+//! managers.
 //!
-//! With the feature `simulation`, which only `dui-groups` turns on, the behavior of a
-//! group depends only on a random seed.
+//! The feature `simulation` makes a group deterministic: its behavior depends only on a random
+//! seed. Only `dui-groups` enables this feature.
 
 mod bugs;
 mod codec;

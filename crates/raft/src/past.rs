@@ -18,7 +18,7 @@ pub enum Past {
     Unknown,
     /// The group has written a log before, so this log must exist.
     Written,
-    /// The group has stopped in this process.
+    /// The group ran earlier in this process, and has stopped.
     Stopped(StoppedGroup),
 }
 

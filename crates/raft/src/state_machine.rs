@@ -1,10 +1,12 @@
 //! State machine: applies the records of the Raft library to the agreed state, and makes
 //! snapshots of this state.
 //!
-//! The state is in memory. The log is durable, and from time to time a snapshot replaces
-//! its beginning. Readers watch [`Agreed`], which changes once for each batch of records.
-//! There can be thousands of records a second for the consistent entries. So these records
-//! notify only a [`KvObserver`], and do not wake the other readers.
+//! The state is in memory. The log is on disk. From time to time, a snapshot replaces the oldest
+//! records of the log.
+//!
+//! Readers watch [`Agreed`], which changes once for each batch of records. Records that change the
+//! consistent entries do not wake these readers, because there can be thousands of such records a
+//! second. Only a [`KvObserver`] is notified of them.
 //!
 //! A state can have a million entries, and it takes up to a second to read, write or free
 //! them. This work runs on other threads, so it does not block the node. After a start, a
@@ -108,8 +110,8 @@ pub trait KvObserver: Debug + Send + Sync + 'static {
     fn applied(&self, agreed_ms: u64, is_visible: bool);
 }
 
-/// The effect of a record on the consistent entries, from the smallest to the
-/// largest.
+/// The effect of a record on the consistent entries. The variants are ordered from the smallest
+/// effect to the largest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
     Nothing,
@@ -383,9 +385,8 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         off_the_runtime(move || {
             let meta = match snapshots.save(agreed.index(), pieces(&agreed)) {
                 Ok(()) => meta_of(&agreed),
-                // Returning an error would stop the group. But the log still has all
-                // records, so the group can continue. So return a snapshot without any
-                // record, which openraft ignores.
+                // Return an empty snapshot, which openraft ignores. An error would stop the group
+                // without need, because the log still has all records.
                 Err(_) => {
                     snapshots.attempts().refuse();
                     SnapshotMeta::default()
@@ -445,7 +446,7 @@ pub(crate) fn pieces(agreed: &Agreed) -> impl Iterator<Item = Vec<u8>> + Send + 
     iter::once(ours.encode_to_vec()).chain(agreed.state.pieces())
 }
 
-/// The last record and the voters, from the first piece of a snapshot.
+/// Decodes the first piece of a snapshot, and returns its last record id and its voters.
 fn beginning_of(piece: &[u8]) -> Result<Agreed, BadRecord> {
     let ours = ProtoAgreed::decode(piece).map_err(|_| BadRecord("not readable"))?;
     let membership = ours.membership.as_ref().map(stored_membership_in);

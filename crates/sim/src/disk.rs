@@ -1,9 +1,8 @@
 //! Disk: the simulated data directory of a host. Its data survives a restart of the process.
 //!
-//! The simulator writes records by the same rules as the shell of a real node. An urgent
-//! record is written at once, before the core continues. Other records are written at most
-//! once in five seconds. After a failed write, the node continues, and tries again after
-//! ten seconds.
+//! The simulator writes records by the same rules as a real node. An urgent record is written at
+//! once, before the node continues. Other records are written at most once in five seconds. After a
+//! failed write, the node continues, and tries again after ten seconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -36,8 +36,8 @@ pub struct Minute {
     pub suspected: u64,
     /// Number of reports that a member failed.
     pub failed: u64,
-    /// Number of failure reports in which the first host is neither the reporter nor the
-    /// failed member. (The fault affects the first host.)
+    /// Number of failure reports in which both the reporter and the failed member are healthy
+    /// hosts. All hosts except the first count as healthy.
     pub wronged: u64,
     /// Number of reports that a member is alive.
     pub alive: u64,
@@ -122,8 +122,8 @@ impl Trial {
     }
 }
 
-/// Runs for this time. Returns the events of each minute, and when the last
-/// member was reported as failed.
+/// Runs the world for `span`. Returns the event counts of each minute, and the time of the last
+/// failure report.
 fn endure(world: &mut World, span: Duration) -> (Vec<Minute>, Option<Duration>) {
     let began = world.now();
     let (mut minutes, mut last): (Vec<Minute>, Option<Mono>) = (Vec::new(), None);

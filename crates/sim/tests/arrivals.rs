@@ -24,8 +24,8 @@ fn an_arrival_costs_each_node_the_same_at_every_size() {
     }
 }
 
-/// While 400 nodes join one after another, the views always differ. Reconciliations cannot
-/// make the views equal during this time, so they would only add packets.
+/// While 400 nodes join one after another, the views always differ. Nodes should not reconcile
+/// their views during this time, because that would only add packets.
 #[test]
 fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     let (packets, complete) = arrive(World::new(1), 400, ms(20), QUICK);
@@ -33,7 +33,7 @@ fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     assert!(complete < secs(2), "{complete:?}");
 }
 
-/// Starts nodes one after another, with this time between two starts.
+/// Starts nodes one after another, with a pause of `gap` between two starts.
 fn start(world: &mut World, nodes: usize, gap: Duration) -> Vec<Place> {
     let start = |number| {
         let place = world.build(Habitat::named(&format!("n{number}")));

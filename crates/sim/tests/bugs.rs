@@ -17,7 +17,7 @@ use dui_sim::chaos::{Case, shrink};
 use dui_sim::check::Violation;
 use dui_sim::{Town, key, secs};
 
-/// The largest number of seeds that the chaos test may need to find a bug.
+/// The chaos test must find each bug within this number of seeds.
 const SEEDS: u64 = 200;
 
 /// Finds the first seed with which `bug` breaks one of these rules. The clusters are small.
@@ -109,10 +109,10 @@ fn older_leader_news_that_replace_newer_ones_are_noticed() {
     is_caught_by(Bug::ForgetfulLeader, &["leading"]);
 }
 
-/// Runs four nodes. One of them advertises the address of a host that refuses packets.
-/// Returns how many events `ann` reported in the minute after the start of the node with
-/// the wrong address. Also returns whether `ann` accepted a forged ICMP error, which quotes
-/// no real packet of `ann`.
+/// Runs four nodes. One of them, "dee", advertises the address of a host that refuses packets.
+///
+/// Returns two values. The first is the number of events that "ann" reported in the minute after
+/// "dee" started. The second is whether "ann" accepted a forged ICMP error.
 fn refused(bug: Option<Bug>) -> (usize, bool) {
     let mut town = Town::new(1);
     town.world.bug = bug;

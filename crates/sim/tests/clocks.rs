@@ -1,4 +1,4 @@
-//! Clocks: a wrong clock must not damage shared entries and user events.
+//! Clocks: a wrong clock must not damage shared entries or user events.
 
 #![allow(clippy::unwrap_used)]
 
@@ -110,10 +110,9 @@ fn named_by(town: &Town, on: &str, whom: NodeId) -> usize {
 
 // --- which clocks count ---
 
-/// Unknown nodes, which have never answered a probe, send a wrong time to the members. The
-/// wrong time comes in an otherwise empty packet, in an ack, and with an `Alive` rumor. The
-/// unknown nodes also send the wrong time under the ids of real members, but from their own
-/// addresses.
+/// Unknown nodes send a wrong time to the members. These nodes have never answered a probe. They
+/// send the time in three ways: in an otherwise empty packet, in an ack, and with an `Alive` rumor.
+/// They also send it with the forged ids of real members.
 #[test]
 fn the_clocks_of_strangers_do_not_count() {
     for (seed, told_ms) in [
@@ -297,7 +296,8 @@ fn a_newcomer_whose_clock_is_ahead_takes_in_what_has_not_run_out() {
     town.run(secs(2));
     put_for(&mut town, "hours", "ann", DAY / 4);
     town.run(secs(1));
-    // If the clock were more than a day ahead, the other nodes would refuse the incarnation.
+    // Set the clock of "cy" less than a day ahead. Otherwise, the other nodes would refuse the
+    // incarnation of "cy".
     town.reserve("cy", "town", dui_core::Keyring::default());
     town.set_clock_ahead("cy", 20 * HOUR_MS).start("cy");
     let met = town.until(secs(5), |town| read(town, "cy", "hours").is_some());
@@ -406,7 +406,7 @@ fn a_forged_event_from_the_future_is_not_taken_in() {
 fn what_was_published_before_a_node_started_is_told_as_replayed() {
     for seed in 20..30 {
         let mut town = Town::of(seed, ["ann", "bo", "cy"]);
-        // The clocks differ in both directions, within the allowed limit.
+        // One clock is ahead and another is behind, but both stay within the allowed limit.
         let skews = [(20_000, -20_000), (-25_000, 25_000), (0, 0)];
         let (ann, cy) = skews[seed as usize % 3];
         town.set_clock_ahead("ann", ann).set_clock_ahead("cy", cy);

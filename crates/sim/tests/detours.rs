@@ -214,7 +214,7 @@ fn a_detour_whose_stream_was_cut_is_left_once_packets_get_through() {
             town.block_udp("ann", "bo").block_udp("bo", "ann");
             let taken = town.until(secs(60), |town| town.peer("ann").udp_blocked() == [bo]);
             assert!(taken.is_some(), "{case}");
-            // "cy" reaches both nodes, so no node is suspected.
+            // "cy" still reaches both "ann" and "bo", so no node is suspected.
             town.cut_one_way("ann", "bo").run(secs(cut)).heal();
             let (since, failed) = (town.now(), town.peer("ann").counters().probes_failed);
             if !others_can_ask {

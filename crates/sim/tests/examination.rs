@@ -212,9 +212,9 @@ fn an_examiner_finds_everybody_and_nobody_lists_it() {
     }
 }
 
-/// A hello can arrive on a stream, because a node also uses streams to look for lost peers.
-/// The source port of such a stream is ephemeral. So the examiner must test the address in
-/// the hello, and not the source address of the stream.
+/// A hello message can arrive on a stream, because a node also uses streams to look for lost peers.
+/// The source port of such a stream is ephemeral. So the examiner must test the address in the
+/// message, and not the source address of the stream.
 #[test]
 fn who_greets_an_examiner_by_stream_is_examined_where_it_listens() {
     let mut town = town(11, &["ann"], &Keyring::default());
@@ -351,8 +351,8 @@ fn a_strangers_wrong_clock_makes_nobody_elses_wrong() {
 fn strangers_are_told_so_at_a_bounded_rate() {
     let mut town = town(25, &["bo"], &key(7));
     let eve = "10.9.9.9:1".parse().unwrap();
-    // Record a packet from a node with another key. "eve" sends this packet to
-    // "bo" again and again.
+    // Record a packet from a node with another key. Below, "bo" gets this packet many times from
+    // the address `eve`.
     let mut town_of_eve = town_and_an_outsider(26, "town");
     town_of_eve.world.recorded = Some(Vec::new());
     examine_also(&mut town_of_eve, "ann", &["bo"]);

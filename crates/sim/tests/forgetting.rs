@@ -105,7 +105,7 @@ fn who_votes_and_is_not_listed_any_more_can_be_forgotten_and_a_mistyped_id_canno
     town.tell_leader("ann", news(voters.into_iter().collect()));
     town.kill("cy").run(secs(30));
     assert_eq!(town.belief("ann", "cy"), Some(MemberState::Failed));
-    // After a day, no node lists the failed member.
+    // After a day, each node removes the failed member from its member list.
     for name in ["ann", "bo"] {
         town.set_clock_ahead(name, 25 * 3_600 * 1_000);
     }

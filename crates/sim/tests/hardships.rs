@@ -36,7 +36,8 @@ fn two_sides_that_hold_each_other_failed_make_up_in_a_few_packets() {
 fn a_partition_longer_than_failed_members_are_listed_heals() {
     let mut town = Town::of(1, ["ann", "bo"]);
     town.partition(&["ann"]).run(secs(30));
-    // A day passes on both clocks. Then neither node lists the other.
+    // Advance both wall clocks by more than a day. Each node then removes the other, failed node
+    // from its member list.
     for name in ["ann", "bo"] {
         town.set_clock_ahead(name, 25 * 3_600 * 1_000);
     }
@@ -304,9 +305,9 @@ fn who_asks_for_a_thousand_relays_blinds_nobody() {
     assert!(doubted(&town), "ann does not see that bo is silent");
 }
 
-/// An ICMP error proves that "bo" is dead while a probe of "bo" is still pending. When this
-/// probe later fails, "ann" must change neither its awareness score nor the reason that it
-/// reports for the failure of "bo".
+/// An ICMP error proves that "bo" is dead while a probe of "bo" is still pending. The probe fails
+/// later. This must not change the awareness score of "ann", or the reason that "ann" reports for
+/// the failure of "bo".
 #[test]
 fn a_death_that_is_settled_is_the_end_of_the_story() {
     for seed in 0..20 {

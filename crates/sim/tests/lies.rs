@@ -65,7 +65,8 @@ fn was_ever_told(town: &Town, news: &LeaderNews) -> Option<String> {
     names(town).into_iter().find(tells)
 }
 
-/// Forged leader news. If a node accepted one of these messages, it would reject the genuine news.
+/// Forged leader news. A node that accepted one of these messages would then reject the genuine
+/// news.
 fn lies() -> Vec<LeaderNews> {
     let next = news(21);
     let stranger = LeaderNews {
@@ -242,9 +243,9 @@ fn a_flood_of_lies_takes_no_room_and_keeps_no_truth_away() {
 fn a_rumor_in_anothers_name_with_a_counter_out_of_reach_silences_nobody() {
     let mut town = Town::of_size(10, 6);
     let (origin, run) = (town.id("n1"), town.peer("n1").record().info.run);
-    // Forge rumors of "n1" with three counters. No real node ever reaches the first two
-    // counters, so nodes drop these rumors. The third counter is only a little too high, so
-    // "n1" raises its own counter above the forged counter.
+    // Forge three rumors of "n1", each with a different message counter. The first two values are
+    // impossibly high, so nodes drop these rumors. The third value is plausible, so "n1" must raise
+    // its own counter above this value.
     for counter in [u64::MAX, 1 << 62, 1 << 20] {
         let mut packet = Packet::new(town.id("n4"));
         let counter = MessageCounter(counter);

@@ -21,8 +21,8 @@ fn entries(n: std::ops::Range<u64>) -> impl Iterator<Item = (String, Entry)> {
     })
 }
 
-/// Builds the hosts "ann" and "bo", and puts `n` entries on their disks. For `different`
-/// keys, one of the two hosts lacks the entry or has an older version.
+/// Builds the hosts "ann" and "bo", and puts `n` entries on their disks. `different` is the number
+/// of keys in which the hosts differ: one host lacks the entry, or has an older version.
 fn two_who_differ(seed: u64, n: u64, different: u64) -> Town {
     let mut town = Town::new(seed);
     for name in ["ann", "bo"] {

@@ -112,8 +112,8 @@ fn round_trips_and_idle_streams_to_a_node_that_moved_start_anew() {
     agreed(&mut town, &["ann", "bo", "cy"], secs(1));
     assert_eq!(town.peer("bo").member(ann).unwrap().rtt, None);
     assert_eq!(town.streams("bo", "ann"), 0);
-    // The ring neighbours open new idle streams to "ann". So they must notice a crash of
-    // "ann" at once.
+    // The ring neighbours of "ann" must open idle streams to its new address. Through these
+    // streams, they notice a crash of "ann" at once.
     town.run(secs(2));
     assert!(town.streams("bo", "ann") > 0);
     town.kill("ann");
@@ -315,8 +315,8 @@ fn who_is_met_by_stream_is_not_seen_at_the_streams_own_port() {
     assert_eq!(mismatches(&town, "ann"), 0);
 }
 
-/// "new" now has the address of "cy", and answers with its own id. "new" may also send
-/// packets to look for "cy". Neither these packets nor the answers prove that "cy" is
+/// The node "new" takes over the address of the dead node "cy". Other nodes then receive packets
+/// from this address, but with the id of "new". These packets must not count as proof that "cy" is
 /// alive.
 #[test]
 fn who_is_gone_is_not_kept_alive_by_who_lives_at_its_address_now() {

@@ -79,9 +79,8 @@ fn swim_every_crash_is_known_to_every_member_that_lives() {
     }
 }
 
-/// Section 3.1: a node sends indirect probes "via K members". So it does not
-/// suspect a member that the other nodes can still reach. One of the K members
-/// forwards the ack.
+/// Section 3.1: a node sends indirect probes "via K members". If one of them reaches the target, it
+/// forwards the ack. So the node does not suspect the target.
 #[test]
 fn swim_who_answers_others_is_not_doubted_by_one() {
     let mut town = silent_town(3, 6);
@@ -381,16 +380,16 @@ fn lifeguard_each_independent_accuser_shortens_a_suspicion() {
     assert_eq!(waits[4], waits[3], "more add nothing");
 }
 
-/// Measures how long "n0" suspects a silent member before it declares the member failed, if
-/// the member has this number of accusers.
+/// Measures how long "n0" suspects a silent member before it declares the member failed. `accusers`
+/// is the number of nodes that accuse this member.
 fn wait_with_accusers(accusers: u128) -> Duration {
     let mut town = silent_town(9, 6);
     for name in ["n1", "n2", "n3", "n4", "n5"] {
         town.stop(name);
     }
     let (n0, n5, since) = (town.id("n0"), town.id("n5"), town.now());
-    // The first accuser is "n0" itself. Each accuser counts only once. So "n0" adds no
-    // further accuser when its own probe of "n5" fails.
+    // Use "n0" itself as the first accuser. Otherwise, "n0" would become an additional accuser when
+    // its own probe of "n5" fails.
     for accuser in 0..accusers {
         let accuser = if accuser == 0 {
             n0
@@ -415,7 +414,7 @@ fn lifeguard_a_suspect_learns_of_it_from_the_next_ping() {
         let mut town = silent_town(seed, 3);
         let n1 = town.id("n1");
         let before = town.peer("n1").this().member.incarnation;
-        // "n1" misses the rumor and all its repair messages (10 + 20 + … + 320 ms).
+        // "n1" misses the rumor, and all repair messages for this rumor (10 + 20 + … + 320 ms).
         town.cut("n0", "n1").cut("n2", "n1");
         let since = town.now();
         accuse(&mut town, NodeId(77), "n1", "n2", "n0");

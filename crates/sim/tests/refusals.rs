@@ -115,8 +115,9 @@ fn nor_is_it_failed_again_and_again_where_its_address_is_silent() {
     }
 }
 
-/// In a large cluster, a node rarely gets packets from the member with the wrong address.
-/// So the node has no direct proof that this member is alive.
+/// One member advertises a wrong address. In a large cluster, a node rarely gets packets from this
+/// member, and so has no direct proof that the member is alive. Even so, the node must report only
+/// a few member events.
 #[test]
 fn among_many_a_wrong_address_is_seldom_news() {
     let names: Vec<String> = (0..64).map(|number| format!("n{number}")).collect();
@@ -158,8 +159,8 @@ fn a_member_that_gets_its_right_address_crashes_as_soon_as_any() {
     assert!(known.is_some());
 }
 
-/// Sends forged refusals to these nodes. The refusals claim that the port of `victim`, a
-/// live member, is closed. `quoted` has the bytes of the refused packet.
+/// Sends forged ICMP errors to these nodes. The errors claim that the port of `victim`, a live
+/// member, is closed. `quoted` has the bytes of the refused packet.
 fn forge(town: &mut Town, victim: &str, names: &[&str], quoted: &[u8]) {
     let peer = town.address(victim);
     for name in names {
@@ -179,8 +180,8 @@ fn forged_for(town: &mut Town, quoted: &[u8], span: Duration) {
 
 #[test]
 fn refusals_that_quote_nothing_of_ours_are_no_evidence() {
-    // There are four kinds of quoted bytes: a packet of another cluster, a
-    // packet without encryption, a UDP header, and nothing.
+    // An ICMP error quotes the packet that caused it. Test four kinds of quote: a packet of another
+    // cluster, a packet without encryption, a UDP header, and nothing.
     let mut foreign = [1; 64];
     foreign[1..5].copy_from_slice(&[9; 4]);
     for quoted in [&foreign[..], &[1, 0, 0, 0, 0, 7, 7, 7], &[1; 8], &[]] {
@@ -253,9 +254,9 @@ fn what_was_quoted_once_is_no_evidence_again() {
     assert_eq!(town.anybody_failed(), None);
 }
 
-/// Stops "ann" for 18 ms, and forges refusals about "ann" during this time. (While many
-/// nodes start, a real node pauses reading for 18 ms.) Returns whether any node reported a
-/// failure. `after` is the delay between the start of many nodes and this stop.
+/// Starts ten more nodes, waits for `after`, and then stops "ann" for 18 ms. (While many nodes
+/// start, a real node pauses its reading for 18 ms.) During the stop, the other nodes get forged
+/// ICMP errors about "ann". Returns whether any node reported a failure.
 fn fails_by_a_pause(seed: u64, after: Duration) -> bool {
     let mut town = Town::new(seed);
     for name in NAMES {

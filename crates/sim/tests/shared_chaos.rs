@@ -344,8 +344,8 @@ fn no_acknowledged_write_is_lost(
     Ok(())
 }
 
-/// Until it restarts, a node must never report an older version of a key after
-/// a newer one. So a deleted entry never returns.
+/// Between two restarts, the versions that a node reports for a key must never decrease. So a
+/// deleted entry never returns.
 fn versions_never_go_back(told: &[(Mono, Event)]) -> Result<(), String> {
     let mut newest: BTreeMap<&str, Version> = BTreeMap::new();
     for (at, event) in told {

@@ -275,7 +275,8 @@ fn two_sides_out_of_contact_for_longer_than_tombstones_live_exchange_nothing() {
         assert!(!shared(&town, "cy").parted.is_empty());
         let parted = |(_, event): &(_, Event)| matches!(event, Event::SharedParted(_));
         assert!(town.events("dee").iter().any(parted));
-        // The operator runs `Keep` on one node, but must run `Discard` on each node of one side.
+        // For `Keep`, a call on one node is enough. `Discard` must be called on every node of one
+        // side of the partition.
         let told: &[&str] = match choice {
             Keep => &["dee"],
             Discard => &["cy", "dee", "eve"],
@@ -353,7 +354,8 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
             }
         }
     }
-    // After the last repair messages for the rumors, the nodes must send only probes.
+    // Wait until gossip has sent its last repair messages. After that, the nodes must send only
+    // probes.
     town.run(secs(3));
     let bytes = town.world.traffic();
     town.run(secs(10));
@@ -361,9 +363,9 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
     assert!(spent / 10 < 1_000, "{spent} bytes");
 }
 
-/// Regression test. With seed 2, the new node has the lowest id. An earlier bug made such a
-/// node treat every complete answer as a concurrent request from its peer. So the node
-/// waited forever for the entries.
+/// Regression test. With seed 2, the new node has the lowest id. Because of an earlier bug, such a
+/// node mistook every complete answer for a concurrent request from its peer. So the node waited
+/// forever for the entries.
 #[test]
 fn a_newcomer_that_heard_a_few_rumors_gets_the_rest() {
     for seed in 0..4 {

@@ -158,8 +158,8 @@ fn is_told_of_a_crash(town: &Town, viewer: &str) -> Option<bool> {
     })
 }
 
-/// Managers must distinguish a crash from silence, to decide whether a voter
-/// without a disk can return.
+/// Managers must distinguish a crash from silence. A silent voter may return, but a crashed voter
+/// without a disk never returns.
 #[test]
 fn a_crash_is_told_apart_from_silence() {
     for seed in 0..20 {
@@ -187,14 +187,16 @@ fn a_crash_is_told_apart_from_silence() {
     }
 }
 
-/// Two of three nodes die at the same time. So no other node can confirm the ICMP error.
+/// Two of three nodes die at the same time. So the survivor gets ICMP errors, but no other node can
+/// confirm them.
 #[test]
 fn a_refusal_that_nobody_can_confirm_is_proof_on_loopback_alone() {
     for seed in 0..20 {
         let names = ["ann", "bo", "cy"];
         for mut town in [Town::on_loopback(seed, names), Town::of(seed, names)] {
             let loopback = town.address("ann").ip().is_loopback();
-            // No suspicion can time out within 1.5 s. So only a refusal can cause a failure here.
+            // No suspicion can time out within 1.5 s. So a member can be declared failed here only
+            // because its port refuses traffic.
             town.kill("bo").kill("cy").run(ms(1_500));
             for dead in ["bo", "cy"] {
                 let proven = is_proven_dead(&town, "ann", dead);
@@ -272,8 +274,8 @@ fn a_node_stopped_for_three_seconds_fails_nobody_and_is_not_failed() {
     }
 }
 
-/// If a node did not run for some time, this time must not count towards its
-/// suspicion timeouts. A refutation might still be waiting in the node's socket.
+/// While a node gets no CPU time, its suspicion timeouts must not advance. A refutation might still
+/// be waiting in the node's socket.
 #[test]
 fn a_starved_node_gives_its_suspects_the_time_that_it_missed() {
     let mut town = Town::of(5, ["ann", "bo"]);

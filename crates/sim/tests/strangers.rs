@@ -191,7 +191,7 @@ fn the_longest_names_there_may_be_fit_their_packets() {
     for place in 0..40 {
         town.move_in_with(&name(place), &"c".repeat(63), key(9));
     }
-    // A new node gets the names of many members in its welcome.
+    // Start one more node. The answer to its join request must list many members with long names.
     town.run(secs(3));
     town.move_in_with(&name(40), &"c".repeat(63), key(9));
     town.run(secs(2));

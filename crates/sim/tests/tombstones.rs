@@ -118,8 +118,8 @@ fn what_has_a_ttl_has_room_for_its_tombstone_before_it_runs_out() {
         matches!(more, Err(WriteError::TombstonesFull { .. })),
         "{more:?}"
     );
-    // An entry with a ttl has already reserved memory for its tombstone. So a client can
-    // overwrite or delete such an entry, although the tombstone memory is full.
+    // An entry with a ttl has already reserved memory for its tombstone. So a client can overwrite
+    // or delete such an entry even if the tombstone memory is full.
     assert_eq!(put_for(&mut town, "ann", &key("0001"), 2), Ok(()));
     assert!(delete(&mut town, "0002", "ann").is_some());
     put(&mut town, "more", "ann", "for ever");

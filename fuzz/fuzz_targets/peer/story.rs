@@ -116,8 +116,8 @@ struct Stage {
     now: Now,
     wake: Option<Duration>,
     streams: Vec<StreamId>,
-    /// The id of the last batch of entries that the node has asked to store. The field
-    /// becomes `None` when the test reports the result to the node.
+    /// The batch id from the node's last request to store entries. The field becomes `None` when
+    /// the test answers this request.
     stored: Option<u64>,
     /// The last packet to each address.
     sent: BTreeMap<SocketAddr, Vec<u8>>,

@@ -35,7 +35,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// The word is not the name of a role.
+/// The error for a string that is not the name of a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the role must be read, write or admin")]
 pub struct UnknownRole;

@@ -42,7 +42,7 @@ pub struct Token {
 enum Proof {
     /// A token with this SHA-256 hash.
     Hash([u8; 32]),
-    /// A client certificate whose name is the name in this line of the token file.
+    /// A client certificate. Its name must match the name in the line of the token file.
     Certificate,
 }
 
@@ -168,7 +168,7 @@ impl Tokens {
         all.filter(|line| line.proof == Proof::Certificate)
     }
 
-    /// Whether this token is still valid, and has the same role and name.
+    /// Whether this list contains `token`, with the same role and name.
     pub(super) fn contain(&self, token: &Token) -> bool {
         self.0.iter().any(|valid| **valid == *token)
     }

@@ -1,7 +1,7 @@
 //! Elections: only one candidate leads at a time, and it announces a value to all
 //! others.
 //!
-//! `etcdctl elect` and the clients of etcd use the same queues.
+//! `etcdctl elect` and other etcd clients can take part in the same elections.
 
 use axum::extract::State;
 use dui_client::{Code, ElectionList, HeldLock, LockQueue, Problem, Revision};

@@ -1,9 +1,9 @@
 //! Guard: a condition that allows a write only while the client holds a lock.
 //!
-//! A client may be paused, and lose its lock during the pause. Its later writes must
-//! not change anything. Each lock has a consistent entry, and the token of the lock is
-//! the revision at which this entry was created. So a single transaction can check the
-//! entry, and then write.
+//! A client may be paused, and lose its lock during the pause. Its later writes must not change
+//! anything. The holder of a lock has a consistent entry. Its fencing token is the revision at
+//! which this entry was created. So one transaction can compare the entry with the token, and write
+//! only if they match.
 
 use dui_client::Code;
 use dui_kv::{Compare, CompareResult, CompareTarget, Operand, Operation, RequestOp};
@@ -47,8 +47,8 @@ impl<'a> Guard<'a> {
         }
     }
 
-    /// Returns a refusal if the client has lost the lock. `answer` is the result of the
-    /// read that `question` has built.
+    /// Returns a refusal if the client has lost the lock. `answer` is the result of reading the
+    /// lock's key: see the method `question`.
     pub(super) fn refusal(&self, answer: Option<&OperationDone>) -> Option<Refusal> {
         let place = match answer.and_then(|answer| answer.outcome.as_ref()) {
             Some(Outcome::Range(found)) => found.kvs.first(),

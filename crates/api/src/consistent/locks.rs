@@ -1,7 +1,7 @@
 //! Locks: the routes for distributed locks. Only one client at a time holds a lock.
 //!
-//! `etcdctl lock` and etcd clients use the same queues. So a client of this API also
-//! waits for a lock that an etcd client holds, and vice versa.
+//! `etcdctl lock` and other etcd clients use the same locks as this API. So a client of this API
+//! also waits for a lock that an etcd client holds, and vice versa.
 
 use axum::extract::State;
 use dui_client::{Code, HeldLock, LockList, LockQueue, Problem, Revision};

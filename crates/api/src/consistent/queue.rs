@@ -27,9 +27,9 @@ use crate::refusal::{Refusal, short};
 
 /// The longest wait of one request. To wait longer, a client sends another request.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The margin that is added to the client's `wait` to get the timeout of a request. The
-/// timeout is needed because a new leader restarts the wait. A node needs 5 s to report
-/// that it has found no leader, so the margin must be longer than 5 s.
+/// A request times out after the client's `wait` plus this margin. Without a timeout, the request
+/// could take much longer, because each new leader starts the wait again. The margin must exceed 5
+/// s, which is the time that a node needs to report a missing leader.
 const GRACE: Duration = Duration::from_secs(6);
 /// The highest number of bytes in the name of a lock or election.
 const NAME_BYTES_MAX: usize = 1_000;
@@ -199,8 +199,8 @@ pub(super) async fn all(
     Ok(queues.collect())
 }
 
-/// Encodes the value of an entry in a lock's queue. The value contains the number of
-/// slots, and a description of the client that other clients can read.
+/// Encodes the value of an entry in a lock's queue. The value contains the number of slots, and a
+/// description of the client. Other clients can read this description.
 pub(super) fn value_of_lock(slots: u32, who: &[u8]) -> Result<Vec<u8>, Refusal> {
     if who.contains(&0) {
         let detail =

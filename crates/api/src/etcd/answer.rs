@@ -30,10 +30,9 @@ pub(super) struct Answer {
     protocol: Protocol,
     in_flight: Option<InFlight>,
     is_stream: bool,
-    /// Used to check before each frame whether the client's token is still valid. Only
-    /// streams have a permit. The future in `Length::Stream` checks the token too, but
-    /// it is polled only while the body waits for a frame. If the client reads slowly,
-    /// the next frame is always ready, so that future is never polled.
+    /// Checks before each frame of a stream whether the client's token is still valid. The check in
+    /// `Length::Stream` is not enough, because it runs only while the body waits for a frame. If
+    /// the client reads slowly, the body never has to wait.
     permit: Option<Permit>,
     length: Length,
     _slots: Slots,

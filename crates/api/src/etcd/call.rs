@@ -1,7 +1,7 @@
 //! Call: recognizes a request for etcd's API, and converts refusals to etcd's error
 //! format.
 //!
-//! etcd clients know neither our token header nor our JSON errors.
+//! etcd clients send their token in a different form, and cannot parse dui's JSON errors.
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -26,10 +26,11 @@ pub(crate) struct Call {
 /// The protocol of a client of etcd's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
-    /// gRPC, which needs HTTP/2. A web page cannot send gRPC requests, so these
-    /// requests may use any host name. Web pages are blocked in two ways. Without TLS,
-    /// browsers do not use HTTP/2. With TLS, a browser first asks the node whether a
-    /// page may send this content type (CORS), and the node never allows it.
+    /// gRPC, which needs HTTP/2. A web page cannot send gRPC requests, so these requests may use
+    /// any host name.
+    ///
+    /// Without TLS, browsers do not use HTTP/2. With TLS, a browser needs the node's permission for
+    /// the gRPC content type (CORS), and the node never gives this permission.
     Grpc,
     /// The JSON gateway.
     Json,

@@ -53,8 +53,8 @@ pub(crate) async fn handle(
     {
         slots.request = Some(turn(turns.clone()).await?);
     }
-    // Only long calls can create watches, and only calls without a token can be logins.
-    // So only these two kinds of call need an `Etcd` handle that identifies the client.
+    // The `Etcd` handle must identify the client only for watches and logins. Only a long call can
+    // create a watch, and only a call that needs no token can be a login.
     let for_caller = (length != Length::Short || access == Access::Anyone).then(|| {
         app.etcd().for_caller(Caller {
             consumer: in_flight.clone().and_then(InFlight::into_client),
@@ -117,9 +117,8 @@ async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
         return Ok(request);
     };
     let is_allowed = client(request.extensions())?.role() >= needs.role();
-    // Only some methods can have read-only requests, and for these methods an empty
-    // request is read-only. So test with an empty body first, to skip all other
-    // methods.
+    // If even an empty request is not read-only, no request of this method is read-only. Then there
+    // is no need to read the body.
     if is_allowed || !Etcd::only_reads(request.uri().path(), &Bytes::new()) {
         return Ok(request);
     }

@@ -118,8 +118,7 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
     http.await
 }
 
-/// Runs the requests of one connection. When the connection ends, they are
-/// cancelled.
+/// Runs the requests of one connection. The requests are cancelled when the connection ends.
 #[derive(Clone)]
 struct Requests(Weak<Mutex<JoinSet<()>>>);
 

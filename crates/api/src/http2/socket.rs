@@ -21,24 +21,22 @@ use crate::tls::Stream;
 /// The length of the preface that each client sends first (RFC 9113, section 3.4).
 const PREFACE_BYTES: usize = 24;
 
-/// The number of bytes that the socket reads between two pauses. The pauses end when the
-/// guard has accepted a request on this connection. They are needed because hyper buffers
-/// all readable requests before it passes on the first request. One megabyte can contain
-/// 80,000 requests.
+/// The socket pauses each time it has read this many bytes from an unauthenticated client. Without
+/// pauses, hyper would buffer all received requests before the guard sees the first request. One
+/// megabyte can contain 80,000 requests.
 const STRANGER_READ_BYTES: usize = 16 << 10;
 const STRANGER_PAUSE: Duration = Duration::from_millis(1);
 
 /// An HTTP/2 connection, wrapped for the library.
 pub(super) struct Socket {
     stream: Stream,
-    /// Bytes that were read before the protocol was known. The library has not read
-    /// them yet.
+    /// Bytes that were read before the protocol was known. They have not been passed to hyper yet.
     begun: Bytes,
     streams: Arc<Streams>,
     stage: Arc<Stage>,
     /// The timeout for a client that does not read.
     patience: Patience,
-    /// Whether the library has written since its last complete flush.
+    /// Whether hyper has written data since its last complete flush.
     has_written: bool,
     /// How many bytes an unauthenticated client has sent since the last pause.
     stranger_bytes: usize,

@@ -1,13 +1,11 @@
 //! Strangers: limits the open requests of *strangers* on an HTTP/2 connection. A
 //! request is from a stranger if it is unauthenticated, or if the guard has refused it.
 //!
-//! The library keeps each response in memory until the client reads it. A refusal is a
-//! response too, so refusing requests above this limit would not save memory. The node
-//! closes the connection instead.
+//! If a stranger has too many open requests, the node closes the connection. An error response
+//! would not save memory, because hyper keeps each response until the client reads it.
 //!
-//! Each connection can have a few such requests for free. All further requests are
-//! charged to a small memory budget of the port. Each host can use only a share of this
-//! budget.
+//! Each connection can have a few open requests of strangers for free. All further requests are
+//! charged to a small memory budget of the port. Each host can use only a share of this budget.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -28,7 +26,7 @@ pub(super) struct Strangers {
     /// Each [`Slot`] holds a clone of this `Arc`. So the reference count shows how many
     /// requests are open.
     open: Arc<()>,
-    /// The requests whose response headers the library might not have written yet.
+    /// The answered requests whose response headers may still be in hyper's buffer.
     unsent: Mutex<Vec<Arc<Slot>>>,
     has_unsent: AtomicBool,
     is_exceeded: AtomicBool,
@@ -61,7 +59,7 @@ impl Strangers {
         }
     }
 
-    /// Whether the library may still hold unsent response headers.
+    /// Whether hyper may still hold unsent response headers.
     pub(super) fn has_unsent(&self) -> bool {
         self.has_unsent.load(Relaxed)
     }

@@ -10,10 +10,9 @@
 //! response. Responses of unknown length, such as event streams, have no limit, because
 //! their clients may pause for any length of time.
 //!
-//! Until this time limit expires, the client can send more requests. Their responses
-//! also wait in memory, so they are charged to the node's budget. A response without a
-//! body has no bytes to charge, so this module limits the number of such responses
-//! instead.
+//! While one response is unread, the client can send more requests. The new responses also stay in
+//! memory, so they are charged to the node's memory budget. A response without a body has no bytes
+//! to charge, so this module limits the number of such responses instead.
 
 use std::io;
 use std::pin::Pin;
@@ -42,9 +41,9 @@ const HEAD_BYTES_MIN: usize = 10;
 #[derive(Debug)]
 pub(super) struct Streams {
     place: Arc<Admitted>,
-    /// How many requests of known clients are open. If the connection has moved to
-    /// another thread, its requests run on two threads. So a thread keeps this mutex
-    /// locked while it reports to the port that the connection has become busy or idle.
+    /// How many requests of known clients are open. The mutex stays locked while a thread reports
+    /// the connection to the port as busy or idle. This keeps the reports in order if the requests
+    /// run on two threads, which happens after a connection has moved.
     open: Mutex<usize>,
     /// Whether a known client has sent a request.
     is_known: AtomicBool,
@@ -192,7 +191,7 @@ impl Drop for OpenStream {
 pub(super) struct Answer {
     body: Body,
     stream: OpenStream,
-    /// Whether the client must read the answer without long pauses.
+    /// Whether there is a time limit for the client to read this answer.
     is_watched: bool,
 }
 
@@ -240,7 +239,7 @@ impl HttpBody for Answer {
     }
 }
 
-/// A part of an answer that the library has not written yet.
+/// A part of an answer that hyper has not written to the socket yet.
 struct Unread {
     bytes: Bytes,
     streams: Arc<Streams>,

@@ -1,7 +1,7 @@
 //! Metrics: the data that a node provides for Prometheus.
 //!
-//! There is no metrics registry. A registry would be global, but several nodes can run
-//! in one process. It would also duplicate counters that the core already has.
+//! There is no metrics registry. A registry would be global, but several nodes can run in one
+//! process. A registry would also duplicate the counters of the protocol core.
 
 mod page;
 mod process;

@@ -1,5 +1,5 @@
-//! Queries: sends queries to many members, and lets programs answer the queries to
-//! this node.
+//! Queries: sends queries to many members, and lets programs answer the queries that this node
+//! receives.
 
 mod taken;
 
@@ -99,11 +99,11 @@ pub(crate) async fn query(
 
 /// Fetch the next query with this name that this node has received.
 ///
-/// Send your answer with `POST /v1/answers/{id}`. Request the next query soon, even while
-/// your program still works on an answer. The node queues queries with this name only for
-/// 30 s after the last request for them. If several programs fetch queries with the same
-/// name, only one program gets each query. The node queues queries for at most 1,024 names,
-/// and refuses further names with `overloaded`.
+/// Send your answer with `POST /v1/answers/{id}`. Request the next query soon, even while your
+/// program still works on an answer. If no program requests queries with this name for 30 s, the
+/// node stops storing them. If several programs fetch queries with the same name, only one program
+/// gets each query. The node accepts at most 1,024 different names at a time, and refuses further
+/// names with `overloaded`.
 #[utoipa::path(
     post, path = "/v1/queries/{name}/next", operation_id = "takeQuery", tag = "queries",
     params(("name" = String, Path, description = "The same as for `/v1/queries/{name}`"), NextOptions),

@@ -1,8 +1,8 @@
 //! Taken: queries that programs fetch from this node and answer over HTTP.
 //!
-//! A program asks for the next query, works on it, and sends the answer. Between two
-//! requests of the program, the node queues new queries for it. The node does this only
-//! for a short time, so that other nodes do not wait for a program that has exited.
+//! A program asks for the next query, works on it, and sends the answer. If a query arrives between
+//! two requests of the program, the node queues the query. If the program sends no request for a
+//! while, the node stops queuing. So other nodes do not wait for a program that has exited.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,7 +39,7 @@ struct Line {
     queries: Arc<tokio::sync::Mutex<Queries>>,
     /// The number of [`Hold`]s that keep this queue alive.
     holds: usize,
-    /// The task that keeps the `Hold` of the most recently finished request.
+    /// The task that delays dropping the `Hold` of the last finished request.
     keeper: Option<AbortHandle>,
 }
 
@@ -49,9 +49,9 @@ struct Hold {
     name: String,
 }
 
-/// A request that waits for a query. Its `Hold` is kept for [`KEPT`] after the request
-/// has finished, even if the request was cancelled. When a later request finishes, the
-/// `Hold` of that request replaces this one.
+/// A request that waits for a query. When the request finishes or is cancelled, its `Hold` keeps
+/// the queue alive for [`KEPT`] longer. Only the `Hold` of the last finished request is kept in
+/// this way.
 struct Waiting {
     queries: Arc<tokio::sync::Mutex<Queries>>,
     hold: Option<Hold>,

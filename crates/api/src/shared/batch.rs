@@ -28,7 +28,7 @@ const OPERATIONS_MAX: usize = 1_000;
 /// The maximum total size of the values that a batch reads, in bytes.
 const READ_BYTES_MAX: usize = 16 << 20;
 
-/// The highest number of bytes in the result of a write, without its key.
+/// The maximum size in bytes of the result of one write, excluding the key.
 const WRITTEN_BYTES: usize = 512;
 
 /// A [`Batch`] for deserialization. Parsing stops as soon as there are too many

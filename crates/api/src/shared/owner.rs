@@ -1,10 +1,10 @@
 //! Owner: finds the node to which an entry under `dui/` belongs.
 //!
-//! Nodes publish data about themselves in such entries: their tags in `dui/tags/ID`,
-//! and the fingerprints of their cluster keys in `dui/keys/ID`. Other nodes rely on
-//! this data. So a client with the role `write` can change only the tags of the node to
-//! which it sends the request. Only the node itself and admins can change fingerprints,
-//! because operators check the fingerprints before they remove a cluster key.
+//! Nodes publish data about themselves in such entries: their tags in `dui/tags/ID`, and the
+//! fingerprints of their cluster keys in `dui/keys/ID`. Other nodes rely on this data. So a client
+//! with the role `write` can change the tags of only one node: the node that receives the request.
+//! Only the node itself and admins can change fingerprints, because operators check the
+//! fingerprints before they remove a cluster key.
 
 use dui_client::Code;
 use dui_node::core::EntryKey;
@@ -16,7 +16,7 @@ use crate::refusal::Refusal;
 
 /// The beginning of all keys that nodes use for data about themselves.
 const PREFIX: &str = "dui/";
-/// The beginning of the keys for fingerprints.
+/// The key prefix of the entries that store the fingerprints of cluster keys.
 const FINGERPRINTS: &str = "dui/keys/";
 
 /// Returns a refusal if the client must not write this entry, because it belongs to

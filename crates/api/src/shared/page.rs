@@ -1,8 +1,8 @@
 //! Pages: one page of the list of shared entries.
 //!
-//! A cursor contains the last key of a page. So every node can use the cursor, even if
-//! entries are written between two requests. The cursor also contains the key prefix of
-//! the listing, and is not valid for another prefix.
+//! A client sends a *cursor* to get the next page. The cursor contains the last key of the previous
+//! page. So the cursor is valid on every node, even if entries are written between two requests.
+//! The cursor also contains the key prefix of the listing, and is not valid for another prefix.
 
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;

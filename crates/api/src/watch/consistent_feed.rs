@@ -130,9 +130,9 @@ impl ConsistentFeed {
             feed.place.cluster = header.cluster_id;
         }
         if feed.place.cluster != header.cluster_id {
-            // The client's position belongs to another cluster, so report a compaction.
-            // The watch cannot simply resume: this cluster may have lower revisions,
-            // and the watch would wait a long time for the client's revision.
+            // The client's position belongs to another cluster, so the watch cannot resume. This
+            // cluster might take a long time to reach the client's revision. Report a compaction,
+            // which tells the client to read all entries again.
             created.compact_revision = header.revision + 1;
         }
         if place.is_none() || created.compact_revision > 0 {
@@ -243,7 +243,7 @@ impl News {
     }
 }
 
-/// Converts the change to the form of this API.
+/// Converts a changed entry from etcd's message type to the type of this API.
 pub(super) fn change(change: ChangeKind, kv: KeyValue) -> ConsistentChange {
     let entry = entry(kv);
     ConsistentChange { change, entry }

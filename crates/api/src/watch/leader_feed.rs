@@ -22,9 +22,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Sends the leader to one client after each change.
 #[derive(Debug)]
 pub(super) struct LeaderFeed {
-    /// A hash of the leader, the term and the cluster that the feed has sent last. The
-    /// hash is a part of each event id. So a client that resumes with such an id misses
-    /// no change, and gets no change twice.
+    /// A hash of the last sent leader, its term and its cluster id. Each event id contains this
+    /// hash. So when a client resumes, the feed can check whether the client already knows the
+    /// current leader.
     pub(super) fingerprint: Option<u64>,
     /// Whether the leader may have changed since the last check.
     pub(super) due: bool,
@@ -65,8 +65,8 @@ impl LeaderFeed {
         self.due = true;
     }
 
-    /// Returns the leader if it has changed since it was last sent. Returns
-    /// `Some(None)` if it has not changed, and `None` if the node does not answer.
+    /// Returns the current leader if it differs from the last sent leader. Returns `Some(None)` if
+    /// there is no change, and `None` if the node does not answer.
     pub(super) async fn next(&mut self, app: &App) -> Option<Option<Leader>> {
         if !std::mem::take(&mut self.due) {
             return Some(None);

@@ -234,7 +234,7 @@ struct Filter {
     /// Whether the client wants changes of the leader, and views.
     leader: bool,
     events: bool,
-    /// The client wants only user events with this name.
+    /// If set, the client gets a user event only if the event has this name.
     name: Option<String>,
     /// The key prefix of the shared entries that the client watches.
     shared: Option<String>,
@@ -264,8 +264,8 @@ impl Filter {
         })
     }
 
-    /// Whether the client wants events that each node numbers separately. These are all
-    /// events except changes of consistent entries.
+    /// Whether the client watches anything other than consistent entries. Such events have sequence
+    /// numbers that are valid only on this node.
     fn wants_node(&self) -> bool {
         self.members || self.leader || self.events || self.shared.is_some()
     }
@@ -285,13 +285,13 @@ impl Filter {
 enum Start {
     /// The client has not received any event yet.
     Fresh,
-    /// The client has received all events of this run up to a certain one.
+    /// The client has received all events up to `sequence` from the current run of the node.
     After {
         sequence: u64,
         /// The fingerprint of the leader that the client knows.
         leader: Option<u64>,
     },
-    /// The client's last event belongs to another run, or to another node.
+    /// The client's last event comes from another node, or from before this node's restart.
     Elsewhere,
 }
 
@@ -316,10 +316,11 @@ impl Start {
         Some(Self::After { sequence, leader })
     }
 
-    /// Returns the sequence number after which the stream begins. To force a `reset`,
-    /// returns a number that is never in the node's event history. Two kinds of client
-    /// need a `reset`: a new client that wants the current state, and a client that
-    /// cannot resume and must learn that events are missing.
+    /// Returns the sequence number after which the stream begins.
+    ///
+    /// A client needs a `reset` if it is new and wants the current state, or if it cannot resume.
+    /// For such a client, the result is a number that is never in the node's event history. This
+    /// forces the `reset`.
     fn after(&self, filter: &Filter) -> Option<u64> {
         const NEVER_KEPT: u64 = u64::MAX;
         match self {
@@ -429,9 +430,8 @@ impl Feed {
         Some(message.map(|message| self.placed(message, sequence)))
     }
 
-    /// Returns a `leader_changed` message if the leader has changed, and `Some(None)`
-    /// otherwise. Returns `None` if the node does not answer, as in
-    /// [`Self::next_present`].
+    /// Returns a `leader_changed` message if the leader has changed, and `Some(None)` otherwise.
+    /// Returns `None` if the node does not answer.
     async fn next_leader(&mut self) -> Option<Option<Message>> {
         let Some(feed) = &mut self.leader else {
             return Some(None);
@@ -443,10 +443,10 @@ impl Feed {
         Some(Some(self.placed(message, self.events.position())))
     }
 
-    /// After a `reset`, returns the message for the next existing entry, and finally
-    /// `complete`. Returns `Some(None)` if another event must be sent first, or if
-    /// nothing is left. Returns `None` if the node does not answer. In that case the
-    /// stream is closed, and the client reconnects.
+    /// After a `reset`, each call returns a message with one existing shared entry. After the last
+    /// entry, the message is `complete`. Returns `Some(None)` if another event must be sent first,
+    /// or if nothing is left. Returns `None` if the node does not answer. In that case the stream
+    /// is closed, and the client reconnects.
     async fn next_present(&mut self) -> Option<Option<Message>> {
         let (Some(present), Some(prefix)) = (&mut self.present, &self.filter.shared) else {
             return Some(None);

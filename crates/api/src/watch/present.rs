@@ -1,11 +1,11 @@
 //! Present: sends the current state, that is, all shared entries that exist when a
 //! watch begins.
 //!
-//! There may be a million entries, and they do not fit into one event. So the entries
-//! are sent in pages, and entries can change between two pages. Before a page is sent,
-//! the watch sends all change events that the page already reflects. So if the client
-//! applies all events in order, it never replaces a value with an older one. At
-//! `complete`, the client has the same entries as the node.
+//! There may be a million entries, and they do not fit into one event. So the entries are sent in
+//! pages, and entries can change between two pages. Before the watch sends a page, it sends the
+//! events of all changes that happened before the page was read. So if the client applies all
+//! events in order, it never replaces a value with an older one. When the event `complete` arrives,
+//! the client has the same entries as the node.
 
 use std::collections::VecDeque;
 
@@ -27,7 +27,7 @@ pub(super) struct Present {
     /// When the page was read.
     pub(super) at_ms: u64,
     last: bool,
-    /// The sequence number of the newest event that the page reflects.
+    /// The sequence number of the node's last event at the time when the page was read.
     pub(super) sequence: u64,
 }
 

@@ -188,9 +188,9 @@ async fn connections_end_when_the_authority_of_their_client_is_removed() {
     let ends = encrypted(address, &ours, Some(&cy)).await;
     let stream = ends.get("/v1/watch").await;
     assert_eq!(stream.status(), StatusCode::OK);
-    // Open TCP connections, but do not start TLS yet. The watch below uses a later
-    // connection. So when the watch is answered, the node has accepted these
-    // connections with the old CAs.
+    // Open TCP connections, but do not start TLS yet. The node accepts connections in order, and
+    // the watch below connects later. So once the watch has started, the node has accepted all
+    // these connections with the old CAs.
     let mut begun = Vec::new();
     for _ in 0..20 {
         begun.push(TcpStream::connect(address).await.unwrap());

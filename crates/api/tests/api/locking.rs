@@ -7,7 +7,8 @@ use tokio::time::timeout;
 
 use crate::nodes::{DEADLINE, TestNode, eventually};
 
-/// Starts two managers that know a leader. Also returns a client that uses both.
+/// Starts two managers, and waits until both know the leader. Also returns a client that uses both
+/// managers.
 async fn pair() -> ([TestNode; 2], Client) {
     let nodes = TestNode::start_all(["ann", "bo"]).await;
     eventually("both know the leader", async || {

@@ -79,8 +79,8 @@ impl TestNode {
             drain: Duration::ZERO,
         };
         let app = App::new(node.handle(), settings);
-        // Serve the requests for consistent entries that other nodes forward to this
-        // node when it is the leader.
+        // If this node is the leader, other nodes forward their requests for consistent entries to
+        // it. Serve these requests.
         tokio::spawn(app.clone().serve_tunnels());
         let (stop, stopping) = oneshot::channel();
         let stopping = async {

@@ -85,8 +85,8 @@ pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
         token,
     } = Target::of(ask)?;
     if addresses.is_empty() {
-        // A port other than the default port may belong to another program, which must
-        // not get the token. So with a token, use only the default port.
+        // If there is a token, use only the default port. Other ports may belong to other programs,
+        // which must not get the token.
         addresses.push(match token {
             Some(_) => local::usual(),
             None => local::any(),

@@ -18,9 +18,9 @@ use crate::table::{Cell, Table};
 use crate::text::Text;
 use crate::time::{self, Clock};
 
-/// The maximum number of bytes that are read for a value. This is one byte more than the size limit
-/// for consistent entries, which is higher than the limit for shared entries. So an oversized value
-/// is still too large after truncation, and the node refuses it and reports the limit.
+/// The maximum number of bytes that are read for a value. This is one byte more than the largest
+/// allowed value of any entry. So an oversized value is still too large after truncation, and the
+/// node refuses it.
 const VALUE_BYTES_READ: u64 = (3 << 19) + 1;
 
 /// Writes a value.

@@ -62,7 +62,7 @@ impl Following {
     /// waits until some node answers.
     ///
     /// # Errors
-    /// If no node can be watched.
+    /// If the error is permanent, or if no node answers when the watch starts.
     pub(super) async fn next(&mut self) -> Result<Told, Error> {
         let mut waiting = Waiting::default();
         loop {
@@ -111,8 +111,8 @@ impl Following {
             Some((_, number)) => self.client.views(Some(*number)).await?.views,
             None => Vec::new(),
         };
-        // No step below can fail. This matters because the steps mark events in `memory` as
-        // reported. After a failure, such an event would never reach the user.
+        // The code below must not fail, because it marks events in `memory` as reported. If it
+        // failed after that, these events would never reach the user.
         let mut missed: Vec<WatchEvent> = Vec::new();
         if self.begun {
             missed.extend(self.memory.changes(&list));

@@ -111,8 +111,8 @@ fn about(list: &KeyList, of: &KeyUse) -> String {
     }
 }
 
-/// Advice about a member that has failed or left. Returns `None` if the member's keys
-/// would still let it rejoin after the next rotation step.
+/// Advice about a member that has failed or left. Returns `None` if the member can rejoin with its
+/// current keys, even after the next step of the key rotation.
 fn missed(list: &KeyList, member: &MemberKeys) -> Option<String> {
     if is_live(member) || list.keys.is_empty() {
         return None;

@@ -1,9 +1,9 @@
 //! Known entries: tracks the shared entries that a watch has reported.
 //!
-//! After a gap in the watch, a node sends all of its current entries again. The node sends nothing
-//! about entries that were removed during the gap. So the watch compares the node's entries with
-//! the known entries. The watch reports only the entries that differ. A known entry that the node
-//! does not send again is *missing*, and the watch reports it as deleted.
+//! When the watch reconnects after an interruption (a *gap*), the node sends all of its current
+//! entries again. The watch compares them with the known entries, and reports only the differences.
+//! The node sends nothing about entries that were removed during the gap. A known entry that the
+//! node does not send again is *missing*, and the watch reports it as deleted.
 //!
 //! A node that has just started may still be getting the entries from other nodes. So a missing
 //! entry counts as deleted only after [`MISSING_MAX`].
@@ -47,8 +47,9 @@ impl KnownEntries {
             WatchEvent::Reset(_) => {
                 self.missing.append(&mut self.entries);
                 self.waits_since = None;
-                // Do not report a replayed `Reset`. The member changes during the gap are reported
-                // as separate events.
+                // A `Reset` has the whole member list. After a reconnection, it is marked as
+                // replayed and is not reported, because separate events report the changes of
+                // members.
                 !told.replayed
             }
             WatchEvent::SharedChanged(change) => {
@@ -94,8 +95,9 @@ impl KnownEntries {
     }
 }
 
-/// The event for an entry that was removed during a gap. The write that removed the
-/// entry is unknown, so the event has the last known version and the current time.
+/// Creates the delete event for an entry that was removed while the watch was disconnected. The
+/// write that removed the entry is unknown, so the event has the last known version and the current
+/// time.
 fn deleted(entry: Entry, now_ms: u64) -> Told {
     let at = rfc3339(now_ms);
     Told {

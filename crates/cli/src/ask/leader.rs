@@ -9,7 +9,8 @@ use crate::screen::Screen;
 use crate::table::{Cell, Layout, Record};
 use crate::text::{Paint, Text};
 
-/// Shows the leader, once or after each change. The exit code is 1 if there is no leader.
+/// Shows the leader. With `--watch`, also shows each change of the leader. The exit code is 1 if
+/// there is no leader.
 pub(crate) async fn leader(args: LeaderArgs) -> Result<u8, Failure> {
     if let Some(LeaderCommand::Move(args)) = args.command {
         return hand_over(args).await;

@@ -1,5 +1,5 @@
-//! Locks: `dui locks` and `dui elections` show which processes have a lock or lead,
-//! and which ones wait.
+//! Locks: `dui locks` and `dui elections` show the holder of each lock or the leader of each
+//! election, and the waiting processes.
 
 use dui_client::{ElectionList, LockList, LockPlace, LockQueue};
 

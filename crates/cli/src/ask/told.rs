@@ -3,7 +3,7 @@
 use dui_client::WatchEvent;
 use serde_json::{Value, json};
 
-/// An event, and whether it is reported later than it happened.
+/// An event that `dui watch` reports, with a flag that marks replayed events.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Told {
     pub(super) id: Option<String>,

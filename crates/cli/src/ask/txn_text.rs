@@ -145,8 +145,8 @@ fn words(mut rest: &str) -> Result<Vec<Word>, String> {
 
 /// Parses the double-quoted string at the beginning of `text`. Also returns the rest of `text`.
 fn quoted(text: &str) -> Option<(String, &str)> {
-    // Parse the string as JSON. etcdctl uses the escape sequences of Go, and JSON has the same
-    // sequences, except those for a single byte.
+    // Parse the string as JSON. etcdctl uses the escape sequences of Go. JSON supports the common
+    // ones, but not byte escapes such as `\x41`.
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<String>();
     let quoted = values.next()?.ok()?;
     Some((quoted, &text[values.byte_offset()..]))

@@ -11,8 +11,8 @@ use crate::screen::Screen;
 use crate::text::Text;
 use crate::time::Clock;
 
-/// Shows every change until the user stops the command, or runs a command for each
-/// change.
+/// Shows every change until the user stops `dui watch`. With `--exec`, runs a command for each
+/// change instead.
 pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
     if let Some(command) = &args.handlers.exec {
         return handlers::run(command, &args).await;

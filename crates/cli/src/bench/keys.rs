@@ -1,9 +1,9 @@
 //! Keys: creates and deletes the entries that the requests of the benchmark use. No other entries
 //! are changed.
 //!
-//! The entries exist before the first request. So a read always finds a value, and
-//! a put always replaces one. All runs use the same keys. Nodes remember deleted
-//! keys for 30 days, so new keys for each run would take more and more memory.
+//! The entries exist before the first request. So a read always finds a value, and a put always
+//! replaces one. All runs use the same keys. New keys for each run would take more and more memory,
+//! because nodes remember deleted keys for 30 days.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -45,7 +45,7 @@ impl Keys<'_> {
         self.write("delete", None, || false).await
     }
 
-    /// Writes all keys. Without a value, this deletes them.
+    /// Writes `value` to all keys. If `value` is `None`, deletes the keys.
     async fn write(
         &self,
         what: &str,

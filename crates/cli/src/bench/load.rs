@@ -78,8 +78,8 @@ pub(super) async fn run(
 struct Load {
     began: Instant,
     requests: Requests,
-    /// The semaphore has one permit for each request that is due. The field is `None` without
-    /// `--rate`. In that case, each client sends its next request as soon as it has an answer.
+    /// A semaphore with one permit for each request that must be sent now. `None` without `--rate`.
+    /// In that case, each client sends its next request as soon as it has an answer.
     due: Option<Semaphore>,
     stop: Arc<AtomicBool>,
     state: Mutex<State>,

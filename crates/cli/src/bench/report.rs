@@ -129,7 +129,8 @@ impl Report<'_> {
         })
     }
 
-    /// Notes for below the table: missing values, unsent requests and failures.
+    /// The notes that are printed below the table. They report missing values, unsent requests and
+    /// failures.
     fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         let Recorder {

@@ -9,7 +9,8 @@ const CHANGES_MAX: usize = 127;
 /// accepts 1.5 MiB of decoded data.
 const BYTES_MAX: usize = 1 << 20;
 
-/// Changes with at most one change per key. A change without a value deletes the key.
+/// The changes that one transaction writes. Each key appears at most once. A change without a value
+/// deletes the key.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     changes: BTreeMap<Vec<u8>, Option<String>>,

@@ -16,10 +16,11 @@ use super::side::{Entry, Side};
 const FIRST: usize = 32;
 const MOST: usize = 10_000;
 /// The target size of one response in bytes. The number of entries to request is estimated from the
-/// entry sizes in the previous page. The target must stay below 4 MiB, because the gateway of etcd
-/// 3.4 cannot send more. But the target should be large, because each request is expensive. etcd
-/// 3.4 scans all keys from the first requested key to the end of the range, and blocks writes
-/// during this scan.
+/// entry sizes in the previous page.
+///
+/// The target must be below 4 MiB, because the gateway of etcd 3.4 cannot send more. But it should
+/// be large, because each request is expensive. For each request, etcd 3.4 scans all remaining keys
+/// of the range, and blocks writes meanwhile.
 const PAGE_BYTES: usize = 3 << 20;
 /// The gRPC code `RESOURCE_EXHAUSTED`: the answer would be too large.
 const TOO_LARGE: i32 = 8;

@@ -6,9 +6,10 @@
 //!                                                                └▶ compare both
 //! ```
 //!
-//! Each transaction also writes a progress marker, the *note*, to the new side. The
-//! note has the revision up to which all changes are copied. So the command can be
-//! interrupted at any moment. When it starts again, it continues from this revision.
+//! The source and the destination are called the old and the new *side*. Each transaction on the
+//! new side also writes a progress marker, the *note*. The note has the revision up to which all
+//! changes are copied. So the command can be interrupted at any moment. When it starts again, it
+//! continues from this revision.
 
 mod batch;
 mod difference;
@@ -38,7 +39,7 @@ const REST_MAX: Duration = Duration::from_secs(30);
 /// connection may be broken, so the command opens a new watch.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of revisions that are collected from the watch before they are written to the
-/// new side.
+/// destination.
 const STEPS_MAX: usize = 1_000;
 /// The gRPC code `OUT_OF_RANGE`: the store no longer has the entries of this
 /// revision.
@@ -49,7 +50,7 @@ struct Migration {
     from: Side,
     to: Side,
     note: Note,
-    /// The revision of the destination at which the progress marker (`note`) was last written.
+    /// The destination's revision when the progress marker (`note`) was last written.
     noted: Option<i64>,
     as_json: bool,
 }
@@ -66,7 +67,7 @@ enum Report {
     },
     /// From now on, each new change is copied.
     Follows { revision: i64 },
-    /// All changes are copied, so the programs can use the new side.
+    /// All changes are copied, so the client programs can switch to the destination.
     Moved { revision: i64, to_revision: i64 },
     /// The final comparison found the same entries on both sides.
     Equal { keys: u64, hash: String },
@@ -152,10 +153,9 @@ impl Migration {
             from: cluster,
             revision,
         };
-        // Write the note (the progress marker) before any entries. After this write, earlier
-        // migrations can no longer write to the destination. Also, if this migration is
-        // interrupted, the next start finds the note, and knows that a migration wrote the existing
-        // entries.
+        // Write the progress marker before any entries, for two reasons. The new marker prevents
+        // earlier migrations from writing to the destination. And after an interruption, the marker
+        // shows that the entries in the destination come from a migration.
         let mut noted = None;
         to.write(&Batch::default(), Some(&note), &mut noted).await?;
         Ok(Self {
@@ -167,7 +167,7 @@ impl Migration {
         })
     }
 
-    /// Copies all entries that exist on the old side now.
+    /// Copies all entries that the source has now.
     async fn copy(&mut self) -> Result<Report, Error> {
         loop {
             let revision = self.from.header().await?.revision;
@@ -204,8 +204,8 @@ impl Migration {
         }
         bar.clear();
         let keys = difference.count;
-        // The last batch carries the note with the new revision. Update `self.note` only after that
-        // batch is written.
+        // Write the progress marker with the new revision together with the last batch. Update
+        // `self.note` only after that batch is written.
         let note = Note {
             revision,
             ..self.note.clone()
@@ -219,9 +219,9 @@ impl Migration {
         })
     }
 
-    /// Copies the changes that were made since the full copy, until the new side is at
-    /// most [`STEPS_MAX`] revisions behind. Returns `true` if the old side has
-    /// compacted some of these changes.
+    /// Copies the changes that were made since the full copy, until the destination is at most
+    /// [`STEPS_MAX`] revisions behind. Returns `true` if the source has compacted changes that were
+    /// not copied yet.
     async fn catch_up(&mut self) -> Result<bool, Error> {
         loop {
             let last = self.from.header().await?.revision;
@@ -235,8 +235,8 @@ impl Migration {
         }
     }
 
-    /// Copies each new change, until this command is stopped. Returns `true` if the old
-    /// side has compacted some of the changes.
+    /// Copies each new change, until this command is stopped. Returns `true` if a new full copy is
+    /// needed, because the source has compacted changes that were not copied yet.
     async fn follow(&mut self, signals: &mut Signals) -> Result<bool, Failure> {
         tokio::select! {
             compacted = self.apply_all(None) => return Ok(compacted?),
@@ -248,8 +248,8 @@ impl Migration {
         Ok(rest.map_err(|_| Failure::failed(late))??)
     }
 
-    /// Copies all changes, or only those up to the revision `last`. If the watch fails, it
-    /// is opened again. Returns `true` if the old side has compacted some of the changes.
+    /// Copies all changes, or only those up to the revision `last`. If the watch fails, it is
+    /// opened again. Returns `true` if the source has compacted changes that were not copied yet.
     async fn apply_all(&mut self, last: Option<i64>) -> Result<bool, Error> {
         while last.is_none_or(|last| self.note.revision < last) {
             match self.apply(last).await {
@@ -263,8 +263,8 @@ impl Migration {
         Ok(false)
     }
 
-    /// Opens one watch and copies its changes, at most up to the revision `last`.
-    /// Returns `true` if the old side has compacted some of the changes.
+    /// Opens one watch and copies its changes, at most up to the revision `last`. Returns `true` if
+    /// the source has compacted changes that were not copied yet.
     async fn apply(&mut self, last: Option<i64>) -> Result<bool, Error> {
         let mut watch = self.from.watch(self.note.revision + 1).await?;
         let mut next = None;
@@ -306,8 +306,8 @@ impl Migration {
     /// Writes the changes of whole revisions. Each transaction holds as many revisions as fit.
     async fn write(&mut self, steps: Vec<Step>) -> Result<(), Error> {
         let mut batch = Batch::default();
-        // Work on a copy of the note. `self.note` must change only after the entries are written,
-        // because this future may be dropped before the write.
+        // Work on a copy of the progress marker. `self.note` must change only after the entries are
+        // written, because this future may be dropped before the write.
         let mut note = self.note.clone();
         for Step { revision, changes } in steps {
             let new = changes.iter();
@@ -346,8 +346,8 @@ impl Migration {
             revision,
             to_revision,
         })?;
-        // Compare with the newest revision of the old side. This detects a program that wrote to
-        // the old side after the last copied change. Such a write is missing on the new side.
+        // Compare with the newest revision of the source. This detects if a program wrote to the
+        // source after the last copied change. Such a write is missing in the destination.
         let now = self.from.header().await?.revision;
         let mut difference = Difference::new((&self.from, now), (&self.to, to_revision));
         let mut differ = 0_u64;
@@ -403,8 +403,8 @@ struct Step {
     changes: Vec<Changed>,
 }
 
-/// Groups changes by their revisions. `last` is the newest revision that the watch
-/// reported. This revision may have changed only keys that are not copied.
+/// Groups changes by their revisions. `last` is the newest revision that the watch reported. The
+/// result has a step for `last` even if `changes` has no change with that revision.
 fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for change in changes {
@@ -417,7 +417,7 @@ fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
         }
     }
     // Revision `last` may have changed only keys that are not copied. Add an empty step for it, so
-    // that the note still advances to this revision.
+    // that the progress marker still advances to this revision.
     if last > steps.last().map_or(0, |step| step.revision) {
         steps.push(Step {
             revision: last,
@@ -445,8 +445,9 @@ mod tests {
 
     const STORED: &str = r#"{"header":{"revision":"9"},"succeeded":true}"#;
 
-    /// A migration whose two sides are the same fake store. The store sends `answers` in order. It
-    /// refuses a watch that does not allow fragments, like a gateway that refuses large messages.
+    /// Creates a migration with one fake store as both source and destination. The store sends
+    /// `answers` in order. It accepts a watch only if the request allows fragmented messages. This
+    /// simulates the size limit of a real gateway.
     fn migration<const N: usize>(answers: [&'static str; N]) -> Migration {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();

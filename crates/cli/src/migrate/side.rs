@@ -30,7 +30,8 @@ pub(super) struct Side {
     prefix: String,
     /// The name of the store in messages.
     pub(super) name: &'static str,
-    /// A random id for this process. All notes that this process writes contain it.
+    /// A random id for this process. Each progress marker that this process writes contains this
+    /// id.
     by: u64,
 }
 
@@ -117,7 +118,8 @@ pub(super) struct Page {
     pub(super) bytes: usize,
 }
 
-/// A change of one key. If `value` is `None`, the key was deleted or now has a lease.
+/// A change of one key. `value` is `None` if the key was deleted. It is also `None` if the key now
+/// has a lease, because such keys are not migrated.
 pub(super) struct Changed {
     pub(super) revision: i64,
     pub(super) key: Vec<u8>,
@@ -128,14 +130,15 @@ pub(super) struct Changed {
 pub(super) struct Watch {
     messages: Messages,
     prefix: String,
-    /// The changes received so far for a revision that continues in the next message.
+    /// The changes of the last received revision, if the next message may have more changes of that
+    /// revision.
     incomplete: Vec<Event>,
 }
 
 /// A report of a watch.
 pub(super) enum Told {
-    /// A list of changes, and a revision. All changes up to that revision have been received. The
-    /// revision is 0 if there are no changes. Changes of keys without the prefix are left out.
+    /// The changes of keys that have the prefix, and the newest revision that the watch has
+    /// received completely. The revision is 0 if this report completes no revision.
     Changes(Vec<Changed>, i64),
     /// The store has compacted the revisions that the watch needs next.
     Compacted,
@@ -150,7 +153,8 @@ struct Watched {
 struct Events {
     #[serde(default)]
     canceled: bool,
-    /// The oldest stored revision. It is set only if the watch needs compacted revisions.
+    /// The oldest revision that the store still has. This field is set only if the watch asked for
+    /// an older revision.
     #[serde(default, deserialize_with = "number")]
     compact_revision: i64,
     /// Whether this message is a fragment that the next message continues.
@@ -193,9 +197,9 @@ impl Side {
         Ok(self.range(&request).await?.count)
     }
 
-    /// Reads a page of entries at `revision`, beginning with the key `from`. Revision 0
-    /// means the newest revision. Entries with a lease are left out, because the
-    /// programs that renew the lease will write them again.
+    /// Reads a page of entries at `revision`, beginning with the key `from`. Revision 0 means the
+    /// newest revision. Entries with a lease are not migrated. The programs that own these entries
+    /// will write them again at the destination.
     pub(super) async fn page(
         &self,
         from: &[u8],
@@ -234,11 +238,11 @@ impl Side {
         Ok(signed.map(|signed| signed.note))
     }
 
-    /// Writes the changes in `batch` and the note in one transaction. If `note` is `None`, deletes
-    /// the stored note.
+    /// Writes the changes in `batch` and the progress marker `note` in one transaction. If `note`
+    /// is `None`, deletes the stored marker.
     ///
-    /// `noted` is the revision at which this migration last wrote its note. If the stored note has
-    /// a different revision, nothing is written. Without this check, a delayed request or an
+    /// `noted` is the revision at which this migration last wrote its marker. If the stored marker
+    /// has a different revision, nothing is written. Without this check, a delayed request or an
     /// earlier migration could undo newer changes.
     pub(super) async fn write(
         &self,
@@ -270,11 +274,11 @@ impl Side {
                 return Ok(());
             }
             match written.there() {
-                // An earlier attempt has already removed the note, but its response was lost. So
-                // the write is done.
+                // An earlier attempt has already removed the progress marker, but the response to
+                // that attempt was lost. So the write is done.
                 None if note.is_none() => return Ok(()),
-                // An earlier write of this process stored this note, but its response was lost.
-                // Retry with the revision of the stored note.
+                // This process wrote the stored progress marker, but the response to that write was
+                // lost. Retry with the revision of the stored marker.
                 Some(there) if there.signed().is_some_and(|signed| signed.by == by) => {
                     *noted = Some(there.mod_revision);
                 }
@@ -391,8 +395,8 @@ impl Watch {
 }
 
 impl Written {
-    /// Returns the stored note from the response. The response contains the note only if the
-    /// condition of the transaction failed.
+    /// Returns the stored progress marker. The response contains the marker only if the condition
+    /// of the transaction was false.
     fn there(self) -> Option<Kv> {
         let mut found = self.responses.into_iter();
         let found = found.find_map(|found| found.response_range)?;

@@ -8,7 +8,8 @@ use super::table::{Setting, Settings, TABLE};
 use super::value::Shape;
 
 /// Returns a hint that shows the flags in `problem` as environment variables for `docker run`.
-/// Returns `None` if `problem` mentions no flag, or if the bind address does not come from a
+/// Returns `None` if `problem` mentions no flag. Also returns `None` outside a container. This
+/// function assumes a container if `DUI_BIND` sets the bind address, because dui's image sets that
 /// variable.
 pub(crate) fn as_variables(settings: &Settings, problem: &str) -> Option<String> {
     if !matches!(settings.bind.source, Source::Environment(_)) {

@@ -2,9 +2,11 @@
 //!
 //! Flags have the highest priority, followed by the `DUI_*` variables, the file, and the default.
 //! An empty variable counts as not set, because Docker Compose passes an unset variable as an empty
-//! string. The source is stored together with the value, and `--print-config` shows both. The
-//! source also decides whether the node may fall back to another port: a port that the user has set
-//! must not change.
+//! string.
+//!
+//! The source is stored together with the value, and `--print-config` shows both. The source also
+//! matters for ports. If a default port is in use, the node may choose another port. It never
+//! replaces a port that the user has set.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -124,8 +126,8 @@ pub(crate) struct Loaded {
 
 /// Reads all settings from the flags, the environment of this process, and a file.
 ///
-/// `cli` creates the definition of the whole command line. If any command in this definition reads
-/// a variable, that variable is not reported as unknown.
+/// `cli` creates the definition of the whole command line. The definition shows which `DUI_*`
+/// variables the other commands read. Those variables are not reported as unknown.
 ///
 /// # Errors
 /// The same as for [`load`].

@@ -1,11 +1,10 @@
 //! Settings: everything that users can set for `dui run`. Each setting is defined
 //! once.
 //!
-//! One table has the flag, the `DUI_*` variable, the TOML key, the type, the
-//! default and the help text of each setting. The parser, the check of the file,
-//! `--print-config` and `docs/config.md` all use this table, so they never differ.
-//! [`mod@load`] decides which source of a setting is used: the flag, the variable,
-//! the file, or the default.
+//! One table has the flag, the `DUI_*` variable, the TOML key, the type, the default and the help
+//! text of each setting. The flag parser, the file parser, `--print-config` and `docs/config.md`
+//! all use this table, so they always agree. [`mod@load`] decides which source of a setting is
+//! used: the flag, the variable, the file, or the default.
 
 mod file;
 mod hint;

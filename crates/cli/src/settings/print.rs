@@ -8,8 +8,8 @@ use super::source::Source;
 use super::table::{Setting, TABLE};
 use super::value::{Shape, Value};
 
-/// The settings and their sources, as a TOML file that has the same effect. For cluster
-/// keys, only the fingerprints are shown.
+/// Formats the settings as a TOML settings file, with the source of each value in a comment. For
+/// cluster keys, only the fingerprints are shown.
 pub(crate) fn print(loaded: &Loaded, keys: &Keyring) -> String {
     let lines: Vec<(String, String)> = TABLE
         .iter()

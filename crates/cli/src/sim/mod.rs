@@ -1,7 +1,7 @@
 //! Sim: `dui sim` simulates a cluster of thousands of nodes in virtual time.
 //!
-//! The same arguments always give the same output. Only the time that the
-//! simulation takes depends on the machine, and it is written to stderr.
+//! The same arguments always give the same output. Only the real running time depends on the
+//! machine. So that time is written to stderr.
 
 mod args;
 

@@ -177,8 +177,8 @@ impl Cluster {
 
     /// Suggests commands that the user can try in another terminal.
     fn suggestions(&self) -> Text {
-        // Suggest the path by which the user started this binary. `make run` starts it by its path,
-        // so there may be no `dui` in the PATH.
+        // In the suggestions, use the path with which the user started this binary. `dui` might not
+        // be in the PATH, for example with `make run`.
         let typed = std::env::args_os().next().unwrap_or_else(|| "dui".into());
         let dui = typed.to_string_lossy();
         let mut lines = Text::line("");
@@ -199,7 +199,7 @@ impl Cluster {
         lines
     }
 
-    /// Lets all nodes leave, and waits for that. Returns the exit code.
+    /// Makes all nodes leave the cluster, and waits until they have exited. Returns the exit code.
     async fn leave(&mut self, events: &mut mpsc::Receiver<Event>) -> u8 {
         // If a node was just killed, its exit event might not have arrived yet, although the other
         // members have already noticed the failure. So first wait briefly for exit events.

@@ -79,8 +79,8 @@ fn write(node: &Node, holder: &Value, value: &str) -> Output {
     output(&mut put)
 }
 
-/// The clients of a test: a process with a lock, one that waits for the lock, a
-/// watch, and a lease.
+/// The clients of a test: a process that holds a lock, a process that waits for that lock, a watch,
+/// and a lease.
 struct Clients {
     worker: Node,
     holder: Running,
@@ -222,8 +222,8 @@ fn clients_go_on_when_the_last_manager_recovers_their_cluster() {
     let recovered = cy.ask(&["recover", "--quorum", "--yes"]);
     assert!(recovered.status.success(), "{}", stderr(&recovered));
 
-    // The watch reports a gap (`compacted`), because Cy might have missed changes that only the
-    // lost managers had.
+    // The cluster was recovered from the manager Cy alone. The watch reports a gap (`compacted`),
+    // because Cy might have missed changes that only the lost managers had.
     assert_eq!(clients.told()["event"], "compacted");
     clients.go_on("after");
     assert!(clients.revision > RAISE);

@@ -1,5 +1,5 @@
-//! Terminal: tests that the output is safe for a terminal, even if it contains hostile
-//! text from other programs, and that it works with any terminal height.
+//! Terminal: tests that the output is safe for a terminal, even if it contains hostile text from
+//! other programs. Also tests that the output works with any terminal height.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -122,7 +122,7 @@ const ASKING: &[&[&str]] = &[
     &["elect", "refused"],
 ];
 
-/// The commands that `ASKING` does not cover, because they print no text from other nodes. `bench`,
+/// The commands that `ASKING` does not cover. Most of them print no text from other nodes. `bench`,
 /// `health` and `import` print such text only in error messages. `backup` does not write to a
 /// terminal.
 const OTHERS: &[&str] = &[

@@ -35,7 +35,8 @@ impl Tokens {
         std::fs::rename(self.path("next"), self.list()).unwrap();
     }
 
-    /// Creates a token in a file with this name. Returns the line for the node.
+    /// Creates a token in a file with this name. Returns the line that must be added to the node's
+    /// token file.
     fn make(&self, role: &str, name: &str) -> String {
         let mut command = dui();
         command.args(["token", "generate", "--role", role, "--name", name]);
@@ -168,7 +169,8 @@ fn a_command_finds_its_token_in_the_environment_and_not_in_the_list_of_a_node() 
         (&[("DUI_TOKEN", &*token)][..], true),
         (&[("DUI_TOKEN_FILE", &*file)], true),
         // In a node's container, `DUI_TOKEN_FILE` points to the node's own token file. That file
-        // has no token, so the request is refused.
+        // has only hashes of tokens. So the command sends no token, and the node refuses the
+        // request.
         (&[list], false),
         (&[list, ("DUI_TOKEN", &*token)], true),
         (&[("DUI_TOKEN", "guess")], false),

@@ -243,9 +243,9 @@ impl Judge {
         }
     }
 
-    /// Checks multicast and broadcast in a special case: no peer answers, but this node
-    /// has refused some nodes on the local network. These nodes send beacons, too. So if
-    /// no beacon arrives by multicast or by broadcast, that link does not work.
+    /// Checks multicast and broadcast if no peer answers but this node has refused some nodes on
+    /// the local network. The refused nodes also send beacons. So if a link (multicast or
+    /// broadcast) delivers no beacon, that link does not work.
     fn silent_links(&mut self, seen: &Examination, local: &Local) {
         let strangers: Vec<&PeerSeen> = seen
             .peers
@@ -370,8 +370,8 @@ impl Judge {
         }
     }
 
-    /// Lists the causes that are ruled out, either by a passed check or by the fact that the port
-    /// is open.
+    /// Lists the causes that are ruled out: a closed port, a disconnected network, and the subject
+    /// of each passed check.
     fn ruled_out(&self) -> String {
         let failed = |check: &str| self.points.iter().any(|(it, _)| it.code.check() == check);
         let mut out = vec!["a closed port there".to_owned(), "a cut network".to_owned()];

@@ -1,9 +1,8 @@
 //! Diagnosis: turns the results of an examination into findings and remedies.
 //!
-//! An examination ([`crate::peer`]) sends packets of several lengths, streams
-//! and beacons to the known peers, and asks each peer to do the same. This
-//! module evaluates the results. It needs neither clock nor network, so a test
-//! can check each rule separately.
+//! An examination ([`crate::peer`]) sends packets of several lengths, streams and beacons to the
+//! known peers, and asks each peer to do the same. This module evaluates the results. It needs no
+//! clock and no network, so a test can check each rule separately.
 
 mod judge;
 mod peers;

@@ -132,8 +132,8 @@ fn long_packets_that_vanish_are_told_by_direction_and_size() {
         "{told}"
     );
 
-    // If our own interface has the small MTU, the finding is about this host and contains
-    // the exact MTU.
+    // If the MTU of our own interface is too small, the finding is about this host and contains the
+    // exact MTU.
     let mut peer = well(2);
     peer.back = without(peer.back, &long);
     let narrow = Local {
@@ -157,7 +157,7 @@ fn what_the_own_firewall_does_is_told_of_strangers_too() {
     assert_eq!(found(vec![stranger, well(3)]), ["other_key", "udp_blocked"]);
 }
 
-/// A peer with a different key that refused us over these transports.
+/// A peer that has a different key, and has sent its refusal over the transports in `by`.
 fn outsider(n: u8, by: &[Way]) -> PeerSeen {
     let mut peer = mute(n, StreamSeen::Silent);
     peer.refusal = Some(other_key(n));
@@ -267,8 +267,7 @@ fn a_foreign_cluster_beside_ours_is_a_note_and_nothing_wrong() {
     same_key.expected = false;
     let alone = diagnose(&seen(vec![same_key]), &here());
     assert!(codes(&alone).contains(&"other_cluster"), "{alone:?}");
-    // If the peer's cluster has our name, the peer is a node of ours with a
-    // wrong key.
+    // If the peer has our cluster name, it belongs to our cluster and has a wrong key.
     let mut namesake = foreign(3);
     namesake.turned_away.as_mut().unwrap().same_name = true;
     assert_eq!(found(vec![well(2), namesake]), ["other_key"]);

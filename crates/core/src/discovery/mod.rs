@@ -342,8 +342,8 @@ impl Discovery {
         }
         self.known.push_back(peer);
         self.known_changed = true;
-        // A new peer is alive, so the cached list of lost addresses stays valid. But if
-        // an older peer was replaced or dropped, the cached list must be computed again.
+        // Adding a live peer does not change the cached list of lost addresses. But if an older
+        // peer was replaced or dropped, the list must be computed again.
         if again || full {
             self.seen_lost = None;
         }
@@ -371,9 +371,9 @@ impl Discovery {
         plan.into_iter().chain(lost).fold(beacon, Ord::min)
     }
 
-    /// Returns the tasks that are due now. `departures` is a counter that grows whenever
-    /// an address may have lost its live member. `lives` returns whether a live member
-    /// has a given address.
+    /// Returns the tasks that are due now. `departures` is a counter that grows whenever a live
+    /// member may have disappeared from its address. `lives` returns whether a live member has a
+    /// given address.
     pub(crate) fn on_time(
         &mut self,
         now: Mono,
@@ -443,8 +443,8 @@ impl Discovery {
     ) -> Vec<Call> {
         let seen = self.seen_lost.take().filter(|(of, _)| *of == departures);
         let lost = match seen {
-            // No member has left or failed since the cached list was computed. So no
-            // further address can be lost.
+            // No member has left or failed since the cached list was computed. So the list needs no
+            // new addresses.
             Some((_, mut lost)) => {
                 lost.retain(|address| !lives(*address));
                 lost
@@ -564,8 +564,8 @@ mod tests {
         assert!(wakes_for_lost(1, false) > 4);
     }
 
-    /// If each join invalidated the list of lost peers, every node would search its whole
-    /// view once a second while other nodes start.
+    /// A join must not invalidate the cached list of lost peers. Otherwise every node would search
+    /// its whole view once a second while other nodes start.
     #[test]
     fn members_that_join_cause_no_further_search_for_lost_peers() {
         let mut rng = ChaCha12Rng::seed_from_u64(1);

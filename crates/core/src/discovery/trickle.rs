@@ -26,9 +26,9 @@ const INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// Longest interval. If somebody connects two networks, their nodes find each
 /// other within about this time.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// The longest delay of the beacon timer that counts as on time. After a longer delay,
-/// unread beacons may be waiting in the socket. The node then postpones its own beacon
-/// once, by this duration, and reads the waiting beacons first.
+/// How late the beacon timer may fire. If it fires later than this, unread beacons may be waiting
+/// in the socket. The node then postpones its own beacon once, by this duration, and reads the
+/// waiting beacons first.
 const LATE: Duration = Duration::from_millis(20);
 /// The number of beacons that this node must receive in an interval to skip its own beacon.
 const ENOUGH: u32 = 2;

@@ -169,8 +169,8 @@ pub(super) fn lacks_most_of(state: &State, range: &Range) -> bool {
     count > 4 * KEYS_MAX as u64 && range.lo <= range.hi && few((&range.lo, &range.hi))
 }
 
-/// Whether these ranges are the first message of a comparison. The caller must also check
-/// that the ranges are not part of an answer.
+/// Whether these ranges look like the first message of a comparison: one fingerprint of all
+/// entries. An answer can look the same, so the caller must rule that out.
 pub(super) fn is_opening(ranges: &[Range]) -> bool {
     let [Range { lo, hi, body }] = ranges else {
         return false;

@@ -1,17 +1,17 @@
 //! Budget: limits the memory for entries, and decides which entries are
 //! refused.
 //!
-//! Values have one budget, and tombstones have another. A local write is checked against
-//! the budget for its kind, so tombstones never prevent a write of a value. A value with
-//! a ttl also reserves memory for its future tombstone, because the node cannot refuse
-//! the expiry.
+//! Values have one budget, and tombstones have another. A local write is checked against the budget
+//! for its kind, so tombstones never prevent a write of a value. A value with a ttl becomes a
+//! tombstone when it expires, even if memory is full. So such a value reserves the memory for its
+//! tombstone in advance.
 //!
-//! Writes from peers are treated differently, because they were already acknowledged. If
-//! this node refused them, its entries would differ from those of all other nodes. So this
-//! node accepts these writes even if both budgets are full, up to one overall limit. This
-//! limit is large enough to merge two sides of a partition that have both filled their
-//! tombstone budget. A tombstone that replaces a value frees memory, and is always
-//! accepted. So a lack of memory never keeps a deleted value in the store.
+//! Writes from peers are treated differently, because they were already acknowledged. If this node
+//! refused them, its entries would differ from those of all other nodes. So this node accepts these
+//! writes even if both budgets are full, up to one overall limit. This limit is large enough to
+//! merge the two sides of a partition, even if each side has filled its tombstone budget. A
+//! tombstone that replaces a value frees memory, and is always accepted. So a lack of memory never
+//! keeps a deleted value in the store.
 
 use std::time::Duration;
 

@@ -109,9 +109,9 @@ impl ClockGate {
             .saturating_add(self.ahead_max_ms())
     }
 
-    /// The current time in ms, for irreversible decisions. This time is at most `ahead_max`
-    /// ahead of the median of all clocks. Without this limit, a jump of our own clock could
-    /// make this node drop a month of tombstones, or become parted from all other nodes.
+    /// The current time in ms, for irreversible decisions. This time is at most `ahead_max` ahead
+    /// of the median of all clocks. Without this limit, a jump of our own clock could make this
+    /// node drop a month of tombstones, or stop exchanging entries with all other nodes.
     pub(super) fn sober_ms(&self, now: Now) -> u64 {
         let median_ms = self.clocks.median_ms(now);
         let bound_ms = median_ms.map_or(u64::MAX, |ms| ms.saturating_add(self.ahead_max_ms()));
@@ -175,7 +175,8 @@ impl ClockGate {
         }
     }
 
-    /// Whether the next version is certainly above this timestamp.
+    /// Whether the next write of this node will certainly get a timestamp that is higher than
+    /// `timestamp`.
     pub(super) fn has_reached(&self, timestamp: Timestamp) -> bool {
         self.clock.has_reached(timestamp)
     }
@@ -247,15 +248,15 @@ impl ClockGate {
         self.steady = Steady::reckoned(now, ms);
     }
 
-    /// Suspends the expiry of loaded entries for a while. Called after entries were
-    /// loaded, when no peer has sent its time yet and our own clock may be wrong.
+    /// Suspends the expiry of loaded entries for `DOUBT`. Called after loading, because our clock
+    /// may be wrong and no peer has sent its time yet.
     pub(super) fn doubt(&mut self, now: Mono) {
         self.doubt_until = Some(now + DOUBT);
         self.steady = Steady::default();
     }
 
-    /// Called when an entry arrives from another node. Suspends the expiry of such
-    /// entries until `DOUBT` has passed since the start, as for loaded entries.
+    /// Suspends the expiry of entries from other nodes until `DOUBT` after the start of this node.
+    /// Called when such an entry arrives.
     pub(super) fn doubt_foreign(&mut self) {
         self.doubt_until.get_or_insert(self.started + DOUBT);
     }
@@ -266,8 +267,8 @@ impl ClockGate {
         self.ahead_max.as_millis() as u64
     }
 
-    /// The largest clock change, in ms, that does not count as a jump. After one such
-    /// change backward and one forward, the time is wrong by at most `ahead_max`.
+    /// The largest clock change, in ms, that does not count as a jump. It is half of `ahead_max`,
+    /// so that a backward change and a forward change together stay within `ahead_max`.
     fn jump_ms(&self) -> u64 {
         self.ahead_max_ms() / 2
     }

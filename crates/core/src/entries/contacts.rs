@@ -1,12 +1,12 @@
 //! Contacts: when this node last exchanged entries with each other node.
 //!
-//! Nodes drop a tombstone after 30 days. A node that was away for longer may still hold
-//! entries that were deleted meanwhile, and would bring them back. Such a node is *lost*.
-//! This node exchanges no entries with a lost node until an operator has chosen which side
-//! keeps its entries. A node that this node has never met does not count as lost. Such a
-//! node has no entries that this node has deleted. A node without entries cannot bring any
-//! entries back. When a new node joins, it copies the entries of an existing member. So it
-//! also copies that member's list of lost nodes.
+//! Nodes drop a tombstone after 30 days. A node that was away for longer may still hold entries
+//! that were deleted meanwhile, and would bring them back. Such a node is *lost*. This node
+//! exchanges no entries with a lost node until an operator has chosen which side keeps its entries.
+//!
+//! If two nodes have never met, they do not consider each other lost. But a new node copies the
+//! entries of an existing member, so it also copies that member's list of lost nodes. While a node
+//! has no entries, it normally ignores this list.
 //!
 //! An operator can make a node drop its entries and join the other side. The nodes of its
 //! former side still hold these entries, and would send them all back. So the node treats
@@ -21,12 +21,13 @@ use crate::wire::Contact;
 
 /// Maximum number of contacts. The oldest ones are dropped first.
 const CONTACTS_MAX: usize = 4_096;
-/// Maximum number of lost contacts in a message to a peer.
+/// Maximum number of nodes in one report to a peer. The report lists the nodes with which this node
+/// has had no contact for a long time.
 const LOST_MAX: usize = 16;
 
-/// A marker that is stored instead of the time of the last contact with a node. The marker
-/// means that both nodes were on the same side of a long partition. This node has then
-/// dropped its entries and joined the other side.
+/// A special value for the time of the last contact with a node. It means that this node has
+/// dropped its entries after a long partition, and that the other node was on the same side of the
+/// partition.
 const RENOUNCED_MS: u64 = 0;
 
 /// See the [module](self).
@@ -55,8 +56,8 @@ impl Contacts {
         last.is_some_and(|last| now_ms.saturating_sub(*last) >= self.life_ms)
     }
 
-    /// Whether this node was on the same side of a long partition as node `id`, and has
-    /// then dropped its entries to join the other side.
+    /// Whether this node has dropped its entries after a long partition, and node `id` was on the
+    /// same side of the partition.
     pub(crate) fn has_renounced(&self, id: NodeId) -> bool {
         self.at_ms.get(&id) == Some(&RENOUNCED_MS)
     }
@@ -104,8 +105,8 @@ impl Contacts {
             at_ms: *at_ms,
         });
         let long_ago = |at_ms| now_ms.saturating_sub(at_ms) >= self.life_ms / 2;
-        // Send our own id only if our operator's decision is recent, because only then
-        // can a peer need it. Send other ids only if the contact was long ago.
+        // The item with our own id holds the time of our operator's last decision. Peers need this
+        // item only while it is recent. Send the other items only if they are old.
         lost.filter(|contact| (contact.id == self.me) != long_ago(contact.at_ms))
             .take(LOST_MAX)
             .collect()

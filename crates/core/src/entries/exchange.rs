@@ -1,5 +1,5 @@
-//! Exchange: the sequence of requests with which this node fetches entries from one peer.
-//! The requests are sent one at a time.
+//! Exchange: a sequence of requests that fetches entries from one peer. The requests are sent one
+//! at a time.
 //!
 //! The node that opened the stream sends the requests. The other node answers from the
 //! entries that it holds at that moment, and keeps no state. So an interrupted exchange

@@ -1,13 +1,17 @@
 //! Held: the in-memory form of an entry. Tombstones and stubs are packed, so they take
 //! less space than values.
 //!
-//! Tombstones exist longer than values. For example, if programs write and delete entries
-//! all day, the store holds all tombstones of the last month. A tombstone contains its
-//! key and not a hash of the key, because the previous version of dui and all data
-//! directories need the key. There are many tombstones, but only few nodes that write
-//! them. So the id of each origin (the writing node) is stored once in a table, and a
-//! tombstone contains only an index into this table. Listings never show tombstones, so
-//! tombstones are sorted only by name (a hash of key and version), and not by key.
+//! Tombstones exist longer than values. For example, if programs write and delete entries all day,
+//! the store holds all tombstones of the last month.
+//!
+//! A tombstone contains its full key. A hash is not enough, because the previous version of dui and
+//! all data directories need the key.
+//!
+//! There are many tombstones, but only a few nodes write them. So the id of each writing node (the
+//! *origin*) is stored once in a table, and a tombstone contains only an index into this table.
+//!
+//! Listings never show tombstones. So tombstones are sorted only by name (a hash of key and
+//! version), and not by key.
 //!
 //! ```text
 //! in the tree   name 24 │ kind, number of the origin, pointer, length 24
@@ -71,8 +75,8 @@ pub(crate) struct Origins {
 pub(crate) struct Cost {
     /// Memory of values.
     pub(crate) values: u64,
-    /// Memory of tombstones. It includes a reserve for the future tombstone of each value
-    /// with a ttl, because the node cannot refuse the expiry.
+    /// Memory of tombstones. It includes a reserve for each value with a ttl, because the value
+    /// becomes a tombstone when it expires, even if memory is full.
     pub(crate) tombstones: u64,
 }
 

@@ -49,8 +49,8 @@ impl Parting {
         self.contacts.lost(at_ms)
     }
 
-    /// Whether an exchange with node `id` could bring deleted entries back. `holds` says
-    /// whether this node has entries. A node without entries cannot bring any back.
+    /// Whether an exchange with node `id` could bring deleted entries back. `holds` is true if this
+    /// node has any entries.
     pub(super) fn parts(&self, at_ms: u64, id: NodeId, holds: bool) -> bool {
         (holds || self.contacts.has_renounced(id)) && self.contacts.is_lost(at_ms, id)
     }

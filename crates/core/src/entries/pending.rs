@@ -101,7 +101,8 @@ impl Pending {
         });
     }
 
-    /// Adds a write of another node, or a stub.
+    /// Queues an entry for the disk. The entry is a write of another node, or the marker of an
+    /// expired value (a stub).
     pub(crate) fn keep(&mut self, entry: Entry) {
         self.bytes += bytes_of(&entry);
         self.next.foreign.push(entry);
@@ -119,10 +120,10 @@ impl Pending {
         self.next.gone.push(entry);
     }
 
-    /// Returns the next batch, if there is one: its sequence number, the entries to store,
-    /// and the entries to remove. `held` returns whether the in-memory store still holds an
-    /// entry. A failed disk write is retried only if the in-memory store still holds the
-    /// entry. Otherwise the retry could overwrite a newer entry.
+    /// Returns the next batch, if there is one: its sequence number, the entries to store, and the
+    /// entries to remove. A failed disk write is retried only if its entry is still in the
+    /// in-memory store, because the retry could otherwise overwrite a newer entry. The function
+    /// `held` checks this condition.
     pub(crate) fn next_batch(
         &mut self,
         now: Mono,

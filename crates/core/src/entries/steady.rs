@@ -54,10 +54,9 @@ impl Steady {
         self.reckoned.get_or_insert((at, ms));
     }
 
-    /// Returns a reading of the monotonic clock, and the wall time at that moment.
-    /// Normally this is the first accepted reading. If the wall clock later jumps back to
-    /// an earlier time than this pair predicts, the first reading counts as wrong. Then
-    /// the new reading replaces it.
+    /// Returns a reading of the monotonic clock, and the wall time at that moment. Normally this
+    /// pair is the first reading. If the wall clock jumps back to before the time that the pair
+    /// predicts, the pair is replaced with a new reading.
     pub(crate) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.reckoned
     }

@@ -1,11 +1,10 @@
 //! Sync: finds the entries that differ between two nodes, and sends them.
 //!
-//! One packet in each direction shows whether two nodes differ. Packets are also enough
-//! to repair a few entries. For more entries, one node opens a stream and sends one
-//! request at a time (see [`Exchange`]). The other node answers from the entries that it
-//! holds at that moment. A node searches for differences with one peer at a time.
-//! Otherwise a newcomer that meets a hundred nodes would receive a million entries a
-//! hundred times.
+//! One packet in each direction shows whether two nodes differ. Packets are also enough to repair a
+//! few entries. For more entries, one node opens a stream and sends one request at a time (see
+//! [`Exchange`]). The other node answers from the entries that it holds at that moment. A node
+//! searches for differences with one peer at a time. Otherwise a new node would receive all entries
+//! from every peer that it meets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -153,10 +152,10 @@ impl Sync {
         let lacking: Vec<Key> = large.into_iter().filter(|name| state.lacks(name)).collect();
         if !lacking.is_empty() {
             self.ask_for(state, at, from, |exchange| {
-                // The peer has sent only the names of these entries, because the entries
-                // are too large. On an exchange stream, the limit is one frame, so request
-                // the entries in parts. On other paths, the limit may be one packet, so
-                // request the whole entries.
+                // The peer has sent only the names of these entries, because the entries are too
+                // large. If the names came on an exchange stream, the entries do not fit into a
+                // frame, so request them in parts. Otherwise the entries may only be too large for
+                // a packet, so request them whole.
                 if on_exchange {
                     exchange.want_large(lacking);
                 } else {
@@ -348,7 +347,7 @@ impl Sync {
         all.find(|exchange| exchange.peer() == peer)
     }
 
-    /// Whether this node is searching for differences with another peer.
+    /// Whether this node is searching for differences with a peer other than `peer`.
     fn searches_elsewhere(&self, peer: NodeId) -> bool {
         let mut all = self.open.values().chain(&self.opening);
         all.any(|exchange| exchange.peer() != peer && exchange.searches())

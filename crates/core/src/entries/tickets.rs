@@ -157,8 +157,8 @@ impl Tickets {
         self.asked(ticket, entry.name());
     }
 
-    /// Records that members are asked about the entry `name` for this ticket. Their acks
-    /// will contain `name`, and the method `confirmed` uses this name to find the ticket.
+    /// Records that this ticket waits for acks of the entry `name`. The method `confirmed` can then
+    /// find the ticket by the name in an ack.
     pub(super) fn asked(&mut self, ticket: Ticket, name: Key) {
         let open = self.open.get_mut(&ticket);
         if let Some(waiting) = open.and_then(|open| open.waiting.as_mut())

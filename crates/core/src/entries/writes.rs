@@ -59,10 +59,9 @@ pub(super) fn accept(
     Ok(PendingWrite { ticket, version })
 }
 
-/// Whether the node must look up the existing entry before it accepts a write. The lookup
-/// is needed in two cases. The existing entry may have a timestamp that is ahead of the
-/// clock. Or the write may fit only if the memory of the existing entry is freed. Usually
-/// both cases can be ruled out.
+/// Whether the node must look up the key's existing entry before it accepts a write. This is needed
+/// in two rare cases: (1) The existing entry may have a timestamp that is ahead of the clock. (2)
+/// The write fits only if it frees the memory of the existing entry.
 fn replaced_entry_matters(state: &State, write: &Write<'_>) -> bool {
     let used = state.store.cost() + state.pending.own();
     let fits = state

@@ -22,10 +22,9 @@ pub struct SharedConfig {
     /// How long a tombstone is kept. If two nodes have no contact for this
     /// time, an operator has to decide which entries stay. Default 30 days.
     pub tombstone_life: Duration,
-    /// How far a clock may be ahead. The limit applies in two checks. This node's clock
-    /// is compared with the median of its peers' clocks, and each received timestamp is
-    /// compared with this node's clock. Default 60 s. The value must be some seconds
-    /// larger than the differences between the clocks in the cluster.
+    /// How far a clock may be ahead. The limit applies when this node compares its clock with the
+    /// median of its peers' clocks, and when it checks a received timestamp. Default 60 s. The
+    /// value must be some seconds larger than the differences between the clocks in the cluster.
     pub ahead_max: Duration,
     /// For each other node, the time at which an earlier run of this node last exchanged
     /// entries with that node. The times are in ms of the hybrid clock.

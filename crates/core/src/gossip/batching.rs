@@ -1,7 +1,7 @@
 //! Batching: decides how long a rumor waits, so that several rumors share a packet.
 //!
-//! A receiver needs more time to receive a packet than to process the rumors in the packet.
-//! There are three cases:
+//! Receiving a packet takes more CPU time than processing its rumors. The wait depends on the
+//! situation:
 //!
 //! - A *storm* is many rumors of any kind. All rumors wait a short time.
 //! - A *wave* is many arrivals, one after another. (An *arrival* is the first rumor of a
@@ -20,8 +20,8 @@ use crate::id::Incarnation;
 const MANY: usize = 8;
 const STORM_SPAN: Duration = Duration::from_millis(100);
 const WAVE_SPAN: Duration = Duration::from_secs(1);
-/// The number of members that add one `batch` duration to the delay of arrival rumors. This
-/// delay applies in a wave, when many nodes join one after another.
+/// The number of members per step of the batching delay. When many nodes join one after another,
+/// arrival rumors are delayed by `batch * (members / MEMBERS_FOR_BATCH)`, up to a limit.
 const MEMBERS_FOR_BATCH: usize = 40;
 pub(super) const BATCHES_MAX: usize = 15;
 /// How long a newcomer may be busy reading the whole view while many nodes join. The value
@@ -35,7 +35,7 @@ const MASS_SPAN: Duration = Duration::from_secs(2);
 /// Records when the latest rumors arrived, and how many nodes have started recently.
 #[derive(Debug)]
 pub(super) struct Batching {
-    /// How long a rumor is delayed in a storm.
+    /// How long a rumor is delayed when there are many rumors in a short time (a storm).
     batch: Duration,
     rumors: VecDeque<Mono>,
     arrivals: VecDeque<Mono>,
@@ -71,9 +71,9 @@ impl Batching {
         (goes_on && is_wave).then_some(wait)
     }
 
-    /// Whether many nodes are starting now. A newcomer detects this from the first member
-    /// records that it receives, even before it has received many arrivals. Returns
-    /// `false` during a mass start.
+    /// Whether many nodes are starting now, but fewer than hundreds per second. A new node has
+    /// received few arrival rumors, so it also counts the recent starts in the member records that
+    /// it receives.
     pub(super) fn many_start(&self, now: Mono) -> bool {
         let many_named = self.starts >= MANY && now < self.starts_since + WAVE_SPAN;
         (many_named || are_many(&self.arrivals, now, WAVE_SPAN)) && now >= self.mass_start_until
@@ -111,9 +111,9 @@ impl Batching {
         wave.unwrap_or(in_storm)
     }
 
-    /// Counts a new member if it has just started. The incarnation contains the member's
-    /// start time. If the member's clock differs from ours, the only harm is that a mass
-    /// start takes longer.
+    /// Counts a new member if its incarnation, which contains its start time, shows a recent start.
+    /// If the member's clock differs from ours, the start may be missed. This only makes the
+    /// joining of many nodes slower.
     pub(super) fn appeared(&mut self, now: Now, incarnation: Incarnation) {
         if !incarnation.is_within(MASS_SPAN, now.wall_ms) {
             return;

@@ -1,10 +1,10 @@
 //! Gossip: sends rumors to all nodes quickly, and repairs lost ones.
 //!
-//! A node immediately sends a complete rumor to its neighbours on three rings.
-//! A node that receives the rumor for the first time does the same. Later, at
-//! 10·2^k ms, each node sends the id of the rumor to its successors on six
-//! further rings. A node that lacks the rumor pulls it. This is called
-//! *repair*. There is no periodic gossip, so an idle cluster sends only probes.
+//! A node immediately sends a complete rumor to its neighbours on three rings. A node that receives
+//! the rumor for the first time does the same. Later (after 10 ms, 20 ms, 40 ms and so on), each
+//! node sends the id of the rumor to its successors on six further rings. If a successor lacks the
+//! rumor, it requests (*pulls*) the rumor. This second phase is called *repair*. There is no
+//! periodic gossip, so an idle cluster sends only probes.
 //!
 //! An *arrival* is the first rumor of a node that has just started. It goes to fewer
 //! neighbours, and gossip does not repair it. Each node still gets several copies, and a
@@ -41,9 +41,9 @@ const KEPT: Duration = Duration::from_secs(5);
 /// rumors are dropped first.
 const KEPT_MAX: usize = 1_024;
 const KEPT_BYTES_MAX: usize = 8 << 20;
-/// How many times an unanswered pull is repeated. Each repetition goes to the next node that has
-/// announced the rumor's id, because the previous node may be blocked or reachable only by stream.
-/// Without these repetitions, this node would have to wait longer, until the id is announced again.
+/// How many times an unanswered request for a rumor (a pull) is repeated. The node that did not
+/// answer may be blocked, or reachable only by stream. So each repetition goes to the next node
+/// that has announced the rumor's id.
 const PULLS_AGAIN: u32 = 4;
 /// Maximum number of further nodes that are remembered as sources for one missing rumor.
 const NAMERS_MAX: usize = 6;
@@ -166,21 +166,20 @@ impl Gossip {
         self.rings.full().contains(&id)
     }
 
-    /// Returns how long arrivals are delayed for batching, or `None` if there is no wave
-    /// of arrivals.
+    /// Returns the batching delay for the first rumors of new nodes. Returns `None` unless many
+    /// nodes are joining one after another.
     pub(crate) fn wave(&self, now: Mono) -> Option<Duration> {
         self.batching.wave(now, self.rings.members())
     }
 
-    /// How long a newcomer may be too busy to answer. When many nodes join one after
-    /// another (a *wave*), they may share one machine, and each node reads the whole view.
-    /// Zero if there was no recent wave.
+    /// How long a newcomer may be too busy to answer. This is zero unless many nodes have recently
+    /// joined one after another. Such nodes may share one machine, and each of them has to read the
+    /// whole member list.
     pub(crate) fn busy_start(&self, now: Mono) -> Duration {
         self.batching.busy_start(now)
     }
 
-    /// Whether many nodes are starting now. Returns `false` during a mass start (hundreds
-    /// of starts each second).
+    /// Whether many nodes are starting now, but fewer than hundreds per second.
     pub(crate) fn many_start(&self, now: Mono) -> bool {
         self.batching.many_start(now)
     }
@@ -197,8 +196,8 @@ impl Gossip {
         self.rings.joined(id);
     }
 
-    /// Called when a member record from another node contains a member that we did not know.
-    /// `incarnation` is the incarnation of that member.
+    /// Called when another node has sent us the record of an unknown member. `incarnation` is the
+    /// incarnation of that member.
     pub(crate) fn named(&mut self, now: Now, incarnation: Incarnation) {
         self.batching.appeared(now, incarnation);
     }
@@ -257,9 +256,9 @@ impl Gossip {
         }
     }
 
-    /// Returns `true` if the caller must request (pull) this rumor now: this node lacks the
-    /// rumor, and has not requested it yet. An unanswered pull is repeated after `wait`. If
-    /// `wait` is `None`, the pull uses a stream, so it is not repeated.
+    /// Whether the caller must request (pull) this rumor now. That is the case if the rumor is
+    /// missing and was not requested yet. An unanswered pull is repeated after `wait`. If `wait` is
+    /// `None`, the pull uses a stream, so it is not repeated.
     pub(crate) fn wants(
         &mut self,
         now: Mono,

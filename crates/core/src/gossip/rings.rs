@@ -15,8 +15,7 @@
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// Number of rings on which arrivals are sent. An arrival is the first rumor of a new
-/// node, and needs no repair.
+/// Number of rings on which the first rumor of a new node (an *arrival*) is sent.
 const FEW_RINGS: usize = 2;
 
 /// The neighbours of this node on each ring.

@@ -1,6 +1,7 @@
-//! Window: remembers which rumors of one origin and run have arrived.
+//! Window: detects duplicate rumors. The node that creates a rumor (its *origin*) numbers it with a
+//! counter.
 //!
-//! A window is a bitmap for the 256 rumor counters that end at the highest received counter. Any
+//! A window is a bitmap of 256 counters of one origin, up to the highest received counter. Any
 //! lower counter counts as received. If the node has missed a rumor with such a low counter,
 //! reconciliation finds the missing data. Each run of a node counts from 1 again, so each run has
 //! its own window. Otherwise the first rumors of a restarted node would seem old.
@@ -24,8 +25,8 @@ const WIDTH: u64 = RECENT * (1 + OLDER_WORDS as u64);
 /// Maximum number of windows. If there are more, the least recently used eighth
 /// of the windows is dropped.
 const WINDOWS_MAX: usize = 16_384;
-/// Maximum difference between the counters of two rumors that arrive one after
-/// the other.
+/// The largest accepted increase of a node's rumor counter. If a counter exceeds the highest
+/// received counter by more than this, the rumor is dropped.
 pub(crate) const JUMP_MAX: u64 = 1 << 32;
 /// The highest valid rumor counter in one run of a node.
 const COUNTER_MAX: u64 = 1 << 61;

@@ -1,12 +1,11 @@
 //! Confirm: checks with other nodes whether a member has crashed.
 //!
-//! If an idle stream closes without a goodbye, or a port refuses packets, the member may
-//! have crashed. But the fault may also be on this node. So this node pings the member,
-//! and asks min(2, N - 2) other nodes (*witnesses*) to do the same. The member counts as
-//! crashed when all of these nodes agree. A node agrees in two cases: (1) The member's
-//! address refused the node's ping. (2) The node's own stream to the member was lost, and
-//! its ping got no answer. If the member answers any of these nodes, it is alive. If the
-//! nodes do not agree in time, an ordinary suspicion begins.
+//! If an idle stream closes without a goodbye, or a port refuses packets, the member may have
+//! crashed. But the fault may also be on this node. So this node pings the member, and asks min(2,
+//! N - 2) other nodes (*witnesses*) to do the same. The member counts as crashed when all of these
+//! nodes agree. A node agrees in two cases: (1) The member's address refused the node's ping. (2)
+//! The node's own stream to the member was lost, and its ping got no answer. The member is alive if
+//! it answers any of these nodes. If the nodes do not agree in time, an ordinary suspicion begins.
 //!
 //! Source of the idle streams: FD_SOCK in JGroups.
 
@@ -17,8 +16,8 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::wire::{Subject, Verdict};
 
-/// The time after which a crash check asks further nodes (witnesses) to ping the member.
-/// The first witnesses may have crashed, too.
+/// The time after which a crash check asks more nodes to ping the member. The nodes that were asked
+/// first may have crashed, too.
 const ASK_MORE_AFTER: Duration = Duration::from_millis(150);
 /// The timeout of a crash check. If the check has no result after this time, an ordinary
 /// suspicion begins.
@@ -181,8 +180,9 @@ mod tests {
         assert_eq!(crash.outcome(Mono::ZERO), Outcome::Alive);
     }
 
-    /// If a router rejects the packets of half the cluster, the member must not be
-    /// declared failed. So a missing answer counts only together with a lost stream.
+    /// A router may reject the packets of half the cluster although the member is alive. So a
+    /// missing answer is evidence of a crash only if the same node has also lost its stream to the
+    /// member.
     #[test]
     fn silence_alone_is_left_to_suspicion() {
         let mut crash = asked_two(10);

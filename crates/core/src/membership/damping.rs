@@ -7,15 +7,14 @@
 //! failure. The next packet to its address starts the cycle again. Without damping, the
 //! cycle would repeat without a pause.
 //!
-//! So this module counts how often a member has contradicted evidence. There
-//! are two kinds of contradiction: the member refutes a suspicion, or it
-//! answers after its address has refused a packet. After a contradiction,
-//! evidence of the same kind does not count while the member sends packets. The
-//! evidence counts again when the member has been silent for 10 s. Each further
-//! contradiction doubles this wait, up to 60 s. If four such waits pass without
-//! a contradiction, the count is reset to zero. If a member crashes without an
-//! earlier contradiction, the evidence counts at once. After the node restarts,
-//! evidence against its new process also counts at once.
+//! So this module counts how often a member has contradicted evidence. There are two kinds of
+//! contradiction: the member refutes a suspicion, or it answers after its address has refused a
+//! packet.
+//!
+//! After a contradiction, evidence of the same kind is ignored until the member has been silent for
+//! 10 s. Each further contradiction doubles this period, up to 60 s. If four such periods pass
+//! without a contradiction, the counter is reset to zero. Evidence is never ignored if the member
+//! has had no contradiction since its last start.
 //!
 //! A packet counts only if this node has received it from the member itself.
 //! Reports of other nodes do not count. Otherwise two nodes could keep a dead
@@ -31,14 +30,14 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// How long a member must send no packets before evidence of its death counts again, after
-/// the member has disproved such evidence once. In a cluster of ten, each member probes
-/// each other member once in nine seconds.
+/// The initial silence period. If a member has once disproved evidence of its death, such evidence
+/// is ignored until the member has been silent for this long. For comparison: in a cluster of ten,
+/// each member probes this node every nine seconds.
 const WAIT_MIN: Duration = Duration::from_secs(10);
-/// The longest time that a member must send no packets before evidence of its death counts
-/// again. The time doubles whenever the member disproves such evidence. In a cluster of
-/// thousands, a member rarely sends packets to this node. So if a member has a wrong
-/// address, this node suspects it once a minute.
+/// The longest silence period. Evidence of a member's death is ignored until the member has been
+/// silent for that period. The period doubles whenever the member disproves such evidence. In a
+/// cluster of thousands, a member is often silent for longer. So this node may still suspect a
+/// member with a wrong address once a minute.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// How long a `Damper` keeps its count of contradictions after the latest contradiction.
 /// The value is a multiple of `Damper::wait`.

@@ -21,13 +21,13 @@ pub(crate) struct Entry {
     pub(crate) info: MemberInfo,
     pub(crate) since_ms: u64,
     story: Story,
-    /// The smoothed round-trip time in microseconds, or 0 if it was not measured yet. If
-    /// the bit [`GUESSED`] is set, the value may be far too high, because the ack may
-    /// have answered a later ping.
+    /// The smoothed round-trip time in microseconds, or 0 if it was not measured yet. If the bit
+    /// [`GUESSED`] is set, the value may be far too high, because several pings were sent and it is
+    /// unknown which ping was answered.
     rtt_us: u32,
-    /// The id of one of this node's encryption salts. The member has a replay window for
-    /// packets with this salt. The value is 0 if the member has no such window. The `peer`
-    /// module assigns the salt ids.
+    /// The id of our encryption salt that this member already knows, or 0 if it knows none. The
+    /// member knows a salt if it has a replay window for packets with that salt. The `peer` module
+    /// assigns the ids.
     pub(crate) introduced: u16,
     pub(crate) state: MemberState,
     mark: Mark,

@@ -1,7 +1,7 @@
-//! Evidence: handles what this node itself observes about its peers.
+//! Evidence: handles this node's own observations of its peers.
 //!
-//! This module receives answers, timeouts, refusals and lost streams. Other modules
-//! collect these observations. This module decides what they mean for a member.
+//! The observations are answers, timeouts, refusals and lost streams. Other modules collect them,
+//! and this module decides how they change the state of a member.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -78,8 +78,8 @@ impl Membership {
             Reason::Claim(newcomer) if newcomer == ack.from || self.bugs.has(Bug::StrangersAck) => {
                 self.grant_claim(now, newcomer);
             }
-            // The listed member still answers at this address, so the claim was
-            // false.
+            // The listed member still answers at this address. So reject the newcomer's claim to
+            // the address.
             Reason::Claim(newcomer) => {
                 self.claims.take(newcomer);
             }
@@ -250,8 +250,8 @@ impl Membership {
         rng: &mut ChaCha12Rng,
     ) {
         let target = self.detector.begin_round(now.mono, round_ms, &self.table);
-        // Restart the probes of the suspects that only this node accuses. A suspension of
-        // this process or a change of address may have cancelled these probes.
+        // If only this node suspects a member, probe that member again. The earlier probe may have
+        // been cancelled, because this process was suspended or its address changed.
         for id in self.suspects.ours() {
             self.look_at(now, id, rng);
         }
@@ -306,8 +306,9 @@ impl Membership {
                     self.start_probe(now, silence.reason, silence.address, rng);
                 }
             }
-            // No node answers at the other address. So the record with our id comes from an earlier
-            // run of this node. Raise our incarnation above the one in that record.
+            // A member record has our id but another address, and no node answers at that address.
+            // So the record comes from an earlier run of this node. Raise our incarnation above the
+            // record's incarnation.
             Reason::OwnId => {
                 if let Some(rival) = self.claims.take_rival()
                     && rival.incarnation >= self.myself().incarnation
@@ -429,8 +430,8 @@ impl Membership {
                 self.table.note(now, id, Fact::Answered);
             }
             Outcome::Crashed => self.declare_crashed(now, crash.subject),
-            // The check has timed out, perhaps because all witnesses have crashed, too.
-            // On loopback, our own refused ping is enough proof.
+            // The check has timed out, perhaps because all witnesses have crashed, too. If a
+            // loopback address has refused our ping, that is enough proof of a crash.
             Outcome::Undecided if crash.refused && self.is_on_loopback(id) => {
                 self.declare_crashed(now, crash.subject);
             }
@@ -466,8 +467,8 @@ impl Membership {
 
     // --- our own id ---
 
-    /// Called when a node that may have our id has answered. If the two ids are equal,
-    /// the node with the lower incarnation stops.
+    /// Handles an answer from a node that may have our id. If it really has our id and has a higher
+    /// incarnation, this node stops.
     fn meet_rival(&mut self, from: NodeId) {
         let Some(rival) = self.claims.take_rival() else {
             return;

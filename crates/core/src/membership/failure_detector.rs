@@ -39,7 +39,7 @@ pub(super) struct Ack {
     /// The member that is alive: the target of the probe, or the node at the
     /// address if the probe has no target.
     pub(super) from: NodeId,
-    /// Whether a relay has sent the ack for the target.
+    /// Whether the ack came through a relay, and not directly from the target.
     pub(super) relayed: bool,
     /// Whether the ack came after the probe had timed out.
     pub(super) late: bool,
@@ -216,8 +216,8 @@ impl FailureDetector {
         by_packet: bool,
     ) {
         let exact = probe.again_at.is_none();
-        // If the probe needed several pings, an ack on a stream is not used as a
-        // round-trip sample. The stream was opened later than the first pings.
+        // If the probe needed several pings, do not measure an ack that came on a stream. The
+        // stream was opened after the first pings, so the measured time would be too long.
         let tells = by_packet || exact;
         if let Some(entry) = table.get_mut(from).filter(|_| tells) {
             let rtt = probe.round_trip(now, entry.rtt());
@@ -236,11 +236,11 @@ impl FailureDetector {
         }
     }
 
-    /// Called when `address` has refused a packet or stream. `member` is the live member at
-    /// this address, if any. The refusal may be forged, or come from a firewall. So the
-    /// member gets one more ping before the refusal confirms a crash. Returns the pings to
-    /// send, or `None` if no probe is checking this address for a crash. `pause` is how
-    /// long the member may wait before it reads the ping.
+    /// Called when `address` has refused a packet or stream. `member` is the live member at this
+    /// address, if any. The refusal may be forged, or come from a firewall. So the member gets one
+    /// more ping before the refusal confirms a crash. Returns the pings to send, or `None` if no
+    /// probe is checking this address for a crash. `pause` is added to the wait for the answer,
+    /// because the member may read its socket with a delay.
     pub(super) fn handle_refusal(
         &mut self,
         now: Mono,
@@ -402,8 +402,8 @@ impl FailureDetector {
             return Vec::new();
         };
         let address = probe.address;
-        // Another member that is listed at the same address cannot be a relay,
-        // because its own ack would count for the target.
+        // Do not choose a relay that is listed at the target's address. Its own ack could be
+        // mistaken for an ack of the target.
         let there = table.others_at(address, target);
         probe.relays = table.sample(self.relays, rng, |id| id == target || there.contains(&id));
         let ask = |via: &NodeId| Act::Relay {

@@ -42,7 +42,7 @@ impl Forgotten {
         self.keys.binary_search(&key(id)).is_ok()
     }
 
-    /// Whether the list has reached the limit for operators.
+    /// Whether the list is so long that an operator cannot add more ids.
     pub(super) fn is_full(&self) -> bool {
         self.keys.len() >= ASKED_MAX
     }

@@ -38,8 +38,8 @@ const FOR_OTHERS_MAX: usize = PROBES_MAX / 2;
 /// Maximum number of probes that are remembered after their verdict. An ack may still
 /// arrive for such a probe, and shows that the link is slow.
 const JUDGED_MAX: usize = 64;
-/// Shortest and longest wait for an answer after a refusal. Within these bounds, the wait
-/// depends on the round-trip time.
+/// The shortest and the longest wait for an ack after the target's address has refused a probe.
+/// Within these bounds, the wait depends on the round-trip time.
 const OVERRULE_MIN: Duration = Duration::from_millis(10);
 const OVERRULE_MAX: Duration = Duration::from_millis(200);
 /// The largest factor by which a long round-trip time lengthens the steps of a probe.
@@ -87,8 +87,8 @@ impl Reason {
 }
 
 impl Reason {
-    /// Whether this probe checks a member for a crash. If so, a refusal
-    /// confirms the crash.
+    /// Whether this probe checks a member for a crash. If so, a refusal by the member's address
+    /// (such as a TCP reset) confirms the crash.
     pub(crate) fn confirms(&self) -> bool {
         matches!(self, Reason::Confirm(_) | Reason::ConfirmFor { .. })
     }
@@ -123,8 +123,7 @@ pub(crate) struct Probe {
     pub(crate) sent_at: Mono,
     /// The times of the second ping and the last ping.
     pub(crate) again_at: Option<(Mono, Mono)>,
-    /// Members that were asked to relay. An ack from any of them counts for the
-    /// target.
+    /// Members that were asked to relay. An ack from any of them shows that the target is alive.
     pub(crate) relays: Vec<NodeId>,
     pub(crate) nacks: usize,
     /// Whether the address refused the probe. If the target answers later, the refusal is
@@ -138,13 +137,15 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
-    /// The round-trip time for an ack that arrives now by packet. After several pings, it
-    /// is unclear which ping the ack answers (see Karn's algorithm). If the time since the
-    /// last ping is close to the known round-trip time, the ack counts for the last ping.
-    /// Otherwise it counts for the second ping, so that lost packets do not make a fast
-    /// link seem slow. If no round-trip time is known, the ack counts for the first ping.
-    /// That result may be too long. But then the next probe waits long enough for its ack,
-    /// and measures the correct value.
+    /// The round-trip time for an ack that arrives now by packet. After several pings, it is
+    /// unclear which ping the ack answers (see Karn's algorithm).
+    ///
+    /// If the time since the last ping is close to the `known` round-trip time, this method
+    /// measures from the last ping. Otherwise it measures from the second ping, so that a lost
+    /// first ping does not make a fast link seem slow.
+    ///
+    /// If `known` is `None`, it measures from the first ping. That result may be too long. But then
+    /// the next probe waits long enough for its ack, and measures the correct value.
     pub(crate) fn round_trip(&self, now: Mono, known: Option<Duration>) -> Duration {
         let (Some(rtt), Some((second, last))) = (known, self.again_at) else {
             return now.saturating_sub(self.sent_at);

@@ -23,7 +23,8 @@ pub(crate) struct Retired {
 }
 
 impl Retired {
-    /// Records that a member has left, and drops the records that are too old or too many.
+    /// Records that a member has left, and drops the oldest records if they have expired or the
+    /// list is full.
     pub(crate) fn left(&mut self, now: Mono, subject: Subject) {
         if let Some((incarnation, at)) = self.left.insert(subject.id, (subject.incarnation, now)) {
             self.by_age.remove(&(at, subject.id));

@@ -238,11 +238,12 @@ impl Membership {
         }
     }
 
-    /// Probes the address of a listed member, because a new node claims this address. The
-    /// new node replaces the member only if the answer contains the new id. A report of
-    /// another node is not enough. Suppose that a node has moved away, and a new node has
-    /// its old address. Without the probe, a delayed rumor with the old address of the
-    /// first node would remove the new node.
+    /// Probes the address of a listed member, because a new node claims this address. The new node
+    /// replaces the member only if the answer contains the new id. A report of another node is not
+    /// enough.
+    ///
+    /// Suppose that node A has moved away, and node B now has A's old address. Without the probe, a
+    /// delayed rumor that lists A at this address would remove B.
     fn verify_claim(&mut self, now: Now, info: MemberInfo, rng: &mut ChaCha12Rng) {
         let (reason, address) = (Reason::Claim(info.id), info.address);
         // One probe is enough, even if several messages repeat the claim.
@@ -265,11 +266,12 @@ impl Membership {
         self.admit(now, info);
     }
 
-    /// Whether `old` may have moved to another address. `old` was listed at the address
-    /// that `heir` now uses. Suppose that two nodes swap their addresses. This node learns
-    /// of one change first. The other node has moved, too, and will announce its new
-    /// address. Without that announcement, the other node is declared failed, like any
-    /// silent member.
+    /// Whether `old` may have moved to another address. `old` was listed at the address that `heir`
+    /// now uses.
+    ///
+    /// If two nodes swap their addresses, this node may learn the new address of `heir` first. Then
+    /// `old` is still alive, and will soon announce its own new address. If that announcement never
+    /// arrives, `old` is declared failed, like any silent member.
     fn may_have_moved(&self, old: NodeId, heir: NodeId) -> bool {
         self.claims.has(old) || (self.is_live(old) && self.is_live(heir))
     }
@@ -332,9 +334,8 @@ impl Membership {
             return Heard::Old;
         }
         if info.address == mine.address {
-            // The record comes from our previous run. Our incarnation is derived from the
-            // clock, so it is usually higher than the record's incarnation. Otherwise,
-            // raise our incarnation.
+            // The record comes from our previous run. Our incarnation is derived from the clock, so
+            // it is usually higher than the record's incarnation. If it is not higher, raise it.
             if info.incarnation >= mine.incarnation {
                 self.raise_incarnation(now, info.incarnation);
             }

@@ -55,8 +55,8 @@ impl Suspicion {
         }
     }
 
-    /// Marks this node as the first accuser. The suspicion then counts the failed probes
-    /// of this node.
+    /// Marks this node as the first accuser. From now on, this node counts how many of its probes
+    /// the suspect does not answer.
     pub(crate) fn asking(mut self) -> Self {
         self.in_vain = Some(0);
         self

@@ -82,9 +82,9 @@ impl Peer {
     /// incarnation. Returns the last known state of the member, or `None` if it
     /// is not listed.
     ///
-    /// To forget an id that is not listed, set `force`, because such an id may be a
-    /// typing error. `force` is not needed if the id is already forgotten, or if the
-    /// leader news lists it as a voter.
+    /// An id that is not listed may be a typing error, so it is refused unless `force` is set.
+    /// `force` is not needed if the id is already forgotten, or if the leader news lists it as a
+    /// voter.
     ///
     /// # Errors
     /// See [`ForgetError`]. After an error, nothing has changed.
@@ -167,10 +167,10 @@ impl Peer {
     /// application ([`Event::LeaderNews`](crate::Event::LeaderNews)) and
     /// gossips it to all nodes. A node that is leaving does not gossip it.
     ///
-    /// Voters may be in any order. If there are more than [`VOTERS_MAX`], only
-    /// those with the lowest ids are sent. If some dui versions cannot decode
-    /// the news, it is ignored (see [`LeaderNews::is_decodable`]). Nodes with
-    /// these versions would drop every packet that contains the news.
+    /// Voters may be in any order. If there are more than [`VOTERS_MAX`], only those with the
+    /// lowest ids are sent. This method ignores news that some dui versions cannot decode (see
+    /// [`LeaderNews::is_decodable`]). Nodes with these versions would drop every packet that
+    /// contains the news.
     pub fn tell_leader(&mut self, now: Now, mut news: LeaderNews) {
         news.voters.sort_unstable();
         news.voters.dedup();

@@ -69,8 +69,8 @@ impl Peer {
     pub(super) fn handle_beacon(&mut self, now: Now, beacon: Beacon, provider: &'static str) {
         self.examinations.handle_beacon(now.mono, &beacon, provider);
         if self.examinations.examiner {
-            // Record the sender's address only if the sender is a node. Another examiner
-            // would exit soon.
+            // Record the sender's address only if the sender is a node. Ignore other examiners
+            // (`dui doctor`), because they exit soon.
             if beacon.examination.is_none() {
                 self.examinations.overhear(beacon.address);
             }
@@ -188,8 +188,7 @@ impl Peer {
         self.membership.readdress(now, address);
         self.drain_acts(now);
         self.streams.view_changed(now.mono);
-        // Packets that arrived during the change are lost, so compare views
-        // again.
+        // Packets may have been lost during the address change, so compare views again.
         self.member_sync.newcomer.begin(now.mono);
     }
 

@@ -54,8 +54,8 @@ impl Detours {
         self.to.remove(&id);
     }
 
-    /// The members that packets certainly do not reach, sorted by id. Each of them has
-    /// answered at least `CERTAIN` probes only by stream.
+    /// The members that are reachable only by stream, sorted by id. Each of them has answered at
+    /// least `CERTAIN` probes only by stream.
     pub(super) fn certain(&self) -> impl Iterator<Item = NodeId> {
         let certain = self.to.iter().filter(|(_, detour)| detour.signs >= CERTAIN);
         certain.map(|(id, _)| *id)

@@ -129,9 +129,9 @@ impl Peer {
             self.drain_examinations(now);
         }
         if let Some(answer) = said.examined {
-            // `seen` is the source address of our request, as the peer saw it. An
-            // examiner may use a different port than the node. Take the field out of the
-            // packet, so that only the examination uses it.
+            // `seen` is the source address of our request, as the peer saw it. An examiner's port
+            // may differ from the advertised port. Take the field out of the packet, so that only
+            // the examination uses it.
             let seen = packet.meeting.seen.take();
             let ours = path.stream().is_some_and(|it| self.streams.is_ours(it));
             self.examinations
@@ -214,8 +214,9 @@ impl Peer {
         let mut packet = self.question(to, question);
         packet.echo = cookie.or_else(|| member.and_then(|id| self.proof_for(id)));
         if self.outbox.seal.keyed() && cookie.is_none() && member.is_none() {
-            // The receiver does not know us, so it will send a challenge. It echoes our
-            // cookie in that challenge, so this node can accept the challenge at once.
+            // The receiver does not know us, so it will send a challenge. Send our cookie now, so
+            // that the receiver can echo it in that challenge. Then this node can accept the
+            // challenge at once.
             packet.challenge = Some(self.outbox.seal.cookie());
         }
         self.send_padded(to, packet, question.way);

@@ -1,10 +1,10 @@
 //! Ending: checks with other nodes whether this node was really forgotten (`dui forget`). If it
 //! was, the node must stop. This check is called an *inquiry*.
 //!
-//! A packet may claim that this node was forgotten, but the packet may be forged or old.
-//! So the node opens streams to the sender of the packet and to a few members, and sends
-//! a probe on each stream. If a member has forgotten this id, it reports that on the
-//! stream. Any other member acks the probe. Older versions answer in the same way.
+//! A packet may claim that this node was forgotten, but the packet may be forged or old. So the
+//! node opens streams to the sender of the packet and to a few members, and sends a probe on each
+//! stream. If a member has forgotten this id, it reports that on the stream. Any other member acks
+//! the probe. This also works with older versions of dui.
 //!
 //! ```text
 //! the packet ─▶ round 1: ask its sender and 3 members ─▶ 2 confirm ─▶ the node stops
@@ -12,10 +12,10 @@
 //!                  ▼ round 2: ask 3 more members, and again those that denied it
 //! ```
 //!
-//! The node records each answer under the address to which it opened the stream, and
-//! ignores the sender's id. If a node reaches only one member, that member's confirmation
-//! is enough. While the *forget* rumor is still spreading, some members have not received
-//! it yet. So the node asks these members again.
+//! The node records each answer under the address to which it opened the stream, and ignores the
+//! sender's id. If a node reaches only one member, that member's confirmation is enough. A member
+//! may deny the claim only because the *forget* rumor has not reached it yet. So the node asks such
+//! a member again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -98,8 +98,9 @@ impl Ending {
 
     // --- inputs ---
 
-    /// Handles a packet that says that our id was forgotten. If the packet answers our probe, it
-    /// counts as a confirmation. Otherwise this node asks the sender in an inquiry.
+    /// Handles a packet that says that our id was forgotten. If this node has already asked the
+    /// sender, and the packet is the answer, the packet confirms the claim. Otherwise this node
+    /// asks the sender to confirm the claim.
     pub(super) fn handle_forgotten(
         &mut self,
         now: Mono,

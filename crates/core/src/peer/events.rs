@@ -1,12 +1,13 @@
 //! Events: publishes user events, and receives those of other nodes.
 //!
-//! A node that starts receives the latest events by reconciliation. An earlier run may
-//! already have reported them to the application. So the node reports an event as
-//! *replayed* if it was published before this run began. The node decides this by the age
-//! of the event. If the event has no age, the node uses its timestamp instead. Nodes with
-//! an earlier version send no age, and rumors contain no age. A rumor spreads for only a
-//! few seconds. So the node checks the timestamp of a rumor only in the first seconds after
-//! the node has started.
+//! A node that starts receives the latest events by reconciliation. An earlier run may already have
+//! reported them to the application. So the node reports an event as *replayed* if it was published
+//! before this run began.
+//!
+//! To decide this, the node compares the age of the event with its own uptime. Older versions of
+//! dui and rumors carry no age, so for such events the node uses the timestamp instead. A rumor
+//! spreads for only a few seconds. So if the node has run longer than that, an event in a rumor
+//! never counts as replayed.
 //!
 //! If an event had a timestamp in the future, it would stay the newest event until that
 //! time. So a node refuses to publish if it knows that its clock is ahead. If a node
@@ -105,9 +106,9 @@ impl Events {
         self.handle(now, gate, old.event, age.map_or(Age::Unknown, Age::Told));
     }
 
-    /// Called when a wrong clock has been corrected. Gives new timestamps to the events
-    /// that this node published while the clock was wrong. Drops each event of another node
-    /// if its timestamp is after `bound_ms`. The other node publishes such an event again.
+    /// Called when a wrong clock has been corrected. Gives new timestamps to the events that this
+    /// node published while the clock was wrong. Drops the events of other nodes that have a
+    /// timestamp after `bound_ms`. Those nodes will publish these events again.
     pub(super) fn stamp_anew(&mut self, now: Now, gate: &mut ClockGate, bound_ms: u64) {
         for event in self.log.take_ahead_of(bound_ms) {
             if event.origin != self.me {

@@ -81,7 +81,8 @@ impl Peer {
         })
     }
 
-    /// The addresses that discovery has found, and those that it has lost.
+    /// The state of discovery: the results of each provider, and the addresses at which an expected
+    /// node is missing.
     pub fn discovery(&self) -> DiscoveryInfo {
         let table = self.membership.table();
         DiscoveryInfo {

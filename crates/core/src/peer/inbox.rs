@@ -2,11 +2,11 @@
 //!
 //! A node keeps a replay window for each encryption salt of a sender. If the salt of a packet has
 //! no window, the packet may be a replay. So the node drops the packet, and sends a challenge. The
-//! sender proves that its packets are fresh by echoing the cookie in the challenge. The node must
-//! not keep the dropped packet until this proof arrives, because the proof is valid only for later
-//! packets. The dropped packet may still be a recording from an earlier run, replayed from the same
-//! address. Instead, the sender repeats the dropped message: it sends a hello again with the echo,
-//! and it repeats its probes anyway.
+//! sender proves that its packets are fresh by echoing the cookie in the challenge.
+//!
+//! The echo does not prove that the dropped packet was fresh. An attacker may have replayed that
+//! packet from the sender's address. So the node must not keep the packet and handle it later.
+//! Instead, the sender repeats a dropped hello together with the echo. Probes are repeated anyway.
 
 use std::net::SocketAddr;
 
@@ -141,9 +141,8 @@ impl Peer {
                     self.outbox.seal.heard_beacon(provider, &standing);
                     return self.handle_beacon(now, beacon, provider);
                 }
-                // An examiner also sends beacons with the names of other clusters, and
-                // nodes of its own cluster receive these beacons, too. The examiner exits
-                // soon, so the wrong cluster name is not reported.
+                // `dui doctor` may send beacons with another cluster name. Do not report this
+                // mismatch, because that process exits soon.
                 Err(DecodeError::OtherCluster(_)) if Beacon::is_examination(&plain) => return,
                 Err(error @ DecodeError::OtherCluster(_)) => {
                     return self.refuse_undecoded(now, from, error);

@@ -59,8 +59,8 @@ pub(super) struct Leading {
     fingerprint: u64,
     /// Leader news that waits for confirmation by a manager, the oldest first.
     claims: VecDeque<LeaderNews>,
-    /// Claims that no manager has confirmed, the oldest first. Each has the
-    /// time at which it was denied.
+    /// Leader news that the managers did not confirm when this node asked, the oldest first. Each
+    /// item has the time of the denial.
     denied: VecDeque<(Mono, LeaderNews)>,
     pub(super) acts: Acts,
 }
@@ -144,10 +144,10 @@ impl Leading {
         let ours = self.news.as_ref()?;
         let begins = packet.members.ranges.first().is_some_and(begins);
         let lacks = match &packet.leader {
-            // If the sender begins a reconciliation with different news, send our news
-            // even if it is older. The sender may use newer, unconfirmed news that this
-            // node does not accept. In all other cases, send only newer news. Otherwise
-            // two such nodes would answer each other for ever.
+            // If the sender begins a reconciliation with different news, send our news even if it
+            // is older. The sender may use newer, unconfirmed news that this node does not accept.
+            // In all other cases, send only newer news. Otherwise two nodes that reject each
+            // other's news would exchange it forever.
             Some(theirs) => ours.is_newer_than(theirs) || (begins && ours != theirs),
             None => packet.meeting.greeting == Some(Greeting::Welcome) || begins,
         };

@@ -1,10 +1,10 @@
 //! Limits: rate limits for the work that untrusted senders can cause. A sender is untrusted
 //! if it lacks the cluster key, or has not answered a challenge.
 //!
-//! There is a limit for each address, and one for all addresses together. If
-//! one address sends too many packets, it uses up its own limit. A sender that
-//! forges many addresses uses up the common limit. Neither case affects
-//! members, because members do not need the answers that are limited.
+//! There is a limit for each address, and one for all addresses together. If one address sends too
+//! many packets, it uses up its own limit. A sender that forges many addresses uses up the common
+//! limit. The common limit applies only to answers to untrusted senders, so the traffic between
+//! members is not affected.
 
 use crate::rate::{PerAddress, Quota, Rate};
 
@@ -41,7 +41,7 @@ const CHALLENGES: [Rate; 2] = [
 /// The rate limiters for incoming packets, and for answers to untrusted senders.
 #[derive(Debug)]
 pub(super) struct Limits {
-    /// Packets and beacons to decrypt. Those above the limit are dropped.
+    /// Limits how many packets and beacons this node decrypts. The excess is dropped.
     pub(super) packets: PerAddress,
     /// Answers to packets with another key.
     pub(super) cards: Quota,

@@ -1,12 +1,12 @@
 //! Member sync: finds out whether the members and events of two peers differ,
 //! and where.
 //!
-//! Probes and acks contain a digest of the view, the events, the entries, the leader news
-//! and the forgotten ids. If a peer's digest differs, the node waits a short time,
-//! because a rumor may still arrive. Then it requests the digest again. If the digests
-//! still differ, the two nodes reconcile. The requesting node sees the difference in the
-//! answer, so it begins the reconciliation. After one reconciliation, both nodes have the
-//! same data. A [newcomer](super::newcomer) does not wait for a probe.
+//! Probes and acks contain a digest of the view, the events, the entries, the leader news and the
+//! forgotten ids. If a peer's digest differs, the node waits a short time, because a rumor may
+//! still arrive. Then it requests the digest again. If the digests still differ, the two nodes
+//! reconcile. The requesting node sees the difference in the answer, so it begins the
+//! reconciliation. After one reconciliation, both nodes have the same data. A
+//! [newcomer](super::newcomer) requests digests at once, and does not wait for the next probe.
 //!
 //! In a *wave*, many members join one after another. Then all views differ, because some rumors are
 //! always in flight. A reconciliation would find only what gossip is about to deliver. So if the
@@ -43,9 +43,9 @@ const DIFFERING_MAX: usize = 64;
 /// The shortest time between two reconciliations while many members join (a wave). The
 /// value is a multiple of the batching delay of gossip.
 const WAVE_WAITS: u32 = 16;
-/// The shortest batching delay of gossip at which this node skips reconciliations. With a
-/// shorter delay, few rumors are in flight. Then a reconciliation is short, and completes
-/// the view sooner than gossip.
+/// This node skips reconciliations only if gossip delays its batches of rumors by at least this
+/// time. A shorter delay means that few rumors are in flight. Then a reconciliation is short, and
+/// completes the view sooner than gossip.
 const WAVE_WAIT_MIN: Duration = Duration::from_millis(80);
 /// The divisor that defines a nearly complete view. A view is nearly complete if the last
 /// reconciliation has added at most `1 / LACKED_SHARE` of the known members.

@@ -281,10 +281,9 @@ impl Peer {
 
     // --- helpers ---
 
-    /// Called when an address has refused a packet or a stream. The refusal may be forged.
-    /// So this node ignores the refusal if the member at that address answers a ping. While
-    /// many nodes start, that member may delay reading its socket (see `pause`), so it gets
-    /// more time to answer.
+    /// Called when an address has refused a packet or a stream. The refusal may be forged, so this
+    /// node ignores it if the member at that address answers a ping. While many nodes start, the
+    /// member gets more time to answer, because it may delay reading its socket (see `pause`).
     fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
         let pause = pause::PAUSE * u32::from(self.rumors.gossip.several_start(now.mono));
         self.membership.refused(now, address, pause, &mut self.rng);

@@ -1,16 +1,15 @@
 //! Newcomer: how a node that has just started learns about all members.
 //!
-//! The node compares its view with that of a random member, and asks for the
-//! members that it lacks. It repeats this until three members in a row have the
-//! same view. Then it compares five more times, and waits longer each time. The
-//! response time decides how often the node compares: each wait is at least
-//! eight times as long as the last response time. The node asks one member at a
-//! time for records. So if hundreds of nodes start on one slow machine, they
-//! ask less often, and all of them finish.
+//! The node compares its view with that of a random member, and asks for the members that it lacks.
+//! It repeats this until three members in a row have the same view as the node. Then it compares
+//! five more times, and waits longer each time.
 //!
-//! If a node meets another part of the cluster, it compares in the same way,
-//! because neither part knows the members of the other. With probes alone, that
-//! would take a second longer.
+//! The node asks one member at a time for records. Each wait between two comparisons is at least
+//! eight times the last response time. So if hundreds of nodes start on one slow machine, they send
+//! fewer requests and do not overload the machine.
+//!
+//! When two separate parts of a cluster meet, neither part knows the members of the other part. So
+//! their nodes compare views like newcomers. This is a second faster than waiting for probes.
 
 use std::time::Duration;
 
@@ -31,21 +30,20 @@ const ANSWER_MAX: Duration = Duration::from_millis(200);
 /// counts as complete. One member is not enough: two newcomers that know only each other
 /// would have the same view, too.
 const AGREEMENTS: u32 = 3;
-/// Number of further comparisons after the view counts as complete. Each wait is twice as
-/// long as the one before. If thousands of nodes start at once, members with equal views
-/// may all lack the same late node. Without these comparisons, only a probe would reveal
-/// the missing node, one or two seconds later.
+/// Number of extra comparisons that a node makes when its view seems complete. The wait doubles
+/// after each comparison. If thousands of nodes start at once, several nodes may have equal views
+/// that all lack the same member. Without the extra comparisons, only a probe would reveal the
+/// missing member, one or two seconds later.
 const SETTLING: u32 = 5;
-/// Maximum number of `Alive` rumors that a newcomer forwards in a second. If more nodes
-/// start at once, nodes learn of the remaining members by comparing their views. Thousands
-/// of rumors, each from several members, would take ten times as much work.
+/// Maximum number of `Alive` rumors that a newcomer forwards in a second. If more nodes start at
+/// once, nodes learn of the remaining members by comparing their views. Gossip would take ten times
+/// as much work, because each node would receive thousands of rumors several times.
 const ARRIVALS_MAX: u32 = 256;
 const ARRIVALS_SPAN: Duration = Duration::from_secs(1);
 
-/// The divisor for detecting that this node has met another part of its cluster. The node
-/// counts the unknown members in the records that it receives within [`FOUND_SPAN`]. If the
-/// count exceeds `1 / FOUND_SHARE` of the known members, the node has met another part. A
-/// lower count may only mean that some nodes are starting.
+/// If this node learns of more than `known members / FOUND_SHARE` new members within
+/// [`FOUND_SPAN`], it assumes that it has met a separate part of the cluster. A lower number may
+/// only mean that some nodes are starting.
 const FOUND_SHARE: usize = 4;
 const FOUND_SPAN: Duration = Duration::from_secs(1);
 
@@ -69,7 +67,7 @@ pub(super) struct Newcomer {
     /// Number of comparisons in a row in which the view of the other member was
     /// equal.
     agreed: u32,
-    /// Number of comparisons since the view counts as complete.
+    /// Number of comparisons that this node has made after it completed its view.
     settled: u32,
     /// Number of arrival rumors that this node has forwarded since `arrivals_since`.
     arrivals: u32,
@@ -117,8 +115,8 @@ impl Newcomer {
 
     // --- getters ---
 
-    /// Whether this node is still completing its view, because too few members have had
-    /// the same view.
+    /// Whether this node is still completing its view. The view is complete when several members in
+    /// a row have reported the same view as this node.
     pub(super) fn is_active(&self) -> bool {
         self.active
     }
@@ -216,8 +214,8 @@ impl Newcomer {
         true
     }
 
-    /// Records that a member has answered in a reconciliation, so that another member can
-    /// be asked for records.
+    /// Records that a member has answered in a reconciliation. This node may then request records
+    /// from another member.
     pub(super) fn reconciled(&mut self, with: NodeId) {
         self.reconciles.take_if(|(peer, _)| *peer == with);
     }

@@ -13,15 +13,15 @@ use crate::membership::Heard;
 use crate::types::{Event, MemberState};
 use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, section};
 
-/// The number of members that the member records in a welcome leave out: the sender and the
+/// The number of members that have no record in a welcome's member list: the sender and the
 /// receiver.
 const UNNAMED: usize = 2;
 /// The largest number of members that a newcomer knows after its first welcome.
 const KNOWS_MANY: usize = WELCOME_MEMBERS + UNNAMED;
-/// The ratio of member counts above which this node knows *far more* members than another
-/// node. Above this ratio, this node assumes that the other node is a newcomer. With a
-/// lower ratio, the other node may belong to a separate part of the cluster, and would not
-/// start a comparison at once.
+/// If this node knows more than `FAR_MORE` times as many members as another node, it assumes that
+/// the other node is a newcomer. A newcomer starts a comparison of views itself. With a lower
+/// ratio, the other node may belong to a separate part of the cluster, and would not start a
+/// comparison at once.
 const FAR_MORE: usize = 3;
 
 /// The kind of node that a packet's sender id belongs to.
@@ -409,13 +409,12 @@ impl Peer {
 
     // --- answers ---
 
-    /// The answer to a probe. The probe may be meant for a node that had this
-    /// address before. The ack has our id, so the other node learns who is here
-    /// now.
+    /// Builds the ack for a probe. The probe may be meant for a node that had this address before.
+    /// The ack contains our id, so the sender learns which node uses the address now.
     pub(super) fn answer_to_ping(&self, now: Now, seq: u32, brief: bool) -> Packet {
         let mut answer = self.outbox.packer.empty();
-        // A brief probe comes from a node that knows our whole id. Other nodes
-        // need the whole id in the answer.
+        // A brief packet contains only half of the sender's id. If the probe was brief, its sender
+        // already knows our whole id, so the answer can be brief, too.
         answer.brief = brief;
         answer.probe.ack = Some(seq);
         answer.digest = Some(self.digest(seq));
@@ -481,10 +480,10 @@ impl Peer {
         if !told.iter().any(|it| it.info.id == myself.id && dead(it)) {
             self.correct_itself(path, from, quiet);
         } else if myself.incarnation > incarnation {
-            // This node has refuted its failure. But the refutation goes only
-            // to members that are alive in our view, and the sender might not
-            // be one of them. So greet the sender. Otherwise two sides that
-            // consider each other failed could stay separate for a long time.
+            // The sender considers this node failed, and this node has just refuted that. But the
+            // refutation goes only to members that are alive in our view, and the sender might not
+            // be one of them. So greet the sender. Otherwise two sides that consider each other
+            // failed could stay separate for a long time.
             self.greet_back(path.address());
         }
     }

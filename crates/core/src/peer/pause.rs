@@ -14,15 +14,15 @@ use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// The length of one pause, during which the shell does not read its socket. A pause is so
-/// short that a timer that it delays does not count as late. The timeout of a regular probe
-/// is five times as long.
+/// The length of one pause, during which the shell does not read its socket. A pause may delay a
+/// timer, but not so much that the timer counts as late. The timeout of a regular probe is five
+/// times as long.
 pub(super) const PAUSE: Duration = Duration::from_millis(18);
 /// The largest number of packets within [`PAUSE`] that does not count as a flood. With the
 /// usual system settings, a socket buffer has room for about 90 full packets.
 const PACKETS_MAX: u64 = 64;
-/// How long the shell reads without pauses after a flood of packets. During a pause, the
-/// socket could overflow.
+/// How long the shell reads without pauses after a flood of packets. In a flood, a pause could make
+/// the socket buffer overflow.
 const AFTER_FLOOD: Duration = Duration::from_secs(1);
 
 /// The times and counts of the latest reads from the socket. They decide whether the shell

@@ -1,11 +1,11 @@
 //! Reach: address validation for clusters without a key. An address has to prove that it receives
 //! our packets.
 //!
-//! Anybody can forge the source address of a packet. If a node answered a short
-//! packet with hundreds of others, it would flood the owner of that address. So
-//! an address has to prove itself. It either echoes the cookie that this node
-//! has sent to it ([`Seal::cookie_for`](crate::seal::Seal::cookie_for)), or it
-//! acks a probe, whose number is random. Until then there are two cases:
+//! Anybody can forge the source address of a packet. If a node answered a short packet with
+//! hundreds of packets, it would flood the owner of that address. So the sender has to prove that
+//! it receives packets at its address. It either echoes the cookie that this node has sent there
+//! ([`Seal::cookie_for`](crate::seal::Seal::cookie_for)), or it acks a probe with a random sequence
+//! number. A packet from an unproven address is handled in one of two ways:
 //!
 //! - If a member is listed at the address, this node acts on the packet. In reaction to the
 //!   packet, it sends at most three times as many bytes as it received. The limit applies

@@ -7,10 +7,9 @@
 //! causes for each address, and a few dozen for all addresses together. Further
 //! refusals are only counted.
 //!
-//! Anybody can forge the source address of a packet. So there is a separate
-//! list for refusals whose sender has neither our key nor a connection
-//! ([`Sender::Claimed`]). A flood of forged packets does not hide the refusals
-//! in the other list.
+//! Anybody can forge the source address of a packet. So if the sender has neither our key nor a
+//! connection ([`Sender::Claimed`]), its refusal goes into a separate list. A flood of forged
+//! packets can fill only that list.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

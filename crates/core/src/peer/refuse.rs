@@ -92,8 +92,8 @@ impl Peer {
             .handle_stranger(now, from, way, by, same_name);
     }
 
-    /// Refuses a packet. With a key, the sender's address is certain. Without a
-    /// key, any host may have sent the packet.
+    /// Refuses a packet. With a cluster key, this node trusts the sender's address. Without a key,
+    /// the address may be forged.
     pub(super) fn refuse(&mut self, now: Mono, refusal: Refusal) {
         let sender = if self.outbox.seal.keyed() {
             Sender::Sure

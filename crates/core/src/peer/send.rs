@@ -36,10 +36,10 @@ impl Peer {
         }
     }
 
-    /// Sends an answer. If the traffic for the member goes by stream (a detour), also sends
-    /// a copy by UDP. The copy is needed for two reasons. Only the copy can show that UDP
-    /// works again. And the receiver creates a replay window only if its echoed cookie
-    /// arrives by UDP.
+    /// Sends an answer. If the traffic for the member goes by stream (a detour), also sends a copy
+    /// by UDP. The copy is needed for two reasons. First, only the copy can show that UDP works
+    /// again. Second, the receiver creates a replay window only if we echo its cookie in a UDP
+    /// packet.
     pub(super) fn send_both_ways(&mut self, path: Path, to: NodeId, packet: Packet) {
         if let Path::Packet(address) = path
             && self.outbox.detours.is_taken(to)
@@ -77,9 +77,9 @@ impl Peer {
         !(packet.brief || is_spared)
     }
 
-    /// Returns the cookie that our next packet to this member should echo. Returns `None`
-    /// if the member has no cookie, or is known to have a replay window for our salt. If
-    /// our first packet echoes this cookie, the member does not need to send a challenge.
+    /// Returns the cookie that our next packet to this member should echo. With the echo, the
+    /// member can accept the packet without sending a challenge. Returns `None` if the member has
+    /// no cookie, or already has a replay window for our encryption salt.
     pub(super) fn proof_for(&self, to: NodeId) -> Option<u64> {
         let entry = self.membership.table().get(to)?;
         let cookie = entry.info.cookie;

@@ -30,9 +30,9 @@ impl Peer {
         self.entries.list(now, prefix, after, limit)
     }
 
-    /// Returns at most `limit` entries whose name comes after `after`, including
-    /// tombstones and stubs. They are sorted by name. A data directory has to store these
-    /// entries, and pass them to [`load`](Self::load).
+    /// Returns at most `limit` entries whose name comes after `after`, including tombstones and
+    /// stubs. They are sorted by name. The caller stores these entries in the data directory, and
+    /// passes them to [`load`](Self::load) after a restart.
     pub fn contents(&self, after: Option<&Key>, limit: usize) -> Vec<Entry> {
         self.entries.contents(after, limit)
     }
@@ -56,9 +56,9 @@ impl Peer {
 
     // --- commands ---
 
-    /// Loads the entries of a data directory. A million entries take much less
-    /// than a second. Call it before the first input. Entries that have expired
-    /// meanwhile are removed later.
+    /// Loads the entries of a data directory. Call this method before the first input. Expired
+    /// entries are loaded too, and are removed later. Loading a million entries takes much less
+    /// than a second.
     pub fn load(&mut self, now: Now, entries: Vec<Entry>) {
         let reckoned_ms = self.config.shared.reckoned_ms;
         self.entries.load(now, entries, reckoned_ms);

@@ -13,8 +13,8 @@ use crate::membership::{Cause, Change, Heard};
 use crate::types::{MemberState, Refusal};
 use crate::wire::{Body, MemberRecord, Packet, Path, Rumor, RumorId, RumorIds, Subject};
 
-/// Maximum size in bytes of one id in a list. An id has this size if it does
-/// not share its origin and run with another id.
+/// Maximum size in bytes of one rumor id in a list. Ids with the same origin and run are encoded
+/// together, and need less space.
 const ID_BYTES: usize = 52;
 
 impl Peer {
@@ -53,9 +53,9 @@ impl Peer {
         }
         if !self.rumors.gossip.receive(id, from) {
             self.outbox.counters.rumors_duplicate += 1;
-            // After a long partition, a member may have been dropped from the list. Apply
-            // its `Alive` rumor although the rumor is a duplicate. The member has not
-            // sent a newer rumor that could add it to the list again.
+            // After a long partition, this node may have dropped a live member from its list. That
+            // member might not send a newer `Alive` rumor. So apply this rumor although it is a
+            // duplicate.
             if let Body::Alive(info) = &rumor.body
                 && self.membership.table().get(info.id).is_none()
             {

@@ -15,10 +15,11 @@
 //! the 15 keys of that part                   ─▶  sends 2 items, asks for 1
 //! ```
 //!
-//! No node keeps state between two messages. So if a message is lost, or a set
-//! changes meanwhile, the nodes only have to try again. The ranges of one
-//! message must ascend and must not overlap. Other ranges are ignored. So a
-//! node can answer any message in one pass over its own set.
+//! No node keeps state between two messages. So if a message is lost, or a set changes meanwhile,
+//! the nodes only have to try again.
+//!
+//! The ranges of one message must ascend and must not overlap, so that a node can answer in one
+//! pass over its own set. A range that breaks this rule is ignored.
 //!
 //! Source: Meyer, "Range-Based Set Reconciliation" (arXiv:2212.13567). Section V
 //! describes sums of hashes as fingerprints. A member could forge such a sum to hide a
@@ -289,7 +290,7 @@ impl Fingerprint {
         self.sum = self.sum.wrapping_add(other.sum);
     }
 
-    /// Removes the keys of another set. This set must have all of them.
+    /// Removes the keys of `other`. `self` must contain all of these keys.
     fn part(&mut self, other: Self) {
         self.count = self.count.wrapping_sub(other.count);
         self.sum = self.sum.wrapping_sub(other.sum);

@@ -6,11 +6,10 @@
 //! hundreds of keys. The map of the standard library has no such sums, and would have to
 //! read the whole set for each message.
 //!
-//! A leaf has room for 64 items. A full leaf first moves some items to a neighbour. It is
-//! split only if the neighbours have no room. So leaves are about five sixths full, and
-//! an item needs little more memory than its key of 24 bytes and its value. If the
-//! allocation of a leaf grew by a few items at a time, less space would be unused. But
-//! such reallocations would fragment the memory.
+//! A leaf has room for 64 items. A full leaf first moves some items to a neighbour. It is split
+//! only if the neighbours have no room. So leaves are about five sixths full, and an item needs
+//! little more memory than its key of 24 bytes and its value. Leaves do not grow in small steps,
+//! because frequent reallocations would fragment the memory.
 
 mod due;
 mod preload;
@@ -30,7 +29,7 @@ const FEW: usize = CAP / 4;
 /// Number of items per leaf when the tree is built from sorted items. This leaves room
 /// for later inserts.
 const FILL: usize = CAP * 3 / 4;
-/// The number of free slots that a leaf needs to take items from a full neighbour.
+/// A leaf takes items from a full neighbour only if the leaf has at least this many free slots.
 const ROOM: usize = CAP / 8;
 
 /// An ordered map that can quickly compute the fingerprint of any range.

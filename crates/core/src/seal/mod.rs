@@ -114,8 +114,8 @@ pub struct Unproven {
     counter: u64,
 }
 
-/// Why a packet was dropped. Nothing has changed. Sending the same packet again does not
-/// help.
+/// Why a packet was dropped. A dropped packet changes no state. Sending the same packet again does
+/// not help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// The packet is shorter than its header and tag.
@@ -267,12 +267,14 @@ impl Seal {
         bytes
     }
 
-    /// Whether an ICMP error from this address quotes a packet that we sent. Only such an
-    /// error counts as evidence that the address refuses packets. Without a key, only the
-    /// version and the fingerprint have to match. With a key, the salt has to match, too.
-    /// The counter must also belong to a packet that we recently sent to this address. Only
-    /// the first error for each packet is accepted. Some hosts quote only the 8 bytes of
-    /// the UDP header. Such a quote is too short to match.
+    /// Whether an ICMP error from this address quotes a packet that we sent. Only such an error
+    /// counts as evidence that the address refuses packets.
+    ///
+    /// Without a key, only the version and the fingerprint in the quote have to match. With a key,
+    /// the quote must also have our salt, and the counter of a packet that we recently sent to this
+    /// address. Only the first error for each such packet is accepted.
+    ///
+    /// Some hosts quote only the 8 bytes of the UDP header. Such a quote is too short to match.
     pub fn has_sent(&mut self, now: Mono, to: SocketAddr, quoted: &[u8]) -> bool {
         let Ok((fingerprint, rest)) = parse_prefix(quoted) else {
             return false;

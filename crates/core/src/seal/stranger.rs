@@ -5,14 +5,17 @@
 //! card    key fingerprint 4 │ wall clock in ms 8 │ check of the cluster's name 2
 //! ```
 //!
-//! The *card* describes the node that answers. It is not encrypted, because the two nodes
-//! have no key in common. Without this answer, a node with a wrong key could not
-//! distinguish the problem from lost packets. The card reveals little. Its last field is
-//! 16 bits of a hash of the cluster's name. This field is the same in every card, so many
-//! cards reveal no more than one card. No node acts on a card. It is only shown to
-//! people. The answer repeats the salt of the refused packet, so only a node that saw the
-//! packet can create the answer. The answer is shorter than any sealed packet, and no
-//! node replies to it. So it can neither amplify traffic nor start a loop.
+//! The *card* describes the node that answers. It is not encrypted, because the two nodes have no
+//! key in common. Without the rejection, a node could not distinguish a wrong key from lost
+//! packets.
+//!
+//! The card reveals little. Its last field is 16 bits of a hash of the cluster's name. This field
+//! is the same in every card, so many cards reveal no more than one card. No node acts on a card.
+//! It is only shown to people.
+//!
+//! The rejection repeats the salt of the refused packet, so only a host that saw the packet can
+//! create the rejection. The rejection is shorter than any sealed packet, and no node replies to
+//! it. So it can neither amplify traffic nor start a loop.
 
 use super::format::{PREFIX_BYTES, SALT_BYTES, Salt, VERSION};
 use crate::id::ClusterName;

@@ -114,8 +114,8 @@ pub enum Event {
     /// back. An operator has to choose which entries to keep: see
     /// [`Peer::recover_shared`](crate::Peer::recover_shared).
     SharedParted(Member),
-    /// The memory for shared entries is too small for the writes of other
-    /// nodes, so this node lacks some of them. Reported at most once a minute.
+    /// The memory for shared entries is full, so this node could not store some writes of other
+    /// nodes. Reported at most once a minute.
     SharedFull {
         /// Memory in use, in bytes.
         bytes: u64,
@@ -131,8 +131,8 @@ pub enum Event {
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// The managers have agreed on this leader news. It is newer than all leader news
-    /// that this node has reported since its start.
+    /// This node has accepted new leader news: the leader and the voters on which the managers have
+    /// agreed.
     ///
     /// Each such event has a higher revision than the previous one, with one exception.
     /// If a manager confirms older news, that news replaces newer news that is still

@@ -27,8 +27,8 @@ use crate::id::NodeId;
 pub const VOTERS_MAX: usize = 16;
 /// The largest number that every version of dui can decode in leader news.
 pub const LEADER_NUMBER_MAX: u64 = 1 << 62;
-/// Maximum increase of the revision, the term and the view between two leader news that a
-/// node receives. A node can miss a million elections, views and changes of voters, and
+/// Maximum increase of the revision, the term and the view from a node's current leader news to the
+/// next news that it accepts. A node can miss a million elections, views and changes of voters, and
 /// still accept the next news.
 const STEP_MAX: u64 = 1 << 20;
 /// Maximum revision and term in the first leader news that a node accepts. The first

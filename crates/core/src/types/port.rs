@@ -52,9 +52,9 @@ pub enum Input<'a> {
         /// `broadcast`.
         provider: &'static str,
     },
-    /// The ICMP message *port unreachable* has arrived for a packet to `peer`. The sender
-    /// of the ICMP message (the offender in `IP_RECVERR`) is the address of `peer`,
-    /// unless the message is forged.
+    /// The ICMP message *port unreachable* has arrived for a packet to `peer`. The source address
+    /// of the ICMP message (the *offender* in `IP_RECVERR`) is the IP address of `peer`, but may be
+    /// forged.
     Unreachable {
         /// The peer address that has refused the packet.
         peer: SocketAddr,
@@ -100,10 +100,12 @@ pub enum Input<'a> {
         /// Peer addresses. The node's own address is ignored if it is in the list.
         addresses: Vec<SocketAddr>,
     },
-    /// The node has a new peer address. The shell has already moved its sockets to this
-    /// address. The shell must close each stream when the core asks for that. The core
-    /// raises the incarnation, and notifies all members. If the node has moved behind a
-    /// NAT, the address may be unchanged. Then the core only reopens its streams.
+    /// The node has a new peer address. The shell has already moved its sockets to this address.
+    /// The core raises the incarnation, notifies all members, and tells the shell which streams to
+    /// close.
+    ///
+    /// If a NAT hides the move, `address` may be the same as before. Then the core only reopens its
+    /// streams.
     Readdressed {
         /// The new peer address for other nodes.
         address: SocketAddr,
@@ -122,9 +124,9 @@ pub enum Input<'a> {
         /// The sequence number of the batch.
         batch: u64,
     },
-    /// The entries of this [`Output::Store`] could not be made durable. This also applies
-    /// to all earlier batches that were not reported yet. This node's own writes in these
-    /// batches are lost. The core will try to store the entries of other nodes again.
+    /// The entries of this [`Output::Store`] could not be made durable. This also applies to all
+    /// earlier batches that were not reported yet. This node's own writes in these batches are
+    /// lost. The core will retry the entries that came from other nodes.
     StoreFailed {
         /// The sequence number of the batch.
         batch: u64,

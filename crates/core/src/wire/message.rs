@@ -102,7 +102,8 @@ pub enum Body {
     Event(UserEvent),
     /// New writes of shared entries.
     Entries(EntryNews),
-    /// Leader news. The node that creates this rumor did not learn the news from another rumor.
+    /// Leader news: the current leader and voters. A node starts this rumor if it has learned the
+    /// news directly from a manager or a peer, and not by gossip.
     Leader(LeaderNews),
 }
 
@@ -292,11 +293,11 @@ pub struct Beacon {
     pub messages: MessageCounter,
     /// The fingerprint of the node's member view.
     pub view: u64,
-    /// If the sender runs an examination (`dui doctor`), the id of that examination. With
-    /// this id, the sender finds out which nodes receive the beacon.
+    /// The id of the examination (`dui doctor`) that the sender runs, if any. With this id, the
+    /// sender finds out which nodes receive the beacon.
     pub examination: Option<u64>,
-    /// If another node has requested this beacon for its examination, the id of
-    /// that examination.
+    /// The id of the examination (`dui doctor`) for which another node has requested this beacon.
+    /// It is `None` for all other beacons.
     pub examined: Option<u64>,
 }
 

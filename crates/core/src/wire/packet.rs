@@ -22,7 +22,7 @@ pub struct Packet {
     /// The sender's cookie. The sender accepts packets from the receiver only after the
     /// receiver has echoed this cookie.
     pub challenge: Option<u64>,
-    /// The purpose of the stream, if this is a frame.
+    /// The purpose of the stream, if this message is sent on a stream.
     pub stream: Option<Purpose>,
     /// Complete rumors, not only their ids.
     pub rumors: Vec<Rumor>,

@@ -22,7 +22,7 @@ use crate::types::{LeaderNews, MemberState, Role, UserEvent, VOTERS_MAX};
 /// Why a packet could not be decoded. Such a packet has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The packet belongs to a cluster with this name.
+    /// The packet belongs to another cluster. The value is the name of that cluster.
     #[error("the packet is of cluster '{0}'")]
     OtherCluster(String),
     /// The packet is not valid Protocol Buffers, or does not begin with a
@@ -77,8 +77,8 @@ pub(super) fn address(bytes: &[u8]) -> Result<SocketAddr, DecodeError> {
         return Err(Bounds("address"));
     };
     let port = u16::from_be_bytes(*port);
-    // Refuse addresses that no node can have. Besides, a packet to a multicast or
-    // broadcast address would reach all hosts.
+    // Refuse addresses that no node can have. These include multicast and broadcast addresses: a
+    // packet to such an address would reach many hosts.
     let plain = ip.to_canonical();
     let broadcast = plain == IpAddr::V4(Ipv4Addr::BROADCAST);
     if port == 0 || plain.is_unspecified() || plain.is_multicast() || broadcast {

@@ -48,7 +48,8 @@ impl Room {
         Self { packet }
     }
 
-    /// The space in a packet. A larger rumor or event needs a stream.
+    /// The space for list items in a packet, in bytes. A larger rumor or event must be sent on a
+    /// stream.
     pub(crate) fn in_packet(self) -> usize {
         self.packet
     }

@@ -85,26 +85,26 @@ pub struct Events {
     pub want: Vec<Key>,
     /// Events that the receiver lacks.
     pub records: Vec<OldEvent>,
-    /// Events that the receiver lacks and that need a stream.
+    /// Events that the receiver lacks. They are too large for a packet, so they must be sent on a
+    /// stream.
     pub large: Vec<Key>,
 }
 
 /// Shared entries.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Entries {
-    /// Ranges of the entries, by their [names](Entry::name), for a
-    /// reconciliation.
+    /// Ranges of entry [names](Entry::name). Two nodes compare these ranges to find the entries
+    /// that differ.
     pub ranges: Vec<Range>,
     /// Entries that the sender wants.
     pub want: Vec<Key>,
     /// Entries that the receiver lacks.
     pub records: Vec<Entry>,
-    /// Names of entries that the receiver lacks and that are too large for this
-    /// message. If the message is a packet, the entries need a stream. If it is
-    /// a frame, each entry must be sent in several parts.
+    /// Names of entries that the receiver lacks and that are too large for this message. If this
+    /// message is a packet, the entries must be sent on a stream. If this message is already on a
+    /// stream, each entry must be sent in several parts.
     pub large: Vec<Key>,
-    /// A range of which the sender requests all entries, because it has almost no entries
-    /// in the range.
+    /// A request for all entries in this range. The sender has almost none of these entries.
     pub want_span: Option<Span>,
     /// Ranges in which the receiver lacks many entries. The receiver may request these
     /// entries.

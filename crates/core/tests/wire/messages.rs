@@ -276,9 +276,9 @@ fn reconciliation() -> Vec<Message> {
     ]
 }
 
-/// Messages about permanently removed ids. The first message contains ranges of such ids,
-/// which nodes compare together with their views. The second message is the answer, which
-/// lists the missing ids.
+/// Messages about permanently removed ids. The first message contains ranges of such ids. Nodes
+/// compare these ranges when they compare their member lists. The second message is the answer,
+/// which lists the missing ids.
 fn forgetting() -> Vec<Message> {
     vec![
         packet(

@@ -72,10 +72,9 @@ impl Place {
     /// `Place`, and the revision at which the client was at the front. This revision is
     /// `None` if the client's key was deleted during the wait.
     ///
-    /// If the client stops waiting, its key is deleted. If the wait fails with an error,
-    /// the key stays, because the request is then sent to the next leader. The exception is
-    /// a client without a lease: the next leader gives it a new lease, and so also a new
-    /// key.
+    /// If the client stops waiting, its key is deleted. If the wait fails with an error, the key
+    /// stays, because the request is then sent to the next leader. But if `lease` is 0, an error
+    /// also deletes the key, because the next leader creates a new lease and a new key.
     pub(crate) async fn reach(
         etcd: &Etcd,
         name: Vec<u8>,
@@ -257,10 +256,9 @@ impl Place {
         })
     }
 
-    /// Creates a transaction that adds the client to the queue. The transaction writes the
-    /// key even if the key already exists. This write changes the key's `mod_revision`. An
-    /// earlier call of the same client deletes the key only if the `mod_revision` is
-    /// unchanged, so that call can no longer delete the key.
+    /// Creates a transaction that adds the client to the queue. The transaction writes the key even
+    /// if the key already exists. This write changes the key's `mod_revision`, which prevents an
+    /// earlier call of the same client from deleting the key (see `withdrawal`).
     fn taking(&self, value: &[u8]) -> TxnRequest {
         let held = Operation::Range(self.range());
         TxnRequest {

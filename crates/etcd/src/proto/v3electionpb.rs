@@ -29,7 +29,7 @@ pub(crate) struct LeaderKey {
     /// The name of the election.
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) name: Vec<u8>,
-    /// The key of the leader. It exists as long as the leadership.
+    /// The key of the leader. It exists until the leadership ends.
     #[prost(bytes = "vec", tag = "2")]
     pub(crate) key: Vec<u8>,
     /// The revision that created the key.

@@ -1,8 +1,8 @@
 //! File: generates an etcd database file that contains the entries of a store.
 //!
-//! The file is generated in chunks (*parts*) to save memory. The first page must contain
-//! the id of the root page, which is known only at the end. So there are two passes, and
-//! the output of the first pass is discarded.
+//! The file is generated in chunks (*parts*) to save memory. The first page must contain the id of
+//! the root page, which is known only at the end. So the file is generated twice. The first pass
+//! finds this id, and its output is discarded.
 
 use std::mem;
 

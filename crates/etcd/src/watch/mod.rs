@@ -34,9 +34,8 @@ pub(crate) use feed::{Feed, Feeds};
 
 /// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
 const REPORT_EVERY: Duration = Duration::from_secs(600);
-/// The unit by which the intervals of progress notifications differ between streams. Each
-/// stream adds a multiple of this duration to its interval. So streams that were opened
-/// together do not send their notifications together.
+/// The step size for staggering progress notifications. Each stream adds 0 to 59 steps to
+/// `REPORT_EVERY`. So streams that were opened together do not send their notifications together.
 const REPORT_APART: Duration = Duration::from_secs(1);
 
 /// Serves all watches of a client.

@@ -22,8 +22,8 @@ const IS_TOO_MUCH: &str = "etcdserver: too many requests";
 
 /// The memory limit for all watches of a node. It is enough for 200,000 watches with short keys.
 const BYTES_MAX: usize = 128 << 20;
-/// The largest allowed ratio between the memory of one stream's watches and the part of
-/// `BYTES_MAX` that is still free. So a single stream can use at most three quarters of
+/// The factor that limits the memory of one stream. The stream's watches may use at most `SHARE`
+/// times the memory that remains free. So a single stream can use at most three quarters of
 /// `BYTES_MAX`.
 const SHARE: usize = 3;
 /// The memory overhead of each watch, in addition to its keys.

@@ -1,7 +1,7 @@
 //! Due: the periodic work of the leader, such as lease expiry and history compaction.
 //!
-//! The leader proposes this work as commands. So all managers do the same work, and a later
-//! version of dui can change the rules.
+//! Only the leader decides what is due, and it writes its decisions to the log as commands. So all
+//! managers do the same work, even if their versions of dui have different rules.
 
 use std::time::Duration;
 
@@ -47,9 +47,9 @@ impl Default for Keep {
 }
 
 impl Store {
-    /// Returns the next command that the leader must propose at the agreed time `now_ms`.
-    /// The leader calls this function after every change, including the returned command.
-    /// It also calls this function at the time that [`Self::next_due_ms`] returns.
+    /// Returns the next command that the leader must propose at the agreed time `now_ms`. The
+    /// leader calls this function again after each applied command. It also calls this function at
+    /// the time that [`Self::next_due_ms`] returns.
     ///
     /// `keep` says how much history is kept. With `None`, the whole history is kept until a
     /// client compacts it.

@@ -28,8 +28,8 @@ pub use snapshot::{BadSnapshot, Loading, Snapshot};
 
 /// The default quota. It applies if the settings specify no quota.
 const QUOTA_BYTES: u64 = 2 << 30;
-/// The divisor for the free space that ends the quota alarm. The store can clear the alarm
-/// automatically when more than 1 / `FREE` of the quota is free.
+/// The threshold for clearing the quota alarm. The store can clear the alarm automatically when
+/// more than 1 / `FREE` of the quota is free.
 const FREE: u64 = 16;
 /// The overhead that the quota counts for each key and each lease, in bytes.
 const ITEM_BYTES: u64 = 64;
@@ -319,9 +319,9 @@ impl Store {
         Ok(self.respond(body))
     }
 
-    /// Applies a change, unless a request with the same id was already applied. If the
-    /// change is refused, its id is not stored. A refused request has changed nothing, so a
-    /// client may retry it.
+    /// Applies a change, unless a request with the same id was already applied. If the change is
+    /// refused, the id is not stored. A refused request has changed nothing, so a client may retry
+    /// it.
     fn once(&mut self, Once { id, change }: &Once) -> Result<Response, Error> {
         if let Some(answer) = self.answers.get(*id) {
             return answer;

@@ -168,10 +168,9 @@ fn records(list: &Sequence<Record>, sent: &mut usize, room: &mut usize) -> Vec<B
         .collect()
 }
 
-/// Returns the next items of `list` that fit into the part. `sent` is the number of items
-/// that were already sent, counted from the start of this list. `sent` can exceed the
-/// length of the list. This function subtracts the length of the list from `sent`, so that
-/// the caller can pass `sent` on for the next list.
+/// Skips the first `sent` items of `list`, and returns the following items until `room` bytes are
+/// used up. Then subtracts the length of `list` from `sent`, so that `sent` is the number of items
+/// to skip in the next list.
 fn items<T: Clone>(
     list: &Sequence<T>,
     sent: &mut usize,

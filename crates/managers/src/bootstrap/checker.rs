@@ -116,9 +116,8 @@ fn print(state: &State) -> u128 {
     half(0) << 64 | half(1)
 }
 
-/// The limits of the search that every test run uses. If `n` managers bootstrap a
-/// cluster, these limits allow fewer than 2n ids. With 2n ids or more, two separate sets
-/// of managers could create two clusters.
+/// The default limits of the search. If a cluster needs `n` managers, these limits allow fewer than
+/// 2n node ids. With 2n ids or more, two separate sets of managers could each create a cluster.
 const SMALL: [Bounds; 5] = [
     Bounds::of(1, 1, 2).crashes(2),
     Bounds::of(2, 3, 2).crashes(1),

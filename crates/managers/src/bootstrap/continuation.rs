@@ -12,8 +12,8 @@ fn proposal() -> Proposal {
     Proposal::received(ClusterId(7), voters).unwrap_or_else(|| unreachable!("in order"))
 }
 
-/// Returns the manager Ann, which has accepted a proposal. If `member` is set, Ann belongs
-/// to this cluster.
+/// Returns the manager Ann, which has accepted a proposal. `member` is the cluster that Ann belongs
+/// to, if any.
 fn ann(member: Option<ClusterId>) -> Bootstrap {
     let record = Record {
         slot: Some(proposal()),
@@ -41,8 +41,8 @@ fn one_write_moves_a_manager_from_the_old_cluster_to_the_new_one() {
 
 #[test]
 fn a_late_answer_does_not_delete_the_log_of_a_formed_cluster() {
-    // Bo has left the cluster, and answers an earlier query. Ann learns that the cluster
-    // was created before this answer arrives.
+    // Bo has left the cluster, and answers an earlier query. Before this answer arrives, Ann learns
+    // that the cluster was created.
     for late in [Message::Decided(Decision::Abandoned), Message::Veto] {
         let mut ann = ann(None);
         ann.decided(Decision::Created);

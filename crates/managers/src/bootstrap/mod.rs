@@ -40,7 +40,7 @@ use crate::ids::ClusterId;
 /// vetoes.
 const VETOED_MAX: usize = 1_024;
 
-/// A proposal that certain managers create a cluster together.
+/// A proposal to create a cluster with a given set of managers.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Proposal {
     id: ClusterId,
@@ -64,7 +64,7 @@ pub struct Record {
     pub member: Option<ClusterId>,
 }
 
-/// What the group of a proposal decides. The first decision is final.
+/// The decision that the managers of a proposal make with Raft. The first decision is final.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Decision {
     /// The cluster exists from now on.
@@ -135,8 +135,8 @@ pub struct Bootstrap {
 }
 
 impl Proposal {
-    /// Creates a proposal for these managers; `None` if the set is empty. Each
-    /// `nonce` is used only once, so two proposals of the same managers differ.
+    /// Creates a proposal for these managers; `None` if the set is empty. Each `nonce` is used only
+    /// once, so two proposals with the same managers have different ids.
     pub fn new(cluster: &str, voters: BTreeSet<NodeId>, nonce: u128) -> Option<Self> {
         if voters.is_empty() {
             return None;
@@ -225,10 +225,9 @@ impl Bootstrap {
         self.record.undecided().is_some() || self.current.is_some()
     }
 
-    /// Returns the decision that this manager proposes if it leads the Raft group of its
-    /// proposal. Returns `None` if the manager has to wait, or holds no proposal. `late` is
-    /// `true` if the manager has waited long enough for the proof that all managers have
-    /// accepted.
+    /// Returns the decision (`Created` or `Abandoned`) that this manager should write to the Raft
+    /// log if it is the leader. Returns `None` if the manager has to wait, or holds no proposal.
+    /// `late` is `true` if the wait for the acceptances of all managers has timed out.
     pub fn wish(&self, late: bool) -> Option<Decision> {
         self.record.slot.as_ref()?;
         if self.proven {
@@ -264,8 +263,8 @@ impl Bootstrap {
         self.current = None;
     }
 
-    /// Sends a query about the proposal that this manager holds to all other managers of
-    /// this proposal. The caller repeats this call every second.
+    /// If this manager holds a proposal, asks all other managers of the proposal for its status.
+    /// The caller repeats this call every second.
     pub fn ask(&self) -> Vec<Output> {
         let Some(proposal) = &self.record.slot else {
             return Vec::new();
@@ -273,8 +272,8 @@ impl Bootstrap {
         self.send_to_others(proposal, Message::Query)
     }
 
-    /// Joins a cluster that other managers have formed, as a learner. Does nothing
-    /// while this manager holds a proposal: the proposal must be decided first.
+    /// Joins an existing cluster as a learner. Does nothing while this manager holds a proposal:
+    /// the proposal must be decided first.
     pub fn join(&mut self, cluster: ClusterId) -> Vec<Output> {
         let held = self.record.slot.is_some() && !self.bugs.has(Bug::JoinsWhileHolding);
         if held || self.record.member.is_some() {
@@ -285,10 +284,9 @@ impl Bootstrap {
         vec![Output::Write, Output::Serve(cluster)]
     }
 
-    /// Creates `cluster` with this manager as its only member, during a recovery or a
-    /// restore. If this manager belongs to a cluster, that cluster is lost, and the
-    /// new cluster continues it. Does nothing while this manager holds a proposal:
-    /// the proposal must be decided first.
+    /// Creates `cluster` with this manager as its only member, during a recovery or a restore. The
+    /// new cluster replaces this manager's previous cluster, if there is one. Does nothing while
+    /// this manager holds a proposal: the proposal must be decided first.
     pub fn continue_as(&mut self, cluster: ClusterId) -> Vec<Output> {
         if self.record.undecided().is_some() {
             return Vec::new();
@@ -296,7 +294,7 @@ impl Bootstrap {
         self.current = None;
         self.record.slot = None;
         self.proven = false;
-        // This manager never takes part in the lost cluster again.
+        // This manager never takes part in its previous cluster again.
         let lost = self.record.member.replace(cluster);
         self.record.abandoned.extend(lost);
         vec![Output::Write, Output::Serve(cluster)]
@@ -333,9 +331,10 @@ impl Bootstrap {
                 outputs.push(send(from, proposal, answer));
             }
             Message::Veto | Message::Decided(Decision::Abandoned) => {
-                // A member keeps its slot, but the decision `Created` is final. A manager
-                // that has left the cluster, for example in a recovery, also sends these
-                // answers. A member that obeyed a late answer would lose its log and its vote.
+                // Ignore these answers if this manager already belongs to a cluster, because the
+                // decision `Created` is final. They can still arrive from a manager that has left
+                // the cluster, for example in a recovery. If this manager gave up the proposal now,
+                // it would lose its log and its vote.
                 if self.holds(proposal) && self.record.member.is_none() {
                     self.give_up(&mut outputs);
                 }

@@ -1,11 +1,11 @@
 //! Last copy: decides when a single manager continues a cluster that has lost its
 //! majority.
 //!
-//! This module applies only to clusters that run on loopback and have their data only in
-//! memory. If the processes of most voters have exited, the majority is lost permanently:
-//! their data is gone, and their ids never come back. There are no partitions on loopback,
-//! so an operator could not find out more than the managers. Therefore the remaining
-//! manager with the longest log creates a new cluster from this log. The other managers
+//! This module applies only to clusters that run on loopback and have their data only in memory. If
+//! the processes of most voters have exited, the majority is lost permanently: their data is gone,
+//! and their ids never come back. In other setups, an operator must confirm such a loss, because
+//! the voters may only be cut off. Loopback has no partitions, so no operator is needed. The
+//! remaining manager with the longest log creates a new cluster from its log. The other managers
 //! learn that the new cluster continues their old cluster, and they join it.
 //!
 //! The log of a manager might lack the latest change of the voters. Then the voters in
@@ -44,8 +44,8 @@ impl Join {
             self.copies.clear();
             return None;
         }
-        // Check whether another manager has already created a successor of this cluster.
-        // That manager may have exited since then, so ignore news of a dead cluster.
+        // Check whether another manager has already created a successor of this cluster. Ignore a
+        // successor that is dead because its manager has exited.
         if let Some(other) = self.other_cluster(own, observed) {
             let met = self.handle_other_cluster(own, other, group, observed);
             return Some([met, vec![JoinAction::WakeIn(CHECK_AGAIN)]].concat());

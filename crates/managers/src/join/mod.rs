@@ -47,8 +47,7 @@ const PROPOSAL_MAX: Duration = Duration::from_secs(64);
 /// become a voter without knowing it. In that case, another new voter knows about the
 /// change, and is elected within this time.
 const ELECTED: Duration = Duration::from_secs(5);
-/// The longest time that a leader still reports itself as the leader without an answer
-/// from a majority.
+/// If no majority has answered a leader for this long, the leader stops reporting that it leads.
 const SILENT_MAX: Duration = Duration::from_secs(2);
 /// The maximum number of ids in each of the sets `departed`, `superseded` and `unseen`.
 const REMEMBERED_MAX: usize = 1_024;
@@ -84,8 +83,8 @@ pub struct Observed {
     /// Whether no manager has confirmed `news` yet. Any node may have sent
     /// unconfirmed news.
     pub unconfirmed: bool,
-    /// Other unconfirmed leader news whose revision is plausible. The cluster in
-    /// such news may be dead.
+    /// Unconfirmed leader news other than `news`, if its revision is plausible. Such news may be
+    /// about a dead cluster.
     pub claims: Vec<LeaderNews>,
 }
 
@@ -245,7 +244,8 @@ impl Join {
         self.own_news.as_ref()
     }
 
-    /// The managers that this manager may wait for, until an operator forgets them.
+    /// The managers that this manager may have to wait for. It stops waiting for a manager when an
+    /// operator removes that manager with `dui forget`.
     pub fn awaited(&self) -> impl Iterator<Item = &NodeId> {
         let voters = self.own_news.iter().flat_map(|news| &news.voters);
         voters.chain(&self.unseen)
@@ -341,10 +341,10 @@ impl Join {
     /// whether the proposer counts as reachable. If the proposer counts as unreachable,
     /// this manager answers a query with a veto.
     ///
-    /// Managers with a data directory and managers without one do not bootstrap
-    /// together. After a power loss, the managers with a data directory would
-    /// return to their cluster with their old ids. The other managers would have
-    /// new ids, and would create a second cluster.
+    /// Managers with a data directory and managers without one do not bootstrap together. If they
+    /// did, a power loss could split them. The managers with a data directory would return to their
+    /// cluster with their old ids. The other managers would have new ids, and would create a second
+    /// cluster.
     pub fn judge(
         &self,
         proposal: &Proposal,

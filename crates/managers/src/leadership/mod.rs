@@ -263,10 +263,9 @@ impl Leadership {
         // leader needs a new fencing token above that revision.
         let above = join.revision_of_the_dead(facts.cluster, observed);
         let revision = facts.state.revision();
-        // All nodes use the leader news with the highest revision, even if this leader did
-        // not send that news. If another node has sent such news, this leader writes a new
-        // `Elected` record with a higher revision. This is impossible if the revision in
-        // that news is already at the limit.
+        // All nodes use the leader news with the highest revision. If another node has sent newer
+        // news than this leader, this leader writes a new `Elected` record with an even higher
+        // revision. It cannot do so if the revision in that news is already at the limit.
         let disputed = facts
             .disputed
             .filter(|known| (revision..LEADER_NUMBER_MAX).contains(known));
@@ -358,9 +357,9 @@ impl Leadership {
             .collect();
         let remain = raft.voters.len().saturating_sub(usize::from(leaving));
         let wanting = remain < max && !unknown.is_empty();
-        // A leaving leader waits while another manager may still become a voter. So it
-        // waits while there is a learner. It also waits if an even number of voters would
-        // remain and some managers have not reported their cluster yet.
+        // A leaving leader waits while another manager may still become a voter. There are two
+        // cases. (1) There is a learner. (2) An even number of voters would remain, and some
+        // managers have not yet reported that they belong to this cluster.
         let filled = unknown.is_empty() || !remain.is_multiple_of(2);
         self.prepared = leaving && filled && raft.learners.is_empty();
         let gone = managers.values().any(|manager| manager.gone.is_some());

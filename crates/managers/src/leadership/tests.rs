@@ -264,8 +264,8 @@ fn holder(voters: [NodeId; 2]) -> Fixture {
 
 #[test]
 fn a_leader_with_the_proof_decides_that_the_cluster_is_created() {
-    // Ann has the lowest id, so Ann is the proposer and accepts last. Ann holds the
-    // proposal, which proves that all managers have accepted.
+    // Ann has the lowest id, so Ann is the proposer and accepts last. So if Ann has accepted the
+    // proposal, all managers have accepted it.
     let mut fixture = holder([ANN, BO]);
     let (decision, base) = (Decision::Created, 0);
     let created = LeaderAction::Write(Round::Claim, Command::Decide { decision, base });

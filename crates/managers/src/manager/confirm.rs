@@ -91,9 +91,8 @@ impl Manager {
     fn handle_answer(&mut self, claim: LeaderNews, confirmed: Option<LeaderNews>) {
         match confirmed {
             Some(news) => self.push(Output::ConfirmLeader(news)),
-            // No manager confirms this leader news. The news may be about a dead cluster.
-            // So its revision is still needed, because a new cluster must use higher
-            // fencing tokens.
+            // No manager confirms this leader news. Its revision is still needed: the news may be
+            // about a dead cluster, and a new cluster must use higher fencing tokens.
             None => {
                 self.confirming.report(self.now.mono, &claim);
                 self.push(Output::DenyLeader(claim));

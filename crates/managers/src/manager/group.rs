@@ -113,8 +113,8 @@ impl Manager {
         self.wake_in(again);
     }
 
-    /// Reports that a file of the group is missing, and stops the group. The group restarts
-    /// soon, because it must rewrite its files from memory before this process exits.
+    /// Reports that a file of the group is missing, and stops the group. The group is started again
+    /// soon, and then rewrites its files from memory. This must happen before the process exits.
     pub(super) fn handle_missing(&mut self, why: &str, remedy: &str) {
         if self.group.runs.is_some() {
             self.group.trouble.report_missing(why, remedy);

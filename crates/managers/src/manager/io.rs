@@ -64,8 +64,7 @@ pub struct GroupFacts {
     pub raft: RaftStatus,
     /// The agreed state.
     pub state: Arc<State>,
-    /// The newest news for all nodes, according to this manager's log. `None`
-    /// before the first election.
+    /// The newest leader news, according to this manager's log. `None` before the first election.
     pub news: Option<LeaderNews>,
     /// The end of this manager's log.
     pub log: LogEnd,
@@ -263,7 +262,7 @@ pub enum Output {
     Reply(Ticket, Reply),
 }
 
-/// A kernel lock. It is a name that only one process of a machine can hold.
+/// A kernel lock. Only one process of a machine can hold it at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lock {
     /// The right to bootstrap a cluster. If another manager already belongs to a cluster,

@@ -39,8 +39,8 @@ pub enum Request {
     Views(ClusterId, u64),
     /// An operation that only the leader can do.
     Operate(ClusterId, Operation),
-    /// Asks a leader to confirm that it can reach a majority. The answer is
-    /// [`Response::Done`]. Managers of earlier versions answer with a backup.
+    /// Asks a leader to confirm that it can reach a majority. Despite the name of this request, the
+    /// answer is [`Response::Done`]. Only managers of earlier versions answer with a backup.
     Backup(ClusterId),
     /// Asks for the predecessors of this cluster: the lost clusters from which it was
     /// recovered.

@@ -25,10 +25,10 @@ pub const VIEWS_MAX: usize = 1_024;
 /// How much the revision increases when an operator creates a new cluster from a
 /// copy. The copy may be old, and fencing tokens must never decrease.
 pub const RAISE: u64 = 1 << 40;
-/// The smallest increase of the revision in a recovery. It is assumed that a manager's
-/// copy of an in-memory cluster lacks at most this many revisions. Near the upper limit of
-/// revisions, a recovery uses only half of the remaining range. If this half is smaller
-/// than this value, the recovery fails.
+/// The smallest increase of the revision in a recovery. The code assumes that a manager of an
+/// in-memory cluster is never behind by more revisions than this. Near the upper limit of
+/// revisions, a recovery uses only half of the remaining range. If this half is smaller than this
+/// value, the recovery fails.
 const RAISE_MIN: u64 = 1 << 20;
 
 /// The number of bits by which a time in ms is shifted to get a revision. So each
@@ -64,8 +64,8 @@ pub struct View {
 
 /// What the managers agree on.
 ///
-/// Clones share their large parts, so a clone is cheap. A record copies only the
-/// part that it changes.
+/// Clones share their large parts, so a clone is cheap. When a clone is changed, only the changed
+/// part is copied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
     decision: Option<Decision>,
@@ -168,8 +168,8 @@ impl State {
         if known < by_clock {
             return Some(by_clock);
         }
-        // The increase grows with the clock. So if a later cluster starts from the same
-        // copy, that cluster gets a higher revision.
+        // The increase depends on the current time. So if another cluster starts from the same copy
+        // later, that cluster gets a higher revision.
         let later = RAISE_MIN.saturating_add(wall_ms.saturating_sub(EPOCH_MS));
         increased(known, later)
     }

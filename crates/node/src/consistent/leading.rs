@@ -18,11 +18,11 @@ use super::replica::{Lead, Replica, entries_of};
 use super::seen::Seen;
 use crate::clock;
 
-/// The shortest time between two checks for expired leases and old history, if a change of the
-/// entries causes the check.
+/// The shortest time between two checks for expired leases and old history. This limit applies only
+/// to checks that are caused by a change of the entries.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// The longest time for which the leader lets leases expire without an answer from a majority. The
-/// leader contacts the other managers at shorter intervals than this.
+/// If no majority has answered the leader for this long, leases stop expiring. The leader contacts
+/// the other managers at shorter intervals than this.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Passes the manager's knowledge in `seen` to the replica. If this manager has just become the

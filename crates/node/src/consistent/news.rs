@@ -2,8 +2,8 @@
 //! still find the leader.
 //!
 //! If the state is large, the manager handles no input for several seconds after its start. The
-//! leader can change in this time, as in a rolling restart. So the manager follows the leader news
-//! (the gossip about the leader), as a worker does.
+//! leader can change in this time, for example during a rolling restart. So in this time, the node
+//! follows the leader news (the gossip about the leader), as a worker does.
 
 use std::convert::Infallible;
 use std::sync::Arc;

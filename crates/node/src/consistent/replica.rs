@@ -303,8 +303,8 @@ impl Replica {
 
     /// Reads the entries. The result contains all changes that were complete before this call.
     pub(super) async fn read(&self) -> Result<Store, Failure> {
-        // Fail early if this manager no longer leads. Otherwise, the read would wait for the
-        // running round of confirmation, which may then take a long time.
+        // Fail early if this manager no longer leads. Otherwise, the read would first wait until
+        // the current leadership check has ended, and that check may take a long time.
         self.led_group()?;
         let read = || async {
             let group = self.led_group()?;

@@ -52,14 +52,14 @@ impl AgreedTime {
         self.follow(now);
         self.leads = true;
         // The previous leader may have lost its majority. Then its messages still arrived, but no
-        // command was committed, so clients could not renew their leases. So count at most
-        // `TIME_EVERY_MS` after the last applied command.
+        // command was committed, so clients could not renew their leases. So the agreed time
+        // advances by at most `TIME_EVERY_MS` after the last applied command.
         let agreed = self.agreed + Duration::from_millis(TIME_EVERY_MS);
         self.clock.lead(self.led.min(agreed), now);
     }
 
-    /// Sets the clock back to the value that it had at the time `lost`. At that time, this leader
-    /// lost its majority. Called when a majority answers this leader again.
+    /// Sets the clock back to its value at the time `lost`, when this leader lost its majority.
+    /// Called when a majority answers this leader again.
     pub(super) fn resume(&mut self, lost: Duration, now: Duration) {
         self.clock.lead(lost, now);
     }

@@ -3,9 +3,9 @@
 //! There are two sockets. One socket receives. It is bound to the address of the multicast group,
 //! or to the broadcast address. All nodes of a host share this address, and the kernel gives each
 //! of them a copy of every packet. The other socket sends. It is bound to the address of the
-//! interface, so that receivers see the real sender. The receiving socket cannot be used for this,
-//! because it is bound to the group's address. Both sockets select their interface explicitly, so
-//! no route is needed.
+//! interface, so that receivers see the real sender. The receiving socket cannot be used for
+//! sending, because it is bound to the group's address. Both sockets select their interface
+//! explicitly, so no route is needed.
 //!
 //! Switches can forget which hosts belong to a multicast group, if the hosts' membership
 //! reports were lost. An interface that was switched off belongs to no group. So both
@@ -67,7 +67,7 @@ impl Kind {
     }
 }
 
-/// Sends and receives packets for all nodes on the network of one interface.
+/// Sends and receives multicast or broadcast packets on one interface.
 #[derive(Debug)]
 pub(super) struct Link {
     kind: Kind,
@@ -105,8 +105,8 @@ impl Link {
     }
 
     fn reopen(&mut self) {
-        // Close the old sockets before opening new ones, because an interface counts the group
-        // membership of each socket.
+        // Close the old sockets first. The kernel joins the multicast group again only if no other
+        // socket is still a member of the group.
         self.sockets = None;
         match Sockets::open(self.kind, self.here, self.port) {
             Ok(sockets) => {

@@ -1,12 +1,12 @@
 //! Receiver: reads a discovery socket, without a wake-up for each beacon.
 //!
-//! Every node of a network receives every beacon, but only a few nodes have to answer it.
-//! When hundreds of nodes start one after another, each node would wake up hundreds of
-//! times for nothing. So after many packets within a second, the socket no longer wakes the
-//! node. The node then reads the socket when it wakes up for another reason, and at the
-//! latest after 100 ms. If packets keep coming, this time grows to 300 ms. During a flood
-//! the node reads more often, because the kernel drops packets when the socket is full. If
-//! no packet arrives during one such wait, each packet wakes the node again.
+//! Every node of a network receives every beacon, but only a few nodes have to answer it. When
+//! hundreds of nodes start one after another, each node would wake up hundreds of times for
+//! nothing. So if many packets arrive within a second, the node switches to a timer. It then reads
+//! the socket every 100 ms, and also when it wakes up for another reason. If packets keep coming,
+//! the interval grows to 300 ms. During a flood the node reads more often, because the kernel drops
+//! packets when the socket is full. After an interval without packets, the node stops the timer,
+//! and wakes up for each packet again.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -25,8 +25,8 @@ use crate::udp;
 /// reads the socket on a timer.
 const WAKES_MAX: u32 = 8;
 const WAKES_SPAN: Duration = Duration::from_secs(1);
-/// The first interval between two reads of the socket, after packets have stopped waking the node.
-/// Each further interval grows by this amount, up to [`LOOK_INTERVAL_MAX`].
+/// The first interval between two reads when the node reads the socket on a timer. Each further
+/// interval is longer by this amount, up to [`LOOK_INTERVAL_MAX`].
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const LOOK_INTERVAL_MAX: Duration = Duration::from_millis(300);
 /// The largest number of packets that should arrive between two reads of the socket. If more
@@ -86,9 +86,9 @@ impl Receiver {
                 }
                 Wakes::Time(at, waited) => match self.socket.recv_from(buffer) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        // The socket is empty. If the node is awake for another reason, and the
-                        // wait has already lasted for `LOOK_INTERVAL`, start the timer again. So
-                        // the timer causes no extra wake-ups on a busy node.
+                        // The socket is empty. If at least `LOOK_INTERVAL` has passed, restart the
+                        // timer, even if it has not fired yet. A busy node often wakes up for other
+                        // reasons, so its timer rarely fires.
                         let is_early = self.since.elapsed() < LOOK_INTERVAL;
                         if is_early && at.as_mut().poll(context).is_pending() {
                             return Poll::Pending;
@@ -123,8 +123,8 @@ impl Receiver {
     }
 
     /// Decides when to read the socket next, after a read has found it empty. If no packet has
-    /// arrived during the last wait, each packet wakes the node again. Otherwise, sets the timer to
-    /// at most `wait_max`.
+    /// arrived during the last wait, the node reads when the next packet arrives. Otherwise, the
+    /// node reads on a timer, after at most `wait_max`.
     fn look_again(&mut self, wait_max: Duration) {
         let received = std::mem::take(&mut self.received);
         let took = std::mem::replace(&mut self.since, Instant::now()).elapsed();

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub struct ProviderState {
     /// `multicast`, `broadcast`, `static`, `dns` or `file`.
     pub name: &'static str,
-    /// Where the provider looks for peers: a group, names, or a path.
+    /// Where the provider looks for peers: a multicast group, DNS names, or the path of a file.
     pub detail: String,
     /// Why the provider does not work, and what to do; `None` if it works.
     pub error: Option<String>,

@@ -9,11 +9,11 @@
 //!
 //! Each record is synced before the next one is written. So a crash leaves at most one incomplete
 //! record, at the end of the last log. No client was told that this record was stored. Any other
-//! error in a file is damage. Then the log is not used, and the error contains the file name. After
-//! a failed write, the contents of the file are unknown, so the log continues in a new file. The
-//! new file says where the valid part of the old one ends. But if the write failed only because the
-//! disk was full, the log continues in the same file. With a new file after each such failure, each
-//! refused record would take more disk space.
+//! defect means that a file is damaged. Then opening the log fails, with an error that contains the
+//! file name. After a failed write, the contents of the file are unknown, so the log continues in a
+//! new file. The new file says where the valid part of the old one ends. But if the write failed
+//! only because the disk was full, the log continues in the same file. Otherwise, each refused
+//! record would create a file, and use even more disk space.
 //!
 //! When the logs have become larger than the checkpoint, a new checkpoint is made
 //! from the core's entries. Meanwhile, writes go to the next log. The checkpoint
@@ -35,7 +35,8 @@ use dui_disk::{
 use super::segment::{self, AHEAD_BYTES, End, FORMAT, Kind};
 use crate::clock;
 
-/// The smallest total size of the log files, in bytes, at which their size causes a new checkpoint.
+/// The smallest size limit for all log files together, in bytes. When the files exceed their limit,
+/// a new checkpoint is due.
 const LOG_BYTES_MIN: u64 = 64 << 20;
 
 /// How many bytes of a checkpoint are written between two syncs. A sync delays all writes of
@@ -288,8 +289,8 @@ impl Log {
         Ok(())
     }
 
-    /// Begins a checkpoint. The caller must add the entries that result from all
-    /// records so far. Later changes may be included.
+    /// Begins a checkpoint. The caller must then add all current entries to the checkpoint. These
+    /// entries may include changes that are made after this call.
     ///
     /// # Errors
     /// An error of the disk. The logs stay.
@@ -347,8 +348,7 @@ impl Log {
             return Ok(());
         };
         let name = name_of(Kind::Checkpoint, replaced);
-        // The file gets its final name last. So an incomplete file is never used as
-        // a checkpoint.
+        // Rename the file only at the end. So an incomplete file is never used as a checkpoint.
         let finished = file
             .write(END_OF_CHECKPOINT)
             .and_then(|()| file.sync())
@@ -420,8 +420,8 @@ impl Log {
             let _ = self.disk.remove(&temporary);
             return Err(error);
         }
-        // After the rename, the file may exist after a crash, even if `sync_names` below fails. So
-        // update `self.number` first, to prevent another file from getting the same number.
+        // The renamed file may survive a crash, even if `sync_names` below fails. So update
+        // `self.number` first, to prevent another file from getting the same number.
         self.number = number;
         self.end = log.end();
         self.bytes += self.end;

@@ -1,11 +1,14 @@
 //! Segments: the files of the entry log. Each record is a frame with checksums.
 //!
-//! A crash leaves at most one incomplete record, at the end of the file. Only zeros or parts of
-//! this record follow the valid records. If the end of a log is known, an invalid record before
-//! this end means damage. Data after the end is ignored, because no client was told that this data
-//! was stored. If the end of a log is not known, an invalid record may be the incomplete last
-//! record. But if a valid record follows an invalid one, the file is damaged: each record is synced
-//! before the next one is written.
+//! A crash leaves at most one incomplete record, at the end of the file. The reader must
+//! distinguish such a record from damage.
+//!
+//! The header of each log file stores the valid length of the previous log file. An invalid record
+//! within this length means damage. Data beyond this length was never acknowledged, and is ignored.
+//!
+//! The newest log file has no stored length. In this file, an invalid record means damage if a
+//! valid record follows it. A crash cannot cause this, because each record is synced before the
+//! next one is written.
 
 use dui_disk::{FRAME_BYTES_MAX, Format, Frames, ReadError};
 
@@ -18,8 +21,8 @@ pub(crate) const FORMAT: Format = Format {
 /// How many bytes are allocated in advance for records.
 pub(crate) const AHEAD_BYTES: usize = 512 << 10;
 
-/// The kinds of segments. The field `mark` in a segment's header is the offset at which the records
-/// of the previous log end.
+/// The kind of a segment file. In the header of a log file, the field `mark` is the valid length of
+/// the previous log file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Changes in their order.

@@ -6,8 +6,10 @@
 //! writes in one group. Without this wait, the same writes would need more syncs.
 //!
 //! If another process has removed files, the thread writes all entries again, as soon as the
-//! directory exists. Until then, no write is reported as stored. A sync blocks its thread. So the
-//! writer has its own thread, and the node can answer probes during a sync.
+//! directory exists. Until then, no write is reported as stored.
+//!
+//! A sync blocks its thread. So the writer has its own thread, and the node can answer probes
+//! during a sync.
 
 use std::io;
 use std::sync::Arc;
@@ -75,8 +77,7 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Starts the thread. The directory stays locked until the last group is
-    /// written.
+    /// Starts the thread. The directory stays locked until the thread has finished its last write.
     ///
     /// # Errors
     /// If the system cannot start a thread.
@@ -187,7 +188,7 @@ struct Desk {
     syncs: Timings,
 }
 
-/// Decides how long a group waits for further writes.
+/// Decides how long the writer waits for more writes, so that it can sync them as one group.
 #[derive(Debug, Default)]
 struct Pace {
     /// The number of client requests that the next group of writes waits for. It is the number of
@@ -199,8 +200,8 @@ struct Pace {
 }
 
 impl Pace {
-    /// Returns the longest time that a group waits for further writes: a quarter of the duration of
-    /// the last sync. With a fast disk, a group does not wait, because the CPU is then the
+    /// Returns the longest time that the writer waits for more writes: a quarter of the duration of
+    /// the last sync. With a fast disk, the writer does not wait, because the CPU is then the
     /// bottleneck.
     fn wait(&self) -> Duration {
         const SYNC_MIN: Duration = Duration::from_millis(1);
@@ -282,8 +283,8 @@ impl Desk {
         self.tell(Outcome::Checkpoint);
     }
 
-    /// Writes the record of the group early if it is full. So a batch that does not fit into one
-    /// record is split into several records. The batch is durable after its last record is written.
+    /// If `group.record` is full, appends it to the log now. This splits a large batch into several
+    /// records. The batch is durable after its last record is written.
     fn make_way(&mut self, group: &mut Group) {
         if group.batch.is_none() && group.record.len() >= GROUP_BYTES {
             self.append(group);

@@ -47,8 +47,8 @@ impl Location {
         &self.skipped
     }
 
-    /// The address of the interface that the node uses. If the node is bound to all
-    /// addresses, this is the advertised one.
+    /// The address of the interface that the node uses. If the node is bound to all addresses,
+    /// returns the advertised address.
     pub(crate) fn interface(&self) -> HostIp {
         if self.bind.ip().is_unspecified() {
             HostIp::new(self.advertise, self.bind.interface())

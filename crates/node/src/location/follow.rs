@@ -202,7 +202,7 @@ impl Follow {
     }
 }
 
-/// Waits for the next notification from the kernel. Without a watch, this waits for ever.
+/// Waits for the next notification from the kernel. If `watch` is `None`, this waits for ever.
 async fn changed(watch: &Option<Watch>) {
     match watch {
         Some(watch) => watch.changed().await,

@@ -121,8 +121,8 @@ impl Rules {
                     if let Host::Name(name) = &place.host {
                         own_names.push(name.clone());
                     }
-                    // This name also resolves to the addresses of other nodes. So use it as a peer
-                    // for rule 4 as well.
+                    // This name also resolves to the addresses of other nodes. So also use it to
+                    // find the route to a peer (rule 4 of the module documentation).
                     peers.push((place.host.clone(), place.port));
                 }
                 Provider::Static(places) => {

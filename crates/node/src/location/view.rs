@@ -74,8 +74,8 @@ impl View<'_> {
             .map(Candidate::ip)
     }
 
-    /// The best addresses in a network. If the current address is among them, only
-    /// this one is returned.
+    /// This machine's best addresses in `network`. If the node already uses one of them, returns
+    /// only that address.
     pub(super) fn within(&self, network: Network) -> Vec<&Candidate> {
         let inside = self.here.iter().filter(|it| network.contains(it.address));
         let mut inside: Vec<&Candidate> = inside.collect();
@@ -107,7 +107,8 @@ impl View<'_> {
         lasting.copied().collect()
     }
 
-    /// Returns the best of the addresses from `possible`. The comparison uses no DNS answers.
+    /// Returns the addresses of this machine that are most suitable for a node. DNS answers are not
+    /// considered.
     pub(super) fn plausible(&self, family: Option<bool>) -> Vec<&Candidate> {
         let mut plausible = self.possible(family);
         plausible.retain(|candidate| candidate.usable());

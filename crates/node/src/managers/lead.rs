@@ -1,9 +1,9 @@
 //! Lead: runs the Raft operations that a leader requests, each in its own task.
 //!
-//! Such an operation is called a round: the group commits a record or a change of its members. Only
-//! one round of each kind runs at a time. When a round ends, its task reports the result to the
-//! manager. This module does not repeat a failed round. The manager decides at its next check
-//! whether to try again.
+//! Such an operation is called a *round*. In a round, the Raft group commits either a record or a
+//! membership change. Only one round of each kind runs at a time. When a round ends, its task
+//! reports the result to the manager. This module does not repeat a failed round. The manager
+//! decides at its next check whether to try again.
 
 use std::time::Duration;
 
@@ -195,7 +195,8 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
             match watch.status().leader {
                 Some(leader) if leader != me => {
                     let call = Request::Operate(group.cluster(), Operation::Move(me)).encode();
-                    // Ignore errors. The next iteration asks again, perhaps a different leader.
+                    // Ignore errors. The loop repeats the request, and the leader may have changed
+                    // by then.
                     let _ = calls.call(leader, Lane::Log, call, ASK_MAX).await;
                     tokio::time::sleep(ASK_MAX / 4).await;
                 }
@@ -221,8 +222,8 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
 async fn await_successor(group: &Group, term: u64) {
     let mut agreed = group.agreed();
     let is_claimed = |agreed: &Agreed| agreed.state.election().is_some_and(|it| it.term > term);
-    // Wait only for a short time. The successor may be leaving as well, and then its record might
-    // never arrive.
+    // Wait only for a short time. The successor may be leaving as well, so it might never write its
+    // `Elected` record.
     let _ = timeout(CLAIM_MAX, agreed.wait_for(is_claimed)).await;
 }
 

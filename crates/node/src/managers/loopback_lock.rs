@@ -54,8 +54,8 @@ impl LoopbackLock {
         Ok(self.successor.is_some())
     }
 
-    /// Whether this manager must create the cluster now. Returns `true` if this manager has bound
-    /// the name `founder`, and no manager belongs to a formed cluster.
+    /// Whether this manager must create the cluster now. Returns `true` if this manager can bind
+    /// the abstract socket `founder`, and no manager on loopback belongs to a cluster yet.
     ///
     /// # Errors
     /// If the system has no abstract sockets.

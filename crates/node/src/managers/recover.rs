@@ -1,8 +1,8 @@
 //! Recover: an operator's recovery commands for a manager, and backups of the agreed state.
 //!
-//! The runner carries out these commands one after the other. This module waits for
-//! the results. A backup can have gigabytes, so the callers encode and decode it on
-//! other threads.
+//! This module sends each command to the manager's task (the runner), and waits for the result. The
+//! runner carries out one command at a time. A backup can be gigabytes in size, so callers encode
+//! and decode it on other threads.
 
 use std::time::Duration;
 
@@ -61,9 +61,10 @@ impl Handle {
     }
 
     /// Checks the conditions of [`Self::restore`]: this manager must not run a Raft group, and must
-    /// not hold an undecided bootstrap proposal. Call this before you decode a backup. A manager
-    /// that already has the state of a cluster might not have enough memory for the state in the
-    /// backup.
+    /// not hold an undecided bootstrap proposal.
+    ///
+    /// Call this before you decode a backup. If the manager already has a cluster's state in
+    /// memory, decoding a second state could exhaust the memory.
     ///
     /// # Errors
     /// [`NotDone`].

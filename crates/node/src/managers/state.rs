@@ -106,8 +106,7 @@ pub(crate) struct ManagersState {
     pub(super) group: Mutex<Option<Group>>,
     pub(super) view_history: Mutex<ViewHistory>,
     pub(super) why: Mutex<String>,
-    /// Whether this manager's Raft status contradicts the gossiped news that there is a
-    /// leader.
+    /// Whether gossip reports a leader, but this manager's own Raft status contradicts that report.
     pub(super) doubt: AtomicBool,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
@@ -126,8 +125,8 @@ pub(crate) struct Waits {
 
 impl Waits {
     /// Whether the manager is ready. There must be a leader. A manager without a data directory
-    /// must also be a voter, unless there are enough other voters. A rolling restart waits for
-    /// readiness. So it stops the next manager only after this manager has become a voter.
+    /// must also be a voter, unless there are enough other voters. This protects the majority
+    /// during a rolling restart: the next manager is stopped only when this manager is ready.
     pub(crate) fn is_over(self, leader: &LeaderStatus) -> bool {
         let voters = leader.news.iter().flat_map(|news| &news.voters);
         let full = voters.clone().count() >= self.expect as usize;

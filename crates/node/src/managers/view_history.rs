@@ -1,9 +1,9 @@
-//! View history: the numbered views that this node has.
+//! View history: the views that this node has received. A view is a numbered member list.
 //!
-//! Managers that get all records find the views in their log. The other nodes learn by
-//! gossip that there is a newer view. Then they ask a voter for all views after their last
-//! one. So every node gets the same views in the same order. If a node was offline for a
-//! long time, it begins with a view that lists all members.
+//! Voters and learners read the views from their Raft log. The other nodes learn by gossip that
+//! there is a newer view. Then they ask a voter for the views that they have missed. So every node
+//! gets the same views in the same order. If a node was offline for a long time, it begins with a
+//! view that lists all members.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -114,15 +114,16 @@ fn resolver(servers: &Servers, ipv4: bool) -> Result<TokioResolver, NetError> {
     builder.build()
 }
 
-/// Reads the whole lines in the first [`FILE_BYTES_MAX`] bytes of a file. If the file is a pipe,
-/// this does not wait for data.
+/// Reads at most [`FILE_BYTES_MAX`] bytes of a file. A line that crosses this limit is dropped. If
+/// the file is a pipe, this does not wait for data.
 fn read(path: &str) -> io::Result<Vec<u8>> {
     let mut options = OpenOptions::new();
     let nonblocking = OFlag::O_NONBLOCK.bits();
     let file = options.read(true).custom_flags(nonblocking).open(path)?;
     let mut bytes = Vec::new();
     if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
-        // A part of a line can name another host: `db1` instead of `db12`.
+        // Drop the truncated last line. It could contain a wrong host name, such as `db1` instead
+        // of `db12`.
         bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
     }
     Ok(bytes)

@@ -71,7 +71,7 @@ impl Servers {
     }
 
     /// Returns the fully qualified names to look up, in order: `name` with each search domain, and
-    /// then `name` alone. If `name` has at least `ndots` dots, it is tried first.
+    /// then `name` alone. If `name` has at least `ndots` dots, `name` alone comes first.
     pub(super) fn full_names(&self, name: &str) -> Vec<Name> {
         let full = |name: &str| {
             let mut name = Name::from_ascii(name).ok()?;

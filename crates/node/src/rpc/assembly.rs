@@ -58,7 +58,7 @@ impl Assembly {
         }
     }
 
-    /// Adds a frame. First waits until the budget has free bytes. Returns the
+    /// Adds a frame. First waits until the node's memory budget has room for the frame. Returns the
     /// message if it is complete.
     ///
     /// # Errors

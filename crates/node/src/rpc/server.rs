@@ -17,8 +17,8 @@ use crate::buffer::Buffer;
 use crate::query::QUERY_TIME_MAX;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry};
 
-/// How long an answer waits for free bytes in the budget. A query can take this long, so a shorter
-/// limit would drop answers that a caller still waits for.
+/// How long an answer waits for room in the node's memory budget. This equals the longest query
+/// timeout, so no answer is dropped while the caller of a query still waits.
 const BUDGET_WAIT_MAX: Duration = QUERY_TIME_MAX;
 
 /// Answers requests. If the answer is `None`, no response is sent.
@@ -133,12 +133,12 @@ pub(crate) fn is_hello(frame: &[u8]) -> bool {
     frame.first() == Some(&MARK)
 }
 
-/// Sends the answer to the request `number`. `account` holds the bytes of that request. If the
-/// budget has no room for the answer in time, the answer is dropped.
+/// Sends the answer to the request `number`. `account` is the request's share of the node's memory
+/// budget. If the budget has no room for the answer in time, the answer is dropped.
 async fn respond(number: u32, answer: &[u8], mut account: Account, frames: &mpsc::Sender<Vec<u8>>) {
     if answer.len() > UNCOUNTED_BYTES {
-        // Return the bytes of the request first, because the service no longer needs the request.
-        // If waiting answers kept these bytes, the answers could wait for each other.
+        // First release the request's share of the memory budget. Otherwise, several answers could
+        // deadlock: each would keep its share while it waits for more memory.
         account = account.another();
         tokio::select! {
             room = timeout(BUDGET_WAIT_MAX, account.wait(answer.len())) => if room.is_err() {

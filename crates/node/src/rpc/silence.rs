@@ -7,8 +7,7 @@
 
 use tokio::time::Instant;
 
-/// The number of consecutive requests without a response after which a connection is no
-/// longer used.
+/// A connection is no longer used after this many consecutive requests have got no response.
 const UNANSWERED_MAX: u32 = 3;
 
 /// Counts requests without a response.

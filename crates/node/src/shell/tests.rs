@@ -133,7 +133,8 @@ async fn a_decision_about_entries_that_misses_the_disk_is_reported() {
     let mut shell = shell(parted_peer(), &store);
     let mut recovering = Box::pin(shell.recover_shared(SharedChoice::Keep));
 
-    // The disk takes the state from before the decision, and is full afterwards.
+    // Let the first write succeed: it stores the state from before the decision. Then fill the
+    // disk, so that the decision itself cannot be stored.
     let first = poll_fn(|context| Poll::Ready(recovering.as_mut().poll(context))).await;
     assert!(first.is_pending());
     let deadline = Instant::now() + PATIENCE;

@@ -157,7 +157,7 @@ pub enum StorageError {
 /// value is dropped, and when the process ends.
 #[derive(Debug)]
 pub(crate) struct Store {
-    /// The root directory, which holds its lock file open.
+    /// The data directory itself. This value keeps the lock file open.
     root: Arc<Directory>,
     /// The device number of the directory's file system.
     device: u64,
@@ -215,7 +215,8 @@ impl Store {
         self.replace(STATE_FILE, format::encode(state))
     }
 
-    /// The same as [`Self::save`], for the start of a node: the error has a remedy.
+    /// The same as [`Self::save`], but the error also tells the operator what to do. Used when the
+    /// node starts.
     ///
     /// # Errors
     /// The same as for [`Self::save`].
@@ -385,7 +386,7 @@ fn read(root: &Directory) -> Result<Option<State>, StorageError> {
         })
 }
 
-/// The last addresses of the peers in a data directory, latest first.
+/// Reads the last known peer addresses from a data directory, most recent first.
 ///
 /// # Errors
 /// Every [`StorageError`].
@@ -399,7 +400,7 @@ pub(crate) fn peers_of(dir: &Path) -> Result<Vec<SocketAddr>, StorageError> {
 /// block the tokio runtime.
 ///
 /// # Errors
-/// The errors of the function.
+/// The errors of `work`.
 pub(crate) async fn off_thread<T, E>(
     dir: &Path,
     work: impl FnOnce(&Path) -> Result<T, E> + Send + 'static,

@@ -1,11 +1,13 @@
 //! Writer: writes the state to disk, so that the driver need not wait.
 //!
 //! The core passes the state as a *record*. Only the latest record is written, and only one write
-//! runs at a time. Normally, a record is written five seconds after the one before it. An urgent
-//! record is written at once, and the driver waits for the write. An urgent record must be durable
-//! before other nodes see later outputs of the core. If a write fails, the error is logged once,
-//! and the node continues. Every second, the task repeats a failed write, checks that the files
-//! still exist, and writes missing ones again.
+//! runs at a time. Normally, there are at least five seconds between two writes.
+//!
+//! An urgent record must be durable before the core's later outputs reach other nodes. So it is
+//! written at once, and the driver waits for the write.
+//!
+//! If a write fails, the error is logged once, and the node continues. Every second, the task
+//! repeats a failed write, checks that the files still exist, and writes missing ones again.
 
 use std::io;
 use std::sync::Arc;
@@ -62,8 +64,8 @@ impl Writer {
     /// the write has failed. Otherwise, this function returns at once.
     ///
     /// # Errors
-    /// Why an urgent record is not durable. The write is repeated until there is a
-    /// newer record.
+    /// The reason why an urgent record could not be written. The writer retries until it succeeds
+    /// or gets a newer record.
     pub(crate) async fn write(&mut self, record: Record) -> Result<(), String> {
         let urgent = record.urgent;
         let mut number = 0;
@@ -106,7 +108,7 @@ async fn write_jobs(mut disk: Disk, mut jobs: watch::Receiver<Job>, tried: watch
             () = sleep_until(not_before), if pending.is_some() => true,
             () = sleep_until(look_at) => {
                 if disk.heal().await {
-                    // The missing files exist again, so try a failed write at once.
+                    // The missing files exist again, so retry any failed write at once.
                     not_before = Instant::now();
                 }
                 look_at = Instant::now() + LOOK_INTERVAL;

@@ -1,8 +1,8 @@
 //! Connection: the task of one stream, which reads and writes at the same time.
 //!
-//! Between two frames, a stream may be silent for any time. Within a frame, there is a time
-//! limit: the sender has five seconds to send the frame, and the receiver has five seconds
-//! to read it.
+//! Between two frames, a stream may be silent for an unlimited time. Within a frame, there is a
+//! time limit: the sender has five seconds to send the frame, and the receiver has five seconds to
+//! read it.
 
 use std::io;
 use std::net::SocketAddr;
@@ -35,7 +35,7 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Connects from the address `source`.
 ///
 /// # Errors
-/// How the stream ended before it was open.
+/// The reason why the connection could not be opened.
 pub(crate) async fn connect(source: HostIp, to: SocketAddr) -> Result<TcpStream, EndOfStream> {
     let connecting = async {
         let to = source.toward(to);

@@ -66,7 +66,8 @@ pub(crate) struct Streams {
     rates: Rates,
     /// The id of the next accepted stream. Accepted streams have odd ids.
     next_accepted: u64,
-    /// The address from which streams connect. Other nodes must know this node by this address.
+    /// The source address of outgoing streams. It must be the address that other nodes know for
+    /// this node.
     source: HostIp,
     security: Arc<Security>,
     /// Serves the accepted streams that carry RPC requests or tunnels.
@@ -90,8 +91,8 @@ impl Streams {
         let total = Descriptors::of_process().peers;
         let bounds = Bounds {
             total,
-            // Only API clients authenticate with a name. All peer connections are unnamed,
-            // so they may use the whole limit.
+            // `unnamed` limits the connections that have not authenticated with a client name.
+            // Peers never have such a name, so use the total limit.
             unnamed: total,
             per_address: PER_ADDRESS_MAX.min(total.div_ceil(4)),
             // All nodes of a host share the loopback address, so this address may use the whole
@@ -259,8 +260,8 @@ enum Unproven {
     Ended(EndOfStream),
 }
 
-/// Waits for the first frame of an accepted stream. If there is a cluster key, only
-/// a peer can encrypt this frame.
+/// Waits for the first frame of an accepted stream. If there is a cluster key, a valid first frame
+/// proves that the sender has this key.
 async fn prove(
     security: &Security,
     socket: &mut TcpStream,

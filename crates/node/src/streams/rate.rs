@@ -43,8 +43,9 @@ impl Rates {
     pub(super) fn allow(&mut self, address: IpAddr) -> bool {
         let now = Instant::now();
         if !self.tokens.contains_key(&address) && !self.make_room(now) {
-            // Allow the stream without counting it. Otherwise, a sender with many addresses could
-            // lock out all other peers. Admission still limits the number of open streams.
+            // The address table is full. Allow the stream without counting it. Otherwise, a sender
+            // with many addresses could lock out all other peers. `Admission` still limits the
+            // number of open streams.
             return true;
         }
         let full = Tokens {
@@ -129,7 +130,8 @@ mod tests {
         assert_eq!(rates.tokens.len(), ADDRESSES_MAX);
         assert!(!rates.allow(hasty));
 
-        // The flood's addresses are quiet now, but the last scan is too recent for another one.
+        // After 50 ms, the stored addresses could be removed. But the next scan is not due yet, so
+        // they stay.
         tokio::time::advance(Duration::from_millis(50)).await;
         let late = IpAddr::from([10, 0, 0, 2]);
         assert!(rates.allow(late));

@@ -6,9 +6,10 @@
 //!      or   2 │ card 14: its key's fingerprint, its clock, a check of its cluster's name
 //! ```
 //!
-//! The Noise pattern is `NNpsk0`. Both sides use fresh keys, which gives forward secrecy.
-//! The cluster key is mixed in first, and authenticates both sides. So a client without the
-//! key is refused after one failed decryption, before any elliptic-curve multiplication.
+//! The Noise pattern is `NNpsk0`. Both sides use ephemeral keys, which gives forward secrecy. The
+//! handshake uses the cluster key in its first step, to authenticate both sides. So a client
+//! without the key is refused after one failed decryption, before any elliptic-curve
+//! multiplication.
 //!
 //! An attacker can replay a recorded message 1. But the attacker cannot use the answer. So the
 //! acceptor does not trust message 1 alone. It trusts only the frames after the handshake.

@@ -16,9 +16,9 @@ use dui_node::core::{MemberState, NodeId};
 use dui_node::{Handle, Node, NotDone};
 use tokio::task::JoinHandle;
 
-/// The time limit for the operator's command to abandon a bootstrap proposal. Without the command,
-/// managers abandon an unconfirmed proposal only after they have had a leader for five seconds.
-/// This limit is shorter, so the test knows that the command was the cause.
+/// The time limit for the operator's command to abandon a bootstrap proposal. The managers also
+/// abandon an unconfirmed proposal by themselves, after they have had a leader for five seconds.
+/// This limit is shorter, so only the command can make the test pass.
 const AT_ONCE: Duration = Duration::from_secs(4);
 
 /// The id of the manager that made the proposal and is lost. This id is lower than all other ids.
@@ -38,9 +38,9 @@ struct Record {
     slot_voters: Vec<u8>,
 }
 
-/// Writes the records of these managers, as if each had accepted a proposal. The proposed voters
-/// are these managers and the lost manager. The managers in `names` do not know whether the lost
-/// manager has accepted the proposal as well.
+/// Writes a bootstrap record for each manager in `names`, as if the manager had accepted
+/// `PROPOSAL`. The proposed voters are these managers and `LOST`. The managers do not know whether
+/// `LOST` has also accepted the proposal.
 async fn accepted(town: &Town, dirs: &Path, names: &[&str]) {
     let mut ids = Vec::new();
     for name in names {
@@ -160,8 +160,8 @@ async fn where_most_who_accepted_are_destroyed_the_last_one_is_told_to_reset() {
     let old = id(&bo).await;
     let promised = fs::read(dirs.path().join("bo/founding")).unwrap();
 
-    // Bo alone is no majority, so the proposal cannot be abandoned. Bo also cannot create a new
-    // cluster with `recover_quorum`, because it has no data of a cluster.
+    // Bo alone is not a majority, so Bo cannot abandon the proposal. `recover_quorum` also fails,
+    // because Bo has no cluster data to recover.
     let stuck = bo.handle().abandon_bootstrap().await.unwrap_err();
     assert_eq!(stuck.code, "no_quorum", "{stuck}");
     assert!(stuck.why.contains("--reset"), "{stuck}");

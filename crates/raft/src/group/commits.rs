@@ -6,9 +6,9 @@
 //! writes one change after the other, each change needs two requests. Each change
 //! also waits for the commit request of the previous change.
 //!
-//! While records follow each other closely, a request without records is delayed for a moment. If
-//! a request with new records follows in this time, only the new request is sent, because it also
-//! contains the commit index. In a quiet cluster, followers learn of each commit at once.
+//! To avoid this, a busy leader briefly delays each request that has no records. If a request with
+//! new records follows during the delay, the leader sends only the new request, which also contains
+//! the commit index. In a quiet cluster, followers learn of each commit at once.
 
 use std::time::Duration;
 

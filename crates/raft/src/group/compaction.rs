@@ -25,10 +25,9 @@ use crate::store::Opened;
 /// limit.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
-/// The number and the total size in bytes of the newest records that stay in the log
-/// after a snapshot. A manager that was offline for a short time gets these records
-/// instead of the whole snapshot. The log keeps more than [`KEPT_RECORDS`] records if
-/// their total size is smaller than the snapshot.
+/// How many old records stay in the log after a snapshot, and their largest total size in bytes.
+/// After a short absence, a manager can catch up with these records and needs no snapshot. The log
+/// may exceed [`KEPT_RECORDS`] if the kept records together are smaller than the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
 
@@ -36,7 +35,7 @@ const IS_SIMULATED: bool = cfg!(feature = "simulation");
 
 /// A snapshot that the library is making.
 struct Asked {
-    /// A lower bound for the index after the last record in the snapshot.
+    /// The snapshot will contain at least all records below this index.
     next: u64,
     /// The value of `appended_bytes` at the time when the snapshot was requested.
     appended: u64,

@@ -3,14 +3,13 @@
 //! The Raft library makes the decisions. This module provides the library with timeouts, a
 //! disk and a network, and passes it the [`Request`]s of other managers.
 //!
-//! A leader sends heartbeats every 300 ms, which causes little traffic. If a follower
-//! gets no heartbeat for 700 ms, it waits another 600 to 700 ms. Then it asks the others
-//! whether they would vote for it. It campaigns only if a majority says yes (pre-vote,
-//! Raft dissertation, section 9.6). If the leader's *process* died, the election starts
-//! sooner. The membership protocol detects the crash within milliseconds. Then
-//! [`Group::leader_died`] starts an election at once, as if the leader had handed over
-//! leadership. On a slow disk, everything except the heartbeats takes longer: see
-//! `election_timeout`.
+//! A leader sends heartbeats every 300 ms, which causes little traffic. If a follower gets no
+//! heartbeat for 700 ms, it waits another 600 to 700 ms. Then it asks the others whether they would
+//! vote for it. It campaigns only if a majority says yes (pre-vote, Raft dissertation, section
+//! 9.6). If the leader's *process* died, the election starts sooner. The membership protocol
+//! detects the crash within milliseconds. Then [`Group::leader_died`] starts an election at once,
+//! as if the leader had handed over leadership. On a slow disk, the election timeouts are longer,
+//! but the heartbeat interval is the same: see `election_timeout`.
 
 mod commits;
 mod compaction;
@@ -173,9 +172,9 @@ impl Group {
         let (config, log) = (config(network.election_timeout), store.log.clone());
         let building = Raft::build(RaftId(me), config.into(), network.clone(), log, machine);
         let raft = building.await.map_err(GroupError::stopped)?;
-        // Load the state only after `Raft::build`. During `build`, openraft asks for the
-        // current snapshot, and must get the snapshot on disk. If the state were already
-        // loaded, openraft would get the newest state instead.
+        // Load the state only after `Raft::build`. During `build`, openraft asks for the current
+        // snapshot. The answer must be the snapshot that is stored on disk. If the state were
+        // already loaded, the answer would be the newest state instead.
         if let Some(loading) = loading {
             // Turn off elections until the state is loaded. Without its state, this manager
             // could not answer clients as a leader. It also does not know yet whether it
@@ -212,10 +211,10 @@ impl Group {
         loaded.map_err(GroupError::stopped)
     }
 
-    /// Stops a group without a disk, and starts it again with the log and the snapshot that
-    /// it has in memory. No election timeout is shorter than `floor`. To start a group with
-    /// a disk again, use [`Self::stopped`] and [`Self::start`], which also measures the
-    /// disk again.
+    /// Restarts a group that keeps its data only in memory. The group keeps its log and its
+    /// snapshot. `floor` is the minimum election timeout. If the group stores its data on disk, use
+    /// [`Self::stopped`] and [`Self::start`] instead. `start` also measures the speed of the disk
+    /// again.
     ///
     /// # Errors
     /// [`GroupError`]. Then the group has stopped.
@@ -258,8 +257,8 @@ impl Group {
         }
     }
 
-    /// Returns handles to the log and the state in memory. After the group has stopped, it
-    /// can be restarted from these handles.
+    /// Returns handles to the group's in-memory log and state. They are needed to restart the group
+    /// after it has stopped.
     pub fn stopped(&self) -> StoppedGroup {
         StoppedGroup {
             log: self.store.log.clone(),
@@ -272,8 +271,8 @@ impl Group {
         self.network.cluster
     }
 
-    /// Returns a receiver that always has the current agreed state. The receiver is
-    /// notified of each change, unless only consistent entries have changed.
+    /// Returns a receiver that always has the current agreed state. A change that affects only
+    /// consistent entries does not notify the receiver.
     pub fn agreed(&self) -> watch::Receiver<Agreed> {
         self.agreed.clone()
     }
@@ -286,9 +285,9 @@ impl Group {
         }
     }
 
-    /// The state of the group's elections. `outpaced` is set if the disk has become
-    /// so slow since the start that elections cannot succeed. A restart measures
-    /// the disk again.
+    /// The state of the group's elections. `outpaced` is set if the disk has become too slow for
+    /// the election timeout, so that elections cannot succeed. A restart of the group adapts the
+    /// timeout to the disk.
     pub fn elections(&self) -> Elections {
         let store = self.store.log.metrics();
         let ms = |timeout: ElectionTimeout| Duration::from_millis(timeout.min_ms());
@@ -406,9 +405,9 @@ impl Group {
         handed.map_err(GroupError::stopped)
     }
 
-    /// Campaigns at once, even if the leader's lease has not expired. Call this
-    /// when there is evidence that the leader's process died. If the leader is in
-    /// fact alive, another manager replaces it, and nothing is lost.
+    /// Starts an election at once, even if the leader's lease has not expired. Call this when there
+    /// is evidence that the leader's process died. If the leader is in fact alive, another manager
+    /// replaces it, and nothing is lost.
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
@@ -498,7 +497,7 @@ impl Group {
         let _ = spawn_blocking(close).await;
     }
 
-    /// Answers a request of `from`, another manager of the group.
+    /// Answers a request. The sender `from` is another manager of the group.
     pub async fn answer(&self, from: NodeId, call: Request) -> Response {
         if let Err(why) = call.check(from) {
             tracing::warn!(target: "dui", event = "call_refused", %from, reason = why);
@@ -564,9 +563,8 @@ impl Group {
             snapshot: Some(state.clone()),
         };
         let answer = self.raft.install_full_snapshot(vote, snapshot).await;
-        // openraft does not install the snapshot if it already has a newer state. Clean up
-        // for this case: the prepared file is not needed, and `state` may be the last
-        // reference to the received state.
+        // If openraft already has a newer state, it does not install the snapshot. In that case,
+        // the prepared file must be removed, and the received state must be freed here.
         let index = state.index();
         let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
         state_machine::free(state).await;
@@ -576,9 +574,9 @@ impl Group {
     /// Changes the voters or the learners. If `retain` is set, a removed voter becomes a
     /// learner.
     ///
-    /// A leader that has removed itself stops leading only 150 ms later. In this time,
-    /// openraft would accept another change. But other code in openraft assumes that a
-    /// removed leader makes no changes. So this method refuses such a change.
+    /// After a leader has removed itself, it continues to lead for 150 ms. During this time,
+    /// openraft would accept another change. But other code in openraft assumes that a removed
+    /// leader makes no changes. So this method refuses such a change.
     async fn change(
         &self,
         change: ChangeMembers<RaftId, ManagerKind>,
@@ -636,11 +634,10 @@ fn config(election_timeout: ElectionTimeout) -> Config {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
-        // A restarted leader must not continue in its old term, because it may have
-        // forgotten a commit. The commit index is written only with the next record, so the
-        // commit of the last record is not on disk. The leader would then confirm stale
-        // reads. A new election solves this: the elected leader appends a record, which
-        // commits all earlier records.
+        // A restarted leader must not continue in its old term. The commit index is written to disk
+        // only together with the next record. So the leader might not know that its last record was
+        // committed, and would allow stale reads. A new election solves this: the elected leader
+        // appends a record, which commits all earlier records.
         enable_leader_restore: Some(Bug::LeaderRestore.is_made()),
         // The pauses between attempts to reach a follower are short. So a follower that
         // comes back gets its records soon.
@@ -660,8 +657,9 @@ fn write_error(error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {
             let leader = leader.map_or_else(|| "another manager".into(), |id| id.to_string());
             GroupError::Unknown(format!("{leader} became the leader"))
         }
-        // Only membership changes have preconditions. If the precondition of the
-        // second record fails, the first record is already committed.
+        // Only a membership change has a precondition. Such a change can consist of two records. If
+        // the precondition fails for the second record, the first record is already committed. So
+        // the outcome is unknown.
         RaftError::APIError(ClientWriteError::PreconditionFailed(failed)) => {
             GroupError::Unknown(format!("the managers were changed otherwise ({failed})"))
         }

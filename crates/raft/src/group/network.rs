@@ -1,9 +1,9 @@
 //! Network: sends the requests of the Raft library to the other managers of the group.
 //!
-//! The library's timeout for each request of a leader is the heartbeat interval. But a
-//! manager answers a request with records only when the records are on its disk, which may
-//! take longer. Then the leader would send the same records again and again. So requests
-//! with records get a timeout that is long enough for the slowest disk.
+//! By default, openraft waits only one heartbeat interval for the answer to a leader's request. But
+//! if a request contains records, the receiver must write them to disk before it answers, and this
+//! may take longer. The leader would then resend the same records again and again. So such requests
+//! get a timeout that is long enough for the slowest disk.
 
 use std::future::Future;
 use std::mem;
@@ -33,8 +33,9 @@ use crate::state_machine::{Snapshot, SnapshotData, pieces};
 use crate::store::SYNC_BYTES;
 use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 
-/// The shortest timeout for a request with records. It is long enough for four syncs of
-/// 300 ms each. If a disk is slower, the election timeout is longer, and is used instead.
+/// The shortest timeout for a request with records. It is long enough for four syncs of 300 ms
+/// each. Slower disks cause a longer election timeout. Then the election timeout is used instead of
+/// this value.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 
 /// The pause before a snapshot is sent again, if the receiver could not save it. Without the

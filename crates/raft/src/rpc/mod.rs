@@ -104,8 +104,8 @@ impl Request {
             return Err("it uses another manager's id");
         }
         let late = ids.iter().flatten().any(|id| id.leader_id > vote.leader_id);
-        // Vote requests are exempt from this check. The last record of a candidate may come
-        // from a leader with a later term than the candidate's own term.
+        // Vote requests are exempt from this check, because the term of a candidate's last record
+        // can be higher than the candidate's own term.
         if late && !matches!(self, Request::Vote(_) | Request::PreVote(_)) {
             return Err("its records come from a later leader than the sender");
         }
@@ -127,13 +127,13 @@ pub enum Response {
     Vote(VoteResponse<Types>, u64),
     /// The response to [`Request::Snapshot`].
     Snapshot(SnapshotResponse<Types>),
-    /// The response to [`Request::Transfer`] or to a snapshot part other than the last
-    /// one, or the refusal of any request.
+    /// The response to [`Request::Transfer`], or to any snapshot part except the last. This variant
+    /// also carries the refusal of any request.
     Other(rpc::Response),
 }
 
 impl Request {
-    /// Encodes the request to the group of this cluster.
+    /// Encodes the request, and addresses it to the Raft group of `cluster`.
     pub fn encode(&self, cluster: ClusterId) -> Vec<u8> {
         let mut out = wire::Request {
             cluster: clusters_out(&[cluster]),

@@ -25,7 +25,7 @@ pub(crate) struct Attempts(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     state: Mutex<State>,
-    /// Notified when a snapshot that the library has requested could not be saved.
+    /// Notified when openraft requested a snapshot, but the snapshot could not be saved.
     refused: Notify,
 }
 
@@ -63,7 +63,7 @@ impl Attempts {
         next_at.filter(|at| *at > Instant::now())
     }
 
-    /// Reports that a snapshot that the library has requested could not be saved.
+    /// Reports that openraft requested a snapshot, but the snapshot could not be saved.
     pub(crate) fn refuse(&self) {
         self.0.refused.notify_one();
     }

@@ -1,17 +1,18 @@
 //! File: one file of a Raft log on disk. It consists of frames with checksums.
 //!
-//! Each frame is synced before the next one is written. So a crash leaves at most one
-//! incomplete frame, at the end of the newest file. That frame was never acknowledged, so
-//! it is ignored. Any other unreadable frame is damaged, and then the log is refused. A
-//! manager that has lost a vote could vote twice. A manager that has lost an entry could
-//! help to elect a leader that also lacks this entry.
+//! Each frame is synced before the next one is written. So a crash leaves at most one incomplete
+//! frame, at the end of the newest file. That frame was never acknowledged, so it is ignored. Any
+//! other unreadable frame is damaged, and then the store refuses to open the log. Skipping the
+//! frame would be unsafe: a manager that has lost a vote could vote twice. A manager that has lost
+//! an entry could help to elect a leader that also lacks this entry.
 //!
-//! An unreadable frame alone does not show whether it is incomplete or damaged. It is
-//! damaged if a good frame or another file follows. It is also damaged if it lies before
-//! the offset `mark` in the file header. All bytes before this offset were synced while
-//! the file still had its temporary name. When the log is closed, an extra frame is
-//! appended to the newest file. So damage to the last real frame is detected as well. Such
-//! damage cannot be detected if the process crashed right after it wrote that frame.
+//! An incomplete frame and a damaged frame look the same. An unreadable frame counts as damaged if
+//! a good frame or another file follows it. It also counts as damaged if it lies before the offset
+//! in the header field `mark`. All bytes before this offset were synced before the file got its
+//! final name.
+//!
+//! When the log is closed, an extra frame is appended, so that a good frame follows the last real
+//! frame. After a crash there is no extra frame, so damage to the last frame can go undetected.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
@@ -29,10 +30,10 @@ pub(super) const FORMAT: Format = Format {
     mismatch: "not a log of managers",
 };
 
-/// The kind of a file with which the log begins. Any older files are leftovers from a
-/// crash.
+/// The value of the header field `kind` in a file that starts a log. Any older files are leftovers
+/// from a crash.
 pub(super) const WHOLE: u32 = 0;
-/// The kind of a file that continues the previous file.
+/// The value of the header field `kind` in a file that continues the previous file.
 pub(super) const NEXT: u32 = 1;
 
 /// The suffix that is added to the name of a log file when a newer file exists. If the
@@ -149,13 +150,13 @@ pub(super) fn number_of(name: &str) -> Option<u64> {
     (name_of(number) == name).then_some(number)
 }
 
-/// Whether this file name shows that a newer file exists.
+/// Whether the name has the suffix `FOLLOWED`, which means that a newer file exists.
 pub(super) fn is_followed(name: &str) -> bool {
     name.ends_with(FOLLOWED)
 }
 
-/// Renames this file to show that a newer file exists. The name of the newer file
-/// must already be durable. Returns the name that this file has now.
+/// Adds the suffix `FOLLOWED` to the name of a file, to record that a newer file exists. The name
+/// of the newer file must already be durable. Returns the name that this file has now.
 pub(super) fn note_followed(disk: &dyn Disk, number: u64) -> String {
     let name = name_of(number);
     let followed = format!("{name}{FOLLOWED}");

@@ -3,10 +3,10 @@
 //! Only [`Change`]s modify this copy, and the disk contains the same changes. So at
 //! startup, the store rebuilds the copy by applying the changes from the disk again.
 //!
-//! A file is removed when all of its entries are purged. So reading may begin with a later file.
-//! Such a file starts with the id of the last entry in the earlier files ([`Change::Begin`]). All
-//! entries up to this id count as purged. A later file can contain entries that replaced some of
-//! the purged entries. These new entries have the same indices, so they are ignored as well.
+//! A file is removed when all of its entries are purged. So the oldest remaining file might not be
+//! the first file of the log. Such a file starts with the id of the last entry in the removed files
+//! ([`Change::Begin`]). All entries up to this index count as purged. If a remaining file has a
+//! replacement for one of these entries, the replacement is ignored too.
 //!
 //! ```text
 //!   frame body   change · change · …

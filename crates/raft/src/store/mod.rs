@@ -1,8 +1,8 @@
 //! Store: the durable log and vote of a manager in a Raft group.
 //!
-//! Entries that are not in a snapshot yet are kept in memory, and all reads use the
-//! memory. The disk is only needed to restore these entries after a crash. So the
-//! disk stores the changes in their order, without an index:
+//! Entries that are not in a snapshot yet are kept in memory, and all reads use the memory. The
+//! disk is only needed to restore these entries after a crash. So the files are just a sequence of
+//! changes, without an index:
 //!
 //! ```text
 //!   log-0000000007.full   changes. The file is removed when all of its entries are purged
@@ -19,12 +19,13 @@
 //! the newest one was created.
 //!
 //! A sync succeeds even if the file was deleted or renamed. So after each sync, the store checks
-//! that all its files still exist. If a file is missing, the frame is not acknowledged, and the
-//! store fails. A manager must not continue from an empty directory or from an old copy, because
-//! it could vote twice. So if files are missing, a running process continues from its memory
-//! ([`open_again`]), and a new process does not continue at all ([`is_in`]). The name of a file
-//! shows whether a newer file exists. So the store also detects at startup that the newest file
-//! is missing.
+//! that all its files still exist. If a file is missing, the store fails and does not acknowledge
+//! the changes.
+//!
+//! A manager must not continue from an empty directory or from an old copy, because it could vote
+//! twice. So if files are missing, a running process restores them from its memory
+//! ([`open_again`]). A new process refuses to use the store ([`is_in`]). Every log file except the
+//! newest has the suffix `.full`. So the store notices at startup if the newest file is missing.
 
 mod attempts;
 mod error;
@@ -75,7 +76,7 @@ pub struct Opened {
 /// with mode 0700. The caller ensures that the store is open only once.
 ///
 /// # Errors
-/// [`StoreError`], also if the log is damaged. No part of a damaged log is returned.
+/// [`StoreError`]. A damaged log is an error, and no part of it is returned.
 pub fn open(directory: Directory) -> Result<Opened, StoreError> {
     let dir = directory.path().to_owned();
     make(&directory).map_err(failed_at(&dir))?;
@@ -85,7 +86,7 @@ pub fn open(directory: Directory) -> Result<Opened, StoreError> {
 /// The same as [`open`], for a log that must exist.
 ///
 /// # Errors
-/// [`StoreError`], also if there is no log, because then its votes are unknown.
+/// [`StoreError`]. A missing log is an error, because the manager's earlier votes are then unknown.
 pub fn open_written(directory: Directory) -> Result<Opened, StoreError> {
     let dir = directory.path();
     if !is_in(dir).map_err(failed_at(dir))? {
@@ -110,8 +111,8 @@ pub fn open_again<Snapshot: IntoIterator<Item = Vec<u8>>>(
     match before.check() {
         Ok(()) => open_written(directory),
         Err(error) if Missing::of(&error).is_some_and(|missing| missing.here) => {
-            // Create only the directory of this group again. Other code is responsible for
-            // the node's data directory, which contains this directory.
+            // Recreate the directory of this group, but not its parent. The parent is the node's
+            // data directory, and other code is responsible for it.
             directory.renew().map_err(failed_at(&dir))?;
             let opened = write_anew(Arc::new(directory), &dir, before.held(), snapshot())?;
             tracing::warn!(
@@ -157,7 +158,7 @@ fn write_anew(
 ) -> Result<Opened, StoreError> {
     let names = disk.list().map_err(failed_at(dir))?;
     if held.purged().is_some() {
-        // The log begins after the snapshot, so the snapshot must be on the disk first.
+        // Write the snapshot before the log, because only the snapshot contains the purged entries.
         snapshots::write(&*disk, snapshot.into_iter()).map_err(failed_at(dir))?;
     }
     let newest = files_in(&names).into_keys().next_back();
@@ -184,8 +185,8 @@ pub fn in_memory() -> Opened {
     }
 }
 
-/// The same as [`open`], on the given disk. A file has more than `file_bytes_min`
-/// bytes before the next file begins. `dir` is the path for error messages.
+/// The same as [`open`], on the given disk. The store begins a new log file only after the current
+/// file exceeds `file_bytes_min` bytes. `dir` is the path for error messages.
 ///
 /// # Errors
 /// [`StoreError`].
@@ -240,9 +241,9 @@ fn go_on(
         // only for a moment, which often happens when a machine starts.
         sync = sync.min(measure()?);
     }
-    // Rewrite the newest file. `publish` also syncs the directory. An earlier crash may
-    // have left a rename that is not durable yet. After this sync, a later crash cannot
-    // change the set of files that was just read.
+    // Rewrite the newest file. `publish` also syncs the directory, because an earlier crash may
+    // have left a rename that is not durable yet. Without this sync, a later crash could undo the
+    // rename.
     let newest = Prepared::write(&*disk, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
     let newest = (log.number, newest.map_err(failed)?);

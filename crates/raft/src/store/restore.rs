@@ -1,7 +1,8 @@
 //! Restore: reads a log from its files.
 //!
-//! The files have consecutive numbers. The oldest files are removed first, and a crash can
-//! undo some of these removals. So if a number is missing, the files before it are useless.
+//! The files have consecutive numbers. The store removes old files in ascending order. But a crash
+//! can undo some of these removals, and leave a gap in the numbers. All files before such a gap are
+//! obsolete.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;

@@ -114,7 +114,7 @@ pub(super) struct Work {
     /// The initial contents of the next log file. `None` if the writer continues in the
     /// current file after these frames.
     pub(super) next_file: Option<Held>,
-    /// The index of the last entry that these or earlier frames purge.
+    /// The index of the last purged entry, including the purges in `frames`.
     pub(super) purged: Option<u64>,
     /// Whether this is the writer's last task.
     pub(super) last: bool,
@@ -333,9 +333,9 @@ fn refused(what: &'static str) -> io::Error {
 // --- the writer's side ---
 
 impl Shared {
-    /// Blocks until the writer has work, and returns this work. The callback `is_full` gets
-    /// the total size of all entries. It returns whether a new file must begin after the
-    /// returned frames.
+    /// Blocks until the writer has work, and returns this work. `is_full` gets the total size of
+    /// all entries. If `is_full` returns `true`, the writer must start a new file after it has
+    /// written the returned frames.
     pub(super) fn wait(&self, is_full: impl Fn(u64) -> bool) -> Work {
         let state = lock(&self.state);
         let waited = self.work.wait_while(state, |state| state.is_idle());

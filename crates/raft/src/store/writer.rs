@@ -24,10 +24,9 @@ use super::shared::{Frame, Shared};
 const SEALED_BYTES: usize = 1 << 20;
 /// The approximate number of files into which a large log is split.
 ///
-/// A file counts as full only if its size exceeds the total size of all entries divided by
-/// `FILES`. So a log has few files, and the writer can check after each sync that all files
-/// exist. But no single file holds most of a large log, so the newest file can be rewritten
-/// quickly at startup.
+/// A file counts as full only if its size exceeds the total size of all entries divided by `FILES`.
+/// This value is a compromise. The writer checks after each sync that all files exist, so there
+/// must be few files. The newest file is rewritten at startup, so each file must be small.
 const FILES: u64 = 8;
 /// The pause before the writer checks again that its files exist, after a failed check.
 const CHECK_AGAIN: Duration = Duration::from_millis(100);
@@ -75,8 +74,8 @@ pub(super) fn bodies_of(held: &Held) -> Vec<Vec<u8>> {
     let mut bodies = vec![Vec::new()];
     for change in held.changes() {
         let last = bodies.len() - 1;
-        // Begin a new frame before the limit is exceeded. A single change always fits into
-        // a frame.
+        // If the change would make the frame exceed `SEALED_BYTES`, begin a new frame. An empty
+        // frame accepts a change of any size.
         let mut bytes = Vec::new();
         change.encode(&mut bytes);
         if !bodies[last].is_empty() && bodies[last].len() + bytes.len() > SEALED_BYTES {
@@ -174,10 +173,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Checks that the synced files still exist. A failed check is retried for two seconds
-    /// if the error may be temporary. For example, the disk may have failed to answer once.
-    /// Or the missing files may belong to another part of the node, which soon writes them
-    /// again.
+    /// Checks that the synced files still exist. If the error may be temporary, the check is
+    /// retried for two seconds. An I/O error may be temporary. The same is true if a file outside
+    /// the store is missing, because the node soon writes such a file again.
     fn check(&self) -> Result<(), Failed> {
         let mut tries = CHECKS_MAX;
         loop {

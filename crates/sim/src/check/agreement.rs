@@ -19,8 +19,8 @@ use crate::world::World;
 /// rounds is e^-r: 1 in 160,000 for 12 rounds. If only one node lists the member, that node
 /// probes it within 2N - 1 rounds (SWIM, section 4.3).
 const ROUNDS_MIN: u32 = 12;
-/// The longest time until a probe fails. On a slow network, a probe takes 5
-/// units of 400 ms. A node with an awareness score of 8 waits nine times as long.
+/// The longest time until a probe fails. On a slow network, the probe timeout is 5 × 400 ms. A node
+/// that considers itself very unhealthy (awareness score 8) waits nine times as long.
 pub const VERDICT: Duration = Duration::from_millis(5 * 400 * 9);
 /// The maximum suspicion timeout for up to 1,000 members. It is twice the minimum timeout.
 const SUSPICION: Duration = Duration::from_millis(6_400);
@@ -28,19 +28,19 @@ const SUSPICION: Duration = Duration::from_millis(6_400);
 /// contacted about once a second. So the chance that a group is not found within this time
 /// is e^-12, even for a group of one node.
 const LOST: Duration = Duration::from_secs(12);
-/// The time that two nodes need to make their views equal. The next probe shows that the
-/// views differ. If the difference lasts 200 ms, the two nodes reconcile. If a message is
-/// lost, they reconcile again.
+/// The time that two nodes need to make their views equal. The nodes notice a difference at their
+/// next probe, and reconcile if it still exists 200 ms later. If a message is lost, they reconcile
+/// again.
 const RECONCILED: Duration = Duration::from_secs(5);
-/// The time after which a node tries UDP again during a detour. In a detour, a node uses a
-/// TCP stream, because UDP packets do not reach the peer.
+/// If UDP packets do not reach a peer, a node uses a TCP stream instead (a *detour*). This is the
+/// time after which the node tries UDP again.
 const DETOUR: Duration = Duration::from_secs(30);
 
-/// The longest time from the last fault until all members agree. In this time, nodes must
-/// detect the dead members, and separated groups must find each other and reconcile. Each
-/// of these steps can delay the other steps, so the limit is the sum of their durations.
-/// `DETOUR` is part of the sum because a network cut delays the frames on a stream. TCP
-/// retransmits these frames within `DETOUR`.
+/// The longest time from the last fault until all members agree. In this time, nodes must detect
+/// the dead members, and separated groups must find each other and reconcile. Each of these steps
+/// can delay the other steps, so the limit is the sum of their durations. The sum also includes
+/// `DETOUR`, as an upper bound for the time until TCP retransmits the frames that a network cut has
+/// delayed.
 pub fn agreed_within(members: usize) -> Duration {
     let by_size = Duration::from_secs_f64((members.max(1) as f64).log10());
     let rounds = (2 * members as u32).saturating_sub(1).max(ROUNDS_MIN);

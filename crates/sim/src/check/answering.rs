@@ -1,10 +1,10 @@
 //! Answering: checks that no node declares a reachable member failed. Also
 //! checks that no node replaces ("supersedes") a member that still runs at its listed address.
 //!
-//! The first check applies only if no fault has been active for `SETTLED`. By then, all
-//! suspicions from earlier faults are over. Within one or two probes, a member learns that
-//! it is suspected. If there is only one accuser, the suspicion can last longer. But then
-//! the accuser probes the member in every round.
+//! The first check applies only if no fault has been active for `SETTLED`. In that time, earlier
+//! suspicions have either timed out or been refuted. A suspicion with only one accuser can last
+//! longer. But this accuser probes the suspect in every round, so a reachable suspect soon learns
+//! of the suspicion and refutes it.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use dui_core::{Event, ForgetReason, Member};
 use super::rule::{Check, Truth};
 use crate::world::{News, World};
 
-/// The longest suspicion with up to 1,000 members, plus the time for three
-/// probes. In this time, a member learns that it is suspected, and refutes the suspicion.
+/// The maximum suspicion timeout in a cluster of up to 1,000 members, plus the time for three
+/// probes. Within this time, a member learns that it is suspected, and refutes the suspicion.
 const SETTLED: Duration = Duration::from_millis(6_400 + 3_000);
-/// How long a node remembers that a member has claimed an address. If an address gets a new
-/// owner after the claim was made, the earlier owner may still confirm the claim. So the
-/// checker allows `Superseded` for this time after a start or a move.
+/// How long a node remembers that a member has claimed an address. If the address changes its owner
+/// during this time, the node may wrongly supersede the new owner. So the checker allows
+/// `Superseded` for this time after a member starts or moves.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]

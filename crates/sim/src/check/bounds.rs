@@ -14,8 +14,8 @@ const WINDOWS_MAX: usize = 16_384;
 const EVENTS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 1_024;
 /// The limit for the open streams of one node. A node opens two idle streams to its ring
-/// neighbours, and up to 64 short-lived streams. Each peer can open the same number of
-/// streams to this node. In these tests, no node ever exceeded this limit.
+/// neighbours, and up to 64 short-lived streams. Each peer can open the same number of streams to
+/// this node. So the limit is an estimate that is high enough for these tests.
 const STREAMS_MAX: usize = 66 * 4;
 
 /// The limit for the average number of inputs per node and second. The limit assumes that
@@ -53,9 +53,9 @@ impl Check for Bounds {
         Ok(())
     }
 
-    /// Checks that nodes have dropped their old rumors. At the end of a run, there were no
-    /// rumors for five seconds, and then each node sent one rumor. So a node may store at
-    /// most two rumors per node: this last rumor, and one refutation.
+    /// Checks that nodes have dropped their old rumors. A run ends with five seconds without
+    /// rumors, and then each node sends one rumor. So a node may store at most two rumors from each
+    /// node: this last rumor, and one refutation.
     fn end(&mut self, world: &World, _: &Truth) -> Result<(), String> {
         for host in world.hosts() {
             if let Some(peer) = host.peer() {

@@ -46,8 +46,8 @@ pub(super) trait Check {
         Ok(())
     }
 
-    /// Checks the world at the end of a run. All faults are over, all nodes
-    /// agree, and each has sent one more event.
+    /// Checks the world at the end of a run. All faults are over, all nodes agree, and each node
+    /// has sent one final user event.
     fn end(&mut self, _world: &World, _truth: &Truth) -> Result<(), String> {
         Ok(())
     }

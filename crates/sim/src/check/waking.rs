@@ -1,5 +1,5 @@
-//! Waking: in the first second after its process has resumed from a stall, a node must not
-//! accuse a member because of its own failed probes.
+//! Waking: checks a node that has just resumed after a stall. For one second, the node must not
+//! accuse any member on the basis of its own failed probes.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use dui_core::Event;
 use super::rule::{Check, Truth};
 use crate::world::{News, World};
 
-/// The shortest stall of a process that the node always detects as a suspension. The node
-/// detects a shorter stall only if its timer was due early in the stall.
+/// If a process stalls for at least this time, its node always notices that it was suspended. The
+/// node notices a shorter stall only if its timer was due early in the stall.
 const SLEPT: Duration = Duration::from_millis(2_600);
 /// The time after a stall during which the node must not accuse a member.
 const QUIET: Duration = Duration::from_secs(1);

@@ -26,8 +26,8 @@ impl World {
         self.later(CALL, Happening::Claim { to, life, claim });
     }
 
-    /// Completes the simulated call: confirms or denies `claim` on the node. If the claim
-    /// is denied but the node still uses it, repeats the call after `AGAIN`.
+    /// Answers a node's request to confirm the leader news `claim`. If the answer is no, but the
+    /// node still uses this news, the node asks again after `AGAIN`.
     pub(super) fn answer_claim(&mut self, place: Place, claim: LeaderNews) {
         let waits = self.hosts[place].peer();
         if !waits.is_some_and(|peer| peer.leader_claims().any(|waiting| *waiting == claim)) {
@@ -48,8 +48,8 @@ impl World {
         }
     }
 
-    /// Finds a reachable node whose confirmed news is at least as new as `claim`, and
-    /// returns that news.
+    /// Looks for a reachable node that has confirmed leader news. Returns this news if it is at
+    /// least as new as `claim`.
     fn confirmed(&self, place: Place, claim: &LeaderNews) -> Option<LeaderNews> {
         let asker = &self.hosts[place];
         let mut others = self.hosts.iter().enumerate().filter(|(other, host)| {

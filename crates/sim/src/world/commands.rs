@@ -47,8 +47,8 @@ impl World {
         let (known, forgotten) = match record {
             Some(record) => {
                 shared.contacts = record.contacts;
-                // The monotonic clock keeps running while the node is down. So add the time
-                // since the record was written to the saved time `ms`.
+                // The monotonic clock keeps running while the node is down. `ms` is the time that
+                // was saved in `record`. Add the time that has elapsed since that save.
                 shared.reckoned_ms = record.reckoning.map(|(at, ms)| {
                     let elapsed = now.mono.saturating_sub(at);
                     ms.saturating_add(elapsed.as_millis() as u64)
@@ -236,8 +236,8 @@ impl World {
         self.by_address.insert(outer, place);
     }
 
-    /// Gives a host another address, and informs its node as the shell would. The host
-    /// loses its old address and all its streams. Peers are not informed.
+    /// Gives a host another address, and informs its node of the change. The host loses its old
+    /// address and all its streams. Peers are not informed.
     pub fn move_to(&mut self, place: Place, address: SocketAddr) {
         self.readdress(place, address);
         let host = &mut self.hosts[place];

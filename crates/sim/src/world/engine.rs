@@ -1,10 +1,9 @@
 //! Engine: the event loop of the simulator. It passes each event to the right process.
 //!
-//! A simulated process works in the same order as the shell of a real node. First the core
-//! (the `Peer`) learns whether the process was suspended. Then the core gets the input, and
-//! the process carries out all outputs. A process reads all waiting input before it checks
-//! its timer. Finally, if `Peer::pause` allows a pause, the process stops reading for a
-//! short time.
+//! A simulated process calls its `Peer` (the *core*) in the same order as a real node. If the
+//! process was suspended, it first reports this to the core. Then it passes the input to the core,
+//! and carries out all outputs. A process reads all waiting input before it checks its timer.
+//! Finally, if `Peer::pause` allows a pause, the process stops reading for a short time.
 
 use std::time::Duration;
 
@@ -85,7 +84,7 @@ impl World {
                 entries,
                 removed,
             } => {
-                // If the process has died since, the entries are not stored.
+                // Store the entries only if the process that requested the write is still alive.
                 if self.lives(to, life) {
                     let stored = self.hosts[to].disk.store(entries, &removed);
                     self.deliver(to, Arrival::Stored { batch, stored });

@@ -1,4 +1,5 @@
-//! Streams: simulates how kernels and shells open, refuse, transport and close TCP streams.
+//! Streams: simulates TCP streams. A stream can be opened, refused or closed, and it transports
+//! frames.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -33,8 +34,8 @@ impl World {
             process.streams.insert(stream, (wire, OPENER));
         }
         let delay = match self.at(to) {
-            // If the SYN or its answer is lost, the connection times out. TCP would
-            // retransmit the SYN after 1 s, but the shell gives up before that.
+            // If the SYN or its answer is lost, the connection times out. TCP would retransmit the
+            // SYN after 1 s, but a real node gives up before that.
             Some(target) => match self.network.both_ways(from, target, &mut self.dice) {
                 true => self.network.latency(from, target, &mut self.dice),
                 false => CONNECT_TIMEOUT.as_nanos() as Ns,
@@ -361,8 +362,8 @@ impl World {
         let (ours, theirs) = (one.keys.fingerprint(), other.keys.fingerprint());
         let refused = |refusal, stranger| Arrival::Refused { refusal, stranger };
         if ours != theirs && other.keys.find(ours).is_none() {
-            // The opener gets the acceptor's details (`stranger`) only if both sides have a
-            // key. Otherwise there is no handshake that the acceptor could refuse.
+            // `stranger` describes the accepting host. The opening host learns these details in the
+            // handshake, which happens only if both hosts have a key.
             let keyed = ours != KeyFingerprint::NONE && theirs != KeyFingerprint::NONE;
             let name = other.cluster.parse().ok();
             let wall_ms = other.clock.now(self.now).wall_ms;

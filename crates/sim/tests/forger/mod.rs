@@ -26,10 +26,9 @@ pub fn fill(town: &mut Town, names: &[&str]) {
     town.run(secs(10));
 }
 
-/// Sends several packets with a forged sender to a node, and compares the size of each
-/// answer with the size of its packet. Returns the largest ratio of answer size to request
-/// size, and the name of the request with this ratio. `sender` has the forged id and the
-/// source address.
+/// Sends several requests with a forged sender to the node `from`, and measures the answers.
+/// Returns the largest ratio of answer size to request size, and the name of the request with this
+/// ratio. `sender` has the forged id and the source address.
 pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64, &'static str) {
     let this = town.peer(from).record().info;
     let told = RumorIds {

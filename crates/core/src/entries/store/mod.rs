@@ -6,10 +6,10 @@
 //! second tree contains the keys of all values, sorted by key, and is used for listings.
 //! Overwriting an existing value does not change the second tree.
 //!
-//! A delete leaves a tombstone, and an expiry leaves a similar marker, called a stub.
-//! Tombstones and stubs are included in fingerprints, like values. A tombstone or stub is
-//! dropped when it is so old that every node refuses writes of that age. Then no node can
-//! bring an older write back.
+//! A delete leaves a tombstone, and an expiry leaves a similar marker, called a stub. Tombstones
+//! and stubs are included in fingerprints, like values. Every node refuses writes above a certain
+//! age. A tombstone or stub is dropped at that age, because no node can bring an older write back
+//! any more.
 //!
 //! The expiry of a ttl is not a write. Each node decides by itself when an entry expires.
 //! It uses the hybrid clock, which shows almost the same time on all nodes.
@@ -103,7 +103,7 @@ impl Store {
         }
     }
 
-    /// Loads the entries of a data directory at once, in any order.
+    /// Loads all entries of a data directory in one step. `entries` does not have to be sorted.
     pub(crate) fn load(&mut self, entries: Vec<Entry>) {
         let mut all: Vec<Entry> = entries.into_iter().chain(self.drain()).collect();
         all.sort_unstable_by(|one, other| one.key_bytes().cmp(other.key_bytes()));
@@ -289,7 +289,8 @@ impl Store {
         self.place(found, entry);
     }
 
-    /// Processes at most `most` entries that are due at `at_ms`.
+    /// Replaces expired values with stubs, and drops old tombstones and stubs. Makes at most `most`
+    /// changes. `at_ms` is the current time.
     pub(crate) fn tend(&mut self, at_ms: u64, most: usize) -> VecDeque<Due> {
         let mut done = VecDeque::new();
         // Repeat until nothing is due. If a value expired long ago, its stub is due at
@@ -310,8 +311,8 @@ impl Store {
             || entry.kind() == Kind::Value && entry.is_live(self.time_of(at_ms, entry))
     }
 
-    /// Returns the current time `at_ms`, minus the time by which clock jumps have postponed
-    /// the expiry of this entry. Compare the result with the entry's expiry time.
+    /// Returns the time to compare with this entry's expiry time. Normally this is the current time
+    /// `at_ms`. If clock jumps have postponed the expiry, the postponement is subtracted.
     pub(crate) fn time_of(&self, at_ms: u64, entry: &Entry) -> u64 {
         if self.spared.is_empty() {
             return at_ms;
@@ -424,7 +425,8 @@ impl Store {
         self.end_of(entry).is_some_and(|end_ms| end_ms <= at_ms)
     }
 
-    /// When the tombstone or stub of the entry is dropped.
+    /// The time in ms at which the last trace of the entry (its tombstone or stub) is dropped.
+    /// `None` for a value without a ttl.
     fn end_of(&self, entry: &Entry) -> Option<u64> {
         let expires_ms = entry.expires_ms();
         let ends_ms = match entry.kind() {

@@ -241,9 +241,9 @@ fn own_bytes() -> u64 {
     memory.physical_mem as u64
 }
 
-/// Returns the measured and the accounted memory per entry. Many entries are written, and
-/// then deleted or expired. `kept` keeps the stores of earlier calls alive. Otherwise a
-/// new store would reuse their freed memory.
+/// Fills a store with many deleted or expired entries. Returns the memory per entry, as measured
+/// and as the store counts it. `kept` keeps the stores of earlier calls alive. Otherwise a new
+/// store would reuse their freed memory.
 fn bytes_of_each(kept: &mut Vec<Store>, left: Left, key_bytes: usize) -> (u64, u64) {
     const SOME: u64 = 200_000;
     let mut entries = Store::new(LIFE);

@@ -22,9 +22,9 @@ const OTHERS_KEPT: Duration = Duration::from_secs(15);
 const ANSWERS_MAX: u32 = 256;
 const FAVOURS_MAX: u32 = 3;
 const BEACONS_MAX: u32 = 8;
-/// Maximum number of streams that this node opens to answer one examination. `STREAM_EVERY`
-/// is the time for which an open stream delays the next attempt. Several attempts are
-/// needed, because a stream may break if many packets are lost.
+/// Maximum number of streams that this node opens to answer one examination. Several attempts are
+/// needed, because a stream may break if many packets are lost. If the previous stream is still
+/// open, this node waits `STREAM_EVERY` before it opens the next stream.
 const STREAMS_MAX: u32 = 24;
 const STREAM_EVERY: Duration = Duration::from_millis(250);
 

@@ -9,14 +9,13 @@
 //!   ◀─ packets of five lengths, a stream of bo's own, a beacon
 //! ```
 //!
-//! The last line tests the direction from bo to ann. This works even if some
-//! messages from ann to bo are blocked.
+//! The messages in the last line of the diagram test the direction from bo to ann. This works even
+//! if some messages from ann to bo are blocked.
 //!
-//! Every message contains the random id of the examination. A peer also answers
-//! a node that it does not know, and does not list that node as a member. An
-//! answer by packet is never longer than its request, and it needs the same
-//! cookie check as any other packet. A node limits the memory and the messages
-//! that it spends on other nodes' examinations.
+//! Every message contains the random id of the examination. A peer also answers an unknown node,
+//! but does not add that node to its member list. An answer by packet is never longer than its
+//! request, and it needs the same cookie check as any other packet. A node limits the memory and
+//! the messages that it spends on other nodes' examinations.
 
 mod act;
 mod answer;

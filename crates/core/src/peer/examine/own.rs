@@ -19,9 +19,8 @@ use crate::wire::{Examine, Examined, MemberRecord, Path, Way, Ways, Wishes};
 /// Maximum number of peers in one examination. If there are more, some are
 /// chosen at random.
 pub const SUBJECTS_MAX: usize = 64;
-/// The time between two attempts to send an unanswered request. Suppose that a path loses a
-/// third of its packets in each direction. Then all attempts fail in only one of 40,000
-/// examinations.
+/// The time between two attempts to send an unanswered request. Even if a path loses a third of its
+/// packets in each direction, the chance that all attempts fail is only 1 in 40,000.
 const TRY_EVERY: Duration = Duration::from_millis(150);
 /// The number of the first attempt that asks the peer which messages have arrived so far.
 /// All later attempts ask, too.
@@ -67,12 +66,11 @@ pub(super) struct Asker {
 }
 
 impl Own {
-    /// Begins an examination. In `subjects`, the peers that are not alive
-    /// members must come first.
+    /// Begins an examination. In `subjects`, the members in the state `Alive` must come last.
     pub(super) fn new(now: Mono, mut subjects: Vec<Subject>, rng: &mut ChaCha12Rng) -> Self {
         let left_out = subjects.len().saturating_sub(SUBJECTS_MAX);
-        // Keep the subjects that are not alive members, and choose among the
-        // others at random.
+        // Keep the peers that are not in the state `Alive`. Fill the remaining places with random
+        // `Alive` members.
         let lost = subjects
             .iter()
             .take_while(|subject| subject.seen.state != Some(MemberState::Alive))

@@ -27,8 +27,8 @@ pub(crate) struct GroupPart {
     pub(crate) voters: Option<Vec<NodeId>>,
     /// The last Raft status that this manager has handled.
     pub(crate) last_status: Option<RaftStatus>,
-    /// Groups that were only in memory and have stopped. This node has lost the record of
-    /// its votes in these groups. So it never votes in them again with the same id.
+    /// Groups that were only in memory and have stopped. This node no longer knows how it has voted
+    /// in these groups. So it never votes in them again with the same id.
     pub(crate) unusable: BTreeSet<ClusterId>,
     /// The earliest time at which a group may be started again after a failure.
     pub(crate) not_before: Duration,

@@ -25,16 +25,16 @@ pub(crate) struct Quorum {
     own: Option<ClusterId>,
     alive: usize,
     voters: usize,
-    /// The live managers that are the leader according to this manager's log or the
-    /// leader news.
+    /// The leader according to this manager's log, and the leader according to the leader news. A
+    /// leader is listed only if it is alive.
     pub(crate) leaders: Vec<NodeId>,
     /// The leader according to this manager's log.
     leads: Option<NodeId>,
 }
 
 impl Quorum {
-    /// Returns the majority of the voters of the cluster `own`, or `None` if no majority is
-    /// alive. `raft` is the status of the group that this manager runs.
+    /// Checks whether a majority of the voters of the cluster `own` is alive. Returns `None` if no
+    /// majority is alive. `raft` is the status of the group that this manager runs.
     pub(crate) fn find(
         own: Option<ClusterId>,
         raft: Option<&RaftStatus>,

@@ -128,8 +128,8 @@ impl Trouble {
         self.stretched_reported = stretched;
     }
 
-    /// Logs a warning if the disk is slow. Every record waits for the disks of a
-    /// majority.
+    /// Logs a warning if the disk is slow. A slow disk can delay every commit, because a majority
+    /// must sync each record.
     pub(crate) fn report_slow(&mut self, now: Duration, store: &StoreMetrics) {
         let p99 = store.fsync_time_p99;
         let due = self.slow_reported.is_none_or(|at| now >= at + SLOW_AGAIN);

@@ -1,12 +1,11 @@
 //! Recover: creates a new cluster from the state of an old cluster that has lost its
 //! majority.
 //!
-//! Managers cannot decide by themselves that other managers are lost. During a
-//! partition, each side would decide that the other side is lost. So an operator
-//! has to decide. There is one exception: a cluster on loopback that has its data
-//! only in memory. No partitions are possible there, and the data of a manager is
-//! certainly lost when its process exits. A single write to the manager's record
-//! moves the manager from the old cluster to the new one:
+//! Managers cannot decide by themselves that other managers are lost. During a partition, each side
+//! would decide that the other side is lost. So an operator has to decide. There is one exception:
+//! a cluster on loopback that has its data only in memory. No partitions are possible there, and
+//! the data of a manager is certainly lost when its process exits. One write of the manager's
+//! bootstrap record moves the manager from the old cluster to the new one:
 //!
 //! ```text
 //!   the old group stops        it no longer votes or appends records

@@ -1,5 +1,6 @@
-//! Origins: a manager gives up its cluster or its proposal. This happens at an operator's
-//! command, or when the manager's cluster is the origin (predecessor) of a newer cluster.
+//! Origins: how a manager gives up its cluster or its proposal. This happens at an operator's
+//! command. It also happens when a recovery has replaced the manager's cluster. The old cluster is
+//! then an *origin* of the new one.
 
 use std::time::Duration;
 

@@ -64,8 +64,8 @@ impl Runner {
         Some(Done::Started(cluster, started))
     }
 
-    /// Waits until the group has loaded its state, and then runs the group. Other managers
-    /// can reach the group at once, because they may need its vote while it loads.
+    /// Waits until the group has loaded its state, and then runs the group. The group already
+    /// answers other managers while it loads, because they may need this manager's vote.
     async fn run_group(&mut self, group: Group) -> Result<(), String> {
         *lock(&self.managers.group) = Some(group.clone());
         let following = follow_news(&self.managers.replica, &self.core, &self.history);

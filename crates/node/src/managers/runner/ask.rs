@@ -47,8 +47,8 @@ impl Runner {
             let led = if leader == self.setup.me {
                 matches!(timeout(LED_MAX, group.confirm()).await, Ok(Ok(())))
             } else {
-                // Use a backup request as the test: a leader refuses it if no majority confirms its
-                // leadership.
+                // To check a remote leader, ask it for a backup. A leader refuses this request if
+                // no majority confirms its leadership.
                 let call = Request::Backup(group.cluster()).encode();
                 let answer = self.calls.call(leader, Lane::Bulk, call, LED_MAX).await;
                 let answer = answer.ok().and_then(|bytes| Response::decode(&bytes).ok());

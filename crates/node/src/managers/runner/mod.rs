@@ -68,7 +68,7 @@ impl Runner {
         history: Arc<History>,
     ) -> Self {
         // Every manager on loopback gets a `LoopbackLock`, even if its cluster is created without
-        // this lock. The manager needs the lock to show other processes of this host that it
+        // this lock. Through the lock, other processes on this host can see that this manager
         // belongs to a cluster.
         let is_member = setup.manager && setup.loopback;
         let wanted: fn(&NodeEvent) -> bool = if setup.manager {
@@ -110,7 +110,7 @@ impl Runner {
             let at = self.manager.deadline().map(|at| self.began + at);
             let durable = self.store.is_some() && self.groups.runs();
             // `select!` picks a ready source at random, so that a busy source cannot block the
-            // other sources. It cancels only the waiting, never the handler of a source.
+            // other sources. A handler that has started always runs to its end.
             tokio::select! {
                 () = self.core.stopped() => break,
                 Some(message) = self.messages.recv() => self.take_message(message).await,
@@ -356,8 +356,8 @@ impl Runner {
 
     fn reply(&mut self, ticket: Ticket, reply: Reply) {
         if let Some(refused) = self.groups.restoring.take() {
-            // The manager has not used the state from the backup. Freeing the entries of this state
-            // takes time, so drop the state on another thread.
+            // The manager has refused to restore a backup. Freeing the backup's state is slow, so
+            // drop the state on another thread.
             spawn_blocking(move || drop(refused));
         }
         if let Some(open) = self.open.remove(&ticket) {

@@ -166,7 +166,7 @@ impl Cluster {
         self.start_with(id, Duration::ZERO).await;
     }
 
-    /// Starts a manager; no election timeout is shorter than `floor`.
+    /// Starts a manager with an election timeout of at least `floor`.
     pub(super) async fn start_with(&self, id: NodeId, floor: Duration) {
         let disk = Arc::new(self.disk(id));
         let opening =

@@ -49,7 +49,7 @@ fn what_was_acknowledged_survives_a_crash_at_every_call_to_the_disk() {
                 let first = contents(&mut log).await;
                 assert!(possible.contains(&first), "{reported}: {first:?}");
 
-                // Data that the store has returned once must survive another crash, even if
+                // If a read has returned some data, this data must survive another crash, even if
                 // no change was written in between.
                 let disk = disk.after_crash(&mut dice);
                 let mut log = open(&disk)

@@ -14,9 +14,9 @@ use super::{
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// A flipped bit is reported at any position, except in the last frame. A damaged
-    /// last frame can look like a write that a crash interrupted. After a clean close,
-    /// the last frame has no data that could be lost.
+    /// The store must detect a flipped bit anywhere, except in the last frame. A damaged last frame
+    /// can look like a write that a crash interrupted. After a clean close, the last frame has no
+    /// data that could be lost.
     #[test]
     fn a_flipped_bit_is_reported_and_never_served(at in any::<prop::sample::Index>(), bit in 0..8_u8) {
         let (disk, history) = closed();
@@ -31,8 +31,8 @@ proptest! {
             }
             Err(error) => return Err(TestCaseError::fail(error.to_string())),
             Ok(mut opened) => {
-                // The store may open only if the flipped bit is in the last frame. This
-                // frame has a header of 16 bytes, and a commit mark of 5 bytes.
+                // Opening may succeed only if the flipped bit is in the last frame. This frame has
+                // a header of 16 bytes, and a commit mark of 5 bytes.
                 prop_assert!(at >= bytes.len() - (16 + 5), "{}", at);
                 prop_assert_eq!(&block_on(contents(&mut opened.log)), history.now());
             }

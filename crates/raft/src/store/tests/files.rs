@@ -229,7 +229,8 @@ fn a_snapshot_in_pieces_of_any_size_is_read_as_it_was_saved() {
     }
 }
 
-/// Saving a large snapshot may take longer than a process supervisor waits for a shutdown.
+/// A process supervisor allows only a limited time for a shutdown. Saving a large snapshot may take
+/// longer.
 #[test]
 fn a_store_that_closes_does_not_wait_until_a_snapshot_is_saved() {
     let disk = Memory::default();

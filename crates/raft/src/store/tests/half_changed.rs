@@ -1,5 +1,5 @@
-//! Half changed: tests a change of the voters whose leader is lost between the two
-//! records of the change. The next leader finishes the change.
+//! Half changed: tests an interrupted change of the voters. Such a change needs two records, and
+//! the leader is lost after the first record. The next leader must finish the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -27,8 +27,8 @@ async fn a_change_of_voters_that_its_leader_did_not_finish_is_finished_by_the_ne
     };
     until("it has caught up", caught_up).await;
 
-    // Cut off the leader during the change. Then all managers get the first record of the
-    // change, but no other manager gets the second record.
+    // A change of the voters needs two records. Cut off the leader after it has sent the first
+    // record. So no other manager gets the second record.
     cluster.cut_once_changing(first);
     let replaced = ALL.into_iter().find(|id| *id != first).unwrap();
     let all = ALL.into_iter().chain([NEW]);

@@ -87,8 +87,8 @@ async fn a_record_whose_leader_is_cut_off_has_an_outcome_that_is_unknown() {
         matches!(written, Err(GroupError::Unknown(_))),
         "{written:?}"
     );
-    // The old leader refuses a new record at once. So this error is `NotLeader`, and not
-    // `Unknown`.
+    // The old leader refuses a new record at once, so the record is certainly not written. The
+    // error must be `NotLeader`, not `Unknown`.
     let refused = group.write(record(2)).await;
     assert!(
         matches!(refused, Err(GroupError::NotLeader(_))),
@@ -106,8 +106,8 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
         let last = writer.watch_status().status().last;
         let has_it = || (group.watch_status().status().last >= last).then_some(());
         until("the record everywhere", has_it).await;
-        // `full_copy` returns the acknowledged record while the group runs. The same is
-        // checked below for a stopped group.
+        // The group is still running, and `full_copy` must include the acknowledged record. The
+        // same is checked below for a stopped group.
         assert_eq!(
             group.full_copy().await.unwrap().state.revision(),
             acknowledged

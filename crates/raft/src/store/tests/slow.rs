@@ -1,4 +1,4 @@
-//! Tests with slow disks. The voters wait for the disks, and a leader is elected.
+//! Tests with slow disks. The voters must still elect a leader.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -74,8 +74,8 @@ async fn elect(cluster: Cluster, id: NodeId) {
     loop {
         let group = cluster.group(id).unwrap();
         let leader = group.watch_status().status().leader;
-        // Check that the leader is running, because the status shows the dead leader until
-        // a manager campaigns.
+        // Check that the reported leader is running. The status shows the old, dead leader until a
+        // new election starts.
         if leader.is_some_and(|leader| cluster.group(leader).is_some()) {
             return;
         }
@@ -102,8 +102,8 @@ async fn a_fast_and_a_slow_disk_elect_one_of_them() {
     cluster.stop(first).await;
 
     each(&rest, |id| elect(cluster.clone(), id)).await;
-    // Wait for a leader that can write. The first leader might not last: a manager whose
-    // minimum timeout has just risen restarts its group, and this can cause another
+    // Wait for a leader that can write. The first leader might be replaced soon. When a manager
+    // raises its minimum election timeout, it restarts its group, and this can cause another
     // election.
     let record = Command::Demote {
         manager: NodeId(9),

@@ -8,9 +8,9 @@ use openraft::storage::RaftLogStorage;
 use super::super::{StoreError, is_in, open, open_again, open_written};
 use super::{block_on, contents, live, load, story, vote};
 
-/// A write to a file that is no longer in place is not acknowledged. The reopened store
-/// must restore all acknowledged changes from memory. With an empty log, the manager
-/// could vote twice.
+/// If a file of the store was removed or replaced, the store must not acknowledge further writes.
+/// When the store is reopened, it must restore all acknowledged changes from memory. Otherwise, the
+/// manager would forget its vote, and could vote twice.
 #[test]
 fn a_store_whose_files_are_removed_acknowledges_nothing_and_forgets_nothing() {
     type Take = fn(&Path);
@@ -50,8 +50,8 @@ fn a_store_whose_files_are_removed_acknowledges_nothing_and_forgets_nothing() {
             let place = Directory::new(&dir);
             let mut again = open_again(place, &opened.log, || [b"state".to_vec()]).unwrap();
             let mut expected = history.now().clone();
-            // The reopened store also has vote 99, whose write has failed. The vote was in
-            // memory, although the manager never reported it to another manager.
+            // The reopened store also has vote 99, because this vote was still in memory after its
+            // write had failed. The store never acknowledged this vote.
             expected.vote = Some(vote(99));
             assert_eq!(contents(&mut again.log).await, expected, "{how}");
             again.log.save_vote(&vote(100)).await.unwrap();

@@ -1,8 +1,8 @@
 //! Disks: the disks of the simulated managers. Some managers have no disk, and some
 //! have a slow disk.
 //!
-//! The id of a manager decides which disk it has. So a manager that comes back has
-//! the same disk.
+//! The id of a manager decides which disk it has. So a restarted manager has the same disk as
+//! before.
 
 use std::time::Duration;
 

@@ -178,7 +178,7 @@ impl Town {
         self.groups.entry(copy.cluster).or_insert(first);
     }
 
-    /// Creates a group on a manager, which is its only voter.
+    /// Creates a group whose only voter is the manager `id`.
     pub(super) fn create_group(&mut self, id: NodeId, cluster: ClusterId, state: State) {
         self.tell(format!("{} continues as {cluster}", id.0));
         let group = Group {

@@ -58,7 +58,7 @@ pub(super) enum End {
     Lost,
 }
 
-/// A mistake that the simulation makes, to show that the checks find it.
+/// A deliberate mistake in the simulation. It shows that the checks find such a mistake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Mistake {
     /// The managers do not follow a rule.
@@ -129,7 +129,7 @@ struct Node {
 }
 
 impl Node {
-    /// A member as this node sees it. There is no crash evidence for a silent member.
+    /// A member as this node sees it. A member in `silent` is never marked as crashed.
     fn member(&self, id: NodeId, state: MemberState) -> Member {
         let mut member = member(id, state);
         member.crashed &= !self.silent.contains(&id);
