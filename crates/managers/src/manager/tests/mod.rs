@@ -18,10 +18,10 @@ fn seeds() -> std::ops::Range<u64> {
 /// of the clusters may need an operator in the end. A cluster on loopback never needs an
 /// operator.
 fn live(town: fn(u64, Option<Mistake>) -> Town) {
-    let ends: Vec<End> = seeds()
-        .map(|seed| town(seed, None).live().unwrap())
-        .collect();
-    let lost = ends.iter().filter(|end| **end == End::Lost).count();
+    let ends: Vec<_> = seeds().map(|seed| town(seed, None).live()).collect();
+    let wrongs: Vec<String> = ends.iter().filter_map(|end| end.clone().err()).collect();
+    assert!(wrongs.is_empty(), "{}", wrongs.join("\n"));
+    let lost = ends.iter().filter(|end| **end == Ok(End::Lost)).count();
     assert!(lost <= ends.len() / 4, "{lost} of {}", ends.len());
 }
 

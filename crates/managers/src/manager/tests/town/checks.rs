@@ -16,9 +16,10 @@ impl Town {
     /// it has a successor and has lost its majority.
     pub(super) fn check_that_there_is_one(&mut self) {
         let over = |cluster: &ClusterId| {
-            let voters = &self.groups[cluster].voters;
-            let alive = voters.iter().filter(|id| self.nodes.contains_key(id));
-            self.successors.contains_key(cluster) && alive.count() <= voters.len() / 2
+            // During a change of the voters, Raft needs a majority of both sets.
+            let raft = self.groups[cluster].raft();
+            let decides = raft.can_decide(|id| self.nodes.contains_key(&id));
+            self.successors.contains_key(cluster) && !decides
         };
         let votes = |(id, node): (&NodeId, &Node)| {
             let member = node.manager.record().member;
@@ -26,7 +27,8 @@ impl Town {
             member.filter(|cluster| self.groups[cluster].voters.contains(id))
         };
         let clusters: BTreeSet<ClusterId> = self.nodes.iter().filter_map(votes).collect();
-        if clusters.len() > 1 {
+        if clusters.len() > 1 && self.wrong.is_none() {
+            self.describe();
             self.complain("there are two clusters");
         }
         // Check that managers with a disk and managers without a disk have not bootstrapped

@@ -246,7 +246,10 @@ impl Town {
             if news {
                 (group.raft, group.state) = (copy.raft, copy.state);
             }
-            if deposed || news {
+            // As in a real node, the manager also learns that its group has lost its leader.
+            let raft = self.group_facts(id).map(|facts| facts.raft);
+            let changed = raft.is_some_and(|raft| self.nodes[&id].manager.must_handle(&raft));
+            if deposed || news || changed {
                 self.give(id, Input::Group);
             }
             if news {

@@ -564,8 +564,9 @@ impl Town {
         let reported = self.groups.iter().map(|(cluster, group)| {
             let voters: Vec<u128> = group.voters.iter().map(|id| id.0).collect();
             let learners: Vec<u128> = group.learners.iter().map(|id| id.0).collect();
+            let former: Vec<u128> = group.former.iter().flatten().map(|id| id.0).collect();
             format!(
-                "{cluster}: {voters:?} vote, {learners:?} learn, {:?} leads",
+                "{cluster}: {voters:?} vote, {former:?} voted, {learners:?} learn, {:?} leads",
                 group.leader
             )
         });

@@ -32,7 +32,9 @@ impl Town {
                 };
                 if !self.calm && self.chance(20_000) == 0 {
                     self.crash(id);
-                } else {
+                }
+                // Some managers never crash. Such a manager must not lose its output.
+                if self.nodes.contains_key(&id) {
                     next = self.carry_out(id, output).map(Input::Done);
                 }
             }
