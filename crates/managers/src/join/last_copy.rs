@@ -81,7 +81,12 @@ impl Join {
             || news.is_some_and(|news| !news.ephemeral);
         let left = |id: NodeId| id == self.setup.me || !self.has_ended(id, observed);
         let works = news.is_some_and(|news| {
-            let left = news.voters.iter().filter(|id| left(**id)).count();
+            // If this manager's log includes the news, the log may list newer voters than the
+            // news. This manager never votes for a shorter log. So only the other voters in the
+            // news can still elect a leader that lacks the newer voters.
+            let helps = |id: NodeId| id != self.setup.me || group.revision < news.revision;
+            let voters = news.voters.iter();
+            let left = voters.filter(|id| left(**id) && helps(**id)).count();
             left > news.voters.len() / 2
         });
         !disks && !works && !raft.can_decide(left)

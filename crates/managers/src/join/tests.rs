@@ -124,6 +124,7 @@ const NOTHING: OwnGroup<'_> = OwnGroup {
     runs: None,
     written: None,
     log: LogEnd { term: 0, index: 0 },
+    revision: 0,
 };
 
 #[test]
@@ -243,7 +244,7 @@ fn a_learner_may_have_a_vote_and_waits_for_an_election() {
         let group = OwnGroup {
             runs: Some(raft),
             written: Some(ClusterId(7)),
-            log: LogEnd::default(),
+            ..NOTHING
         };
         let actions = join.next_actions(&member_of(7), group, observed);
         actions.contains(&JoinAction::StartOver)
@@ -275,7 +276,7 @@ fn news_of_a_dead_cluster_does_not_keep_a_manager_from_starting_over() {
     let group = OwnGroup {
         runs: Some(&raft),
         written: Some(ClusterId(7)),
-        log: LogEnd::default(),
+        ..NOTHING
     };
     let waits = [JoinAction::WakeIn(CHECK_AGAIN)];
     assert_eq!(join.next_actions(&member_of(7), group, &observed), waits);
@@ -421,7 +422,7 @@ fn unconfirmed_news_does_not_keep_a_voter_from_campaigning() {
     let group = OwnGroup {
         runs: Some(&raft),
         written: Some(ClusterId(7)),
-        log: LogEnd::default(),
+        ..NOTHING
     };
     join.next_actions(&member, group, &observed);
     join.handle_news(&member, &without_me, group, &observed);
@@ -500,6 +501,25 @@ fn a_silent_voter_that_comes_back_and_then_exits_has_ended() {
         assert!(join.has_ended(ANN, &observed), "{exit:?}, still listed");
         join.handle_reaped(&observed.members.remove(0));
         assert!(join.has_ended(ANN, &observed), "{exit:?}, no longer listed");
+    }
+}
+
+#[test]
+fn a_voter_continues_alone_if_the_new_voters_exit_before_the_change_is_committed() {
+    let mut raft = raft_status(&BTreeSet::from([ANN, BO, CY]));
+    raft.configs.insert(0, BTreeSet::from([CY]));
+    raft.ephemeral = raft.voters.clone();
+    let (mut join, observed) = cy();
+    let news = news(7, &[CY], true);
+    join.note(&member_of(7), Some(&news));
+    let mut group = NOTHING;
+    group.runs = Some(&raft);
+    // If the news is newer than the log, the voters in the log are stale.
+    for revision in [news.revision - 1, news.revision] {
+        group.revision = revision;
+        let actions = join.next_actions(&member_of(7), group, &observed);
+        let continues = actions.contains(&JoinAction::ContinueAlone);
+        assert_eq!(continues, revision == news.revision);
     }
 }
 

@@ -51,6 +51,7 @@ impl Facts {
             runs: runs.map(|group| &group.raft),
             written,
             log: runs.map(|group| group.log).unwrap_or_default(),
+            revision: runs.map_or(0, |group| group.state.revision()),
         }
     }
 }
