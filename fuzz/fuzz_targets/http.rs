@@ -1,11 +1,11 @@
 //! HTTP: checks that a node refuses the requests of a client without a token.
 //!
-//! The input is everything that a client sends on one connection to the client port of a
-//! real node. This node requires a token that no input contains. So the node reads the
-//! headers of each request, and refuses the request. The exceptions are the few paths that
-//! need no token. If the node answers the last request with 401, the fuzz target sends the
-//! input many times on a second connection. So each request is also tested after an earlier
-//! request on the same connection.
+//! The target runs a real node. The input is all the data that a client sends on one connection to
+//! the node's client port. The node requires a token, and no input contains this token. So the node
+//! reads the headers of each request, and refuses the request. The exceptions are the few paths
+//! that need no token. If the node answers the last request with 401, the fuzz target sends the
+//! input many times on a second connection. This tests how the node handles a request that follows
+//! another request on the same connection.
 //!
 //! Two things make this fuzz target fast. First, the node runs on the fuzzer's thread, so
 //! the system does not have to switch threads for each input. Second, the node is the

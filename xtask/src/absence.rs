@@ -1,10 +1,10 @@
 //! Absence: code must not treat a disk error as a missing file.
 //!
-//! `path.is_dir()` returns false if a directory does not exist. It also returns false after
-//! a disk error. If a node confuses these two cases, it can ignore state that it has stored
-//! on disk, such as a vote. The crate `dui-disk` has functions that return the error:
-//! `is_there`, `is_directory` and `read_whole`. `metadata.file_type().is_dir()` is allowed,
-//! too, because `metadata` was already read without an error.
+//! `path.is_dir()` returns false if a directory does not exist. It also returns false after a disk
+//! error. If a node confuses these two cases, it might ignore state that it has stored on disk,
+//! such as a vote. The crate `dui-disk` has functions that return the error: `is_there`,
+//! `is_directory` and `read_whole`. `metadata.file_type().is_dir()` is allowed, too, because
+//! `metadata` was already read without an error.
 
 use crate::Complaint;
 use crate::lexer::split;
@@ -41,8 +41,8 @@ const DROPS: &[&str] = &[
     "if let Ok(",
     "matches!(",
 ];
-/// The call that returns the file type from metadata. A call in [`BANNED`] is allowed
-/// directly after `.file_type()`.
+/// The call that returns the file type from metadata. Directly after this call, the calls in
+/// [`BANNED`] are allowed.
 const OF_KIND: &str = ".file_type()";
 
 /// Checks one source file of a crate that has durable state. The tests in the file are ignored.

@@ -1,11 +1,11 @@
 //! Circles: checks that there is no import cycle (*circle*) between the files of a crate.
 //!
-//! A file in a cycle can only be read, tested or moved together with all other files in
-//! that cycle. If a file only re-exports a name with `pub use`, an import of this name
-//! counts as an import from the file that defines the name. So a parent module can
-//! re-export names from its child files, and a child can import these names through the
-//! parent. But a child must not import a name that its parent defines if the parent also
-//! imports from the child. That would be a cycle.
+//! A file in a cycle can only be read, tested or moved together with all other files in that cycle.
+//! If a file only re-exports a name with `pub use`, an import of this name counts as an import from
+//! the file that defines the name. So a parent module can re-export names from its child files, and
+//! a child can import these names through the parent. But if a parent imports from a child, this
+//! child must not import a name that the parent itself defines. These two imports would form a
+//! cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,9 +69,9 @@ fn covers((a, b, _): &Exception, from: &str, to: &str) -> bool {
     is(a, from) && is(b, to)
 }
 
-/// Finds exceptions that are not needed. To test an exception, this function removes the
-/// imports that the other exceptions allow. The exception is needed if one of its own
-/// imports is then still part of a cycle.
+/// Finds exceptions that are not needed. To test an exception, this function first removes all
+/// imports that the other exceptions allow. The tested exception is needed only if it allows an
+/// import that is still part of a cycle.
 fn unneeded(imports: &Imports, exceptions: &[Exception]) -> Vec<Complaint> {
     let is_needed = |exception: &Exception| {
         let others = exceptions.iter().filter(|other| *other != exception);

@@ -19,11 +19,11 @@ pub const FORMAT: &str = "wire/proto.rs";
 
 const FIELDS_MAX: usize = 15;
 
-/// The name of a struct that is allowed to exceed the limit, and its field count. This
-/// count must only decrease.
+/// The name of a struct that is allowed to exceed the limit, and its field count. This count must
+/// never increase.
 pub type Listed = (&'static str, usize);
 
-/// Checks the structs of these files. Each file has a path and a text.
+/// Checks the structs of these files. Each item of `files` is a path and the source text.
 pub fn check<'a>(
     files: impl IntoIterator<Item = (&'a str, &'a str)>,
     listed: &[Listed],

@@ -1,8 +1,8 @@
-//! Layers: a crate or module may only import from lower layers.
+//! Layers: a crate or module must import only from lower layers.
 //!
-//! The crate `dui-core` must stay free of sockets and clocks, so it must not import the
-//! crates that do I/O. Its modules `membership`, `gossip` and `discovery` must not import
-//! one another, so that each module can be read alone.
+//! The crate `dui-core` must not use sockets or clocks, so it must not import the crates that do
+//! I/O. Its modules `membership`, `gossip` and `discovery` must not import one another, so that
+//! each module can be read alone.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ const CRATES: &[(&str, &[&str])] = &[
 /// Crates that may use the Raft library. The vendored crates belong to this library.
 const RAFT: &[&str] = &["crates/raft/", "vendor/"];
 
-/// Modules of core that must not use membership, gossip, discovery or entries.
+/// The modules of `dui-core` that must not use membership, gossip, discovery or entries.
 const FOUNDATION: &[&str] = &[
     "types",
     "tuning",
@@ -66,9 +66,10 @@ const FOUNDATION: &[&str] = &[
     "entry",
     "diagnosis",
 ];
-/// Modules of core that may use the modules in `FOUNDATION`, but must not use one another.
+/// The modules of `dui-core` that may use the modules in `FOUNDATION`, but must not use one
+/// another.
 const MIDDLE: &[&str] = &["membership", "gossip", "discovery", "entries"];
-/// The module of core that may use all other modules.
+/// The module of `dui-core` that may use all other modules.
 const TOP: &str = "peer";
 
 /// Checks the Cargo.toml of one crate.
@@ -100,8 +101,8 @@ pub fn check_manifest(path: &str, manifest: &str) -> Vec<Complaint> {
         .collect()
 }
 
-/// Checks that a source or the Cargo.toml of a crate does not use the Raft library. Only
-/// the Cargo.toml of the workspace may specify the version of that library.
+/// Checks that a source file, or the Cargo.toml of a crate, does not use the Raft library. Only the
+/// Cargo.toml of the workspace may specify the version of that library.
 pub fn check_raft(path: &str, text: &str) -> Vec<Complaint> {
     if RAFT.iter().any(|folder| path.starts_with(folder)) || path == "Cargo.toml" {
         return Vec::new();
@@ -120,7 +121,7 @@ fn without_toml_comments(text: &str) -> String {
     text.lines().map(code).collect::<Vec<_>>().join("\n")
 }
 
-/// Checks one source of core. `path` is relative to `crates/core/src`.
+/// Checks one source file of `dui-core`. `path` is relative to `crates/core/src`.
 pub fn check_core_source(path: &str, source: &str) -> Vec<Complaint> {
     let modules = module_path(path);
     let Some(own) = modules.first() else {

@@ -85,8 +85,8 @@ fn step(chars: &[char], at: usize, place: Place) -> (usize, Place) {
     }
 }
 
-/// Whether the character at `at` continues a word. In `for"`, the `r` does not start a raw
-/// string. In `br"…"`, the `r` starts one.
+/// Whether the character at `at` continues a word. In `for"`, the `r` does not start a raw string.
+/// In `br"…"`, the `r` does start a raw string.
 fn continues_word(chars: &[char], at: usize) -> bool {
     at > 0 && (chars[at - 1].is_alphanumeric() || chars[at - 1] == '_') && chars[at - 1] != 'b'
 }

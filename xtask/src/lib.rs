@@ -5,13 +5,13 @@
 //! repository.
 //!
 //! - [`absence`]: code must not treat a disk error as a missing file.
-//! - [`layers`]: crates and modules of core may only import from lower layers.
+//! - [`layers`]: each crate, and each module of `dui-core`, must import only from lower layers.
 //! - [`circles`]: files of a crate must not form an import cycle.
 //! - [`fields`]: a struct must not have too many fields.
 //! - [`purity`]: pure crates must not use clocks, sockets, random numbers or hash maps.
-//! - [`sources`]: every source has a header and a limited length, and nothing
-//!   is unfinished.
-//! - [`links`]: every link in a document leads to something.
+//! - [`sources`]: every source file must have a header, stay within a length limit, and contain no
+//!   unfinished code.
+//! - [`links`]: every link in a document must have an existing target.
 //! - [`phrases`]: comments and documents must not use phrases that are hard to
 //!   understand.
 //!

@@ -49,7 +49,7 @@ fn beside(path: &str, file: &str) -> String {
     resolved.to_string_lossy().into_owned()
 }
 
-/// The targets of all links `[text](target)` outside of code, with their lines.
+/// The targets of all links `[text](target)` outside of code, with their line numbers.
 fn links(text: &str) -> Vec<(usize, String)> {
     let mut found = Vec::new();
     for (number, line) in prose(text) {
@@ -79,7 +79,7 @@ fn without_inline_code(line: &str) -> String {
     line.split('`').step_by(2).collect()
 }
 
-/// The anchors of all headings, as links write them after `#`.
+/// The anchors of all headings, in the form that follows the `#` of a link.
 fn headings(text: &str) -> impl Iterator<Item = String> + '_ {
     prose(text)
         .filter(|(_, line)| line.starts_with('#'))

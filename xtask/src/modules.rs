@@ -1,7 +1,7 @@
 //! Modules: resolves each name that a file uses to the file that defines it.
 //!
-//! A file can get a name by `use`, by `pub use` in other files, and by globs. The import is
-//! attributed to the file that defines the name, and not to files that only re-export it.
+//! A file can import a name directly, through a `pub use` in another file, or through a glob. The
+//! import is attributed to the file that defines the name, and not to files that only re-export it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,8 @@ use crate::rust::{shipped, tokens};
 /// For each pair of files: the names that the first file imports from the second.
 pub type Imports = BTreeMap<(String, String), BTreeSet<String>>;
 
-/// The largest number of steps to resolve a name. Without a limit, a search could go on for
-/// ever, because two files can re-export each other's names.
+/// The largest number of steps to resolve a name. Without a limit, a search might never end,
+/// because two files can re-export each other's names.
 const STEPS_MAX: usize = 16;
 /// The keywords that come before the name of an item.
 const ITEMS: &[&str] = &[
@@ -27,9 +27,9 @@ struct Module {
     /// The items that this module defines.
     items: BTreeSet<String>,
     uses: Vec<Use>,
-    /// The paths outside of `use`, such as `probe::start` in a call.
+    /// The paths that appear outside `use` statements, such as `probe::start` in a call.
     paths: Vec<Vec<String>>,
-    /// All words of the code outside of `use`.
+    /// All words that appear in the code outside `use` statements.
     words: BTreeSet<String>,
 }
 
@@ -85,8 +85,9 @@ impl Crate {
                 }
             };
             for path in &module.paths {
-                // Find the path segment that is the name of the item. A variant or an associated
-                // item can follow this segment, but the import is recorded under the item's name.
+                // Find the path segment that is the name of the item. The path can continue with a
+                // variant or an associated item. Such later segments are not part of the recorded
+                // name.
                 let whole = self.resolve(at, path, 0);
                 let item = (1..=path.len()).find(|&end| {
                     matches!(self.resolve(at, &path[..end], 0), Some(Target::Item(_)))
@@ -171,8 +172,8 @@ impl Crate {
                         module.paths.push(path);
                     }
                 }
-                // Skip `..` in a range, a struct pattern or a struct update. A path can
-                // follow it, and the next match arm would mistake that path for a field.
+                // Skip `..` in a range, a struct pattern or a struct update. A path can follow the
+                // dots. Without this arm, the next arm would mistake that path for a field.
                 [".", ".", ..] => at += 2,
                 // Skip a name after `.` or `::`. It is a field, a method, or the end of
                 // `<T as Trait>::name`. So it is not the name of a module.
@@ -204,9 +205,9 @@ impl Crate {
         Some(here)
     }
 
-    /// Finds a name in a module. A child module and an item can have the same name. In that
-    /// case, this returns the item if the name is the last segment of its path (`last`),
-    /// and the child module otherwise.
+    /// Finds a name in a module. A child module and an item can have the same name. In that case,
+    /// `last` decides. If the name is the last segment of its path, the result is the item.
+    /// Otherwise the result is the child module.
     fn find(&self, module: usize, name: &str, last: bool, steps: usize) -> Option<Target> {
         if steps > STEPS_MAX {
             return None;
@@ -242,7 +243,7 @@ impl Crate {
     }
 }
 
-/// Reads the tokens between `use` and `;`. They can contain groups in braces.
+/// Reads the tokens between `use` and `;`. These tokens can contain groups in braces.
 fn read_use(tokens: &[&str], before: &[String], passes_on: bool, found: &mut Vec<Use>) {
     let mut path = before.to_vec();
     let mut at = 0;

@@ -1,15 +1,16 @@
-//! Phrases: finds phrases in comments and documents that are hard to understand.
+//! Phrases: searches comments and documents for phrases that are hard to understand.
 //!
-//! After a phrase has been removed from the repository, it is added to the list in this
-//! file, so that nobody uses it again. If a folder still contains a listed phrase, the
-//! count of that phrase in the folder must only decrease.
+//! After a phrase has been removed from the repository, it is added to the list in this file, so
+//! that nobody uses it again. If a folder still contains a listed phrase, the count of that phrase
+//! in the folder must never increase.
 
 use std::collections::BTreeMap;
 
 use crate::Complaint;
 use crate::lexer::lines_with;
 
-/// Forbidden words, and what to write instead. A backtick means any inline code.
+/// Forbidden words, and what to write instead. A backtick in an entry matches any piece of inline
+/// code.
 const WORDS: &[(&str, &str)] = &[
     ("whoever", CONDITION),
     ("Whoever", CONDITION),
@@ -49,10 +50,11 @@ const VERB: &str = "say what it does, in a sentence with a verb";
 const SUBJECTS: &[&str] = &["none", "nobody", "nothing", "neither"];
 const VERBS: &[&str] = &["does", "do", "is", "are", "has", "have", "can", "will"];
 
-/// A folder, a phrase, and how often the folder still has this phrase.
+/// A folder, a phrase, and the number of times that this phrase still occurs in the folder.
 pub type Listed = (&'static str, &'static str, usize);
 
-/// Checks the comments or the prose of these files. Each file has a path and a text.
+/// Checks the comments or the prose of these files. Each item of `files` is a path and the text to
+/// check.
 pub fn check<'a>(
     files: impl IntoIterator<Item = (&'a str, String)>,
     listed: &[Listed],

@@ -1,8 +1,8 @@
 //! Purity: checks that pure crates use no clocks, I/O, system randomness or hash maps.
 //!
-//! Pure crates get the time, random numbers and packets as arguments. So a run can be
-//! repeated from its seed. A clock would make that impossible. A hash map would also make
-//! it impossible, because its iteration order differs from run to run.
+//! A pure crate gets the time, random numbers and packets as arguments. So a run can be repeated
+//! from its seed. Reading a clock would make runs differ. A hash map would have the same effect,
+//! because its iteration order is random.
 
 use crate::Complaint;
 use crate::lexer::{lines_with, split};
@@ -26,7 +26,7 @@ const BANNED: &[(&str, &str)] = &[
     ("std::env", "configuration comes in as `Config`"),
 ];
 
-/// Checks one source of a pure crate.
+/// Checks one source file of a pure crate (a crate that must not use clocks or I/O).
 pub fn check(path: &str, source: &str) -> Vec<Complaint> {
     let code = split(source).code;
     let mut complaints = Vec::new();

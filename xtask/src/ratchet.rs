@@ -1,8 +1,8 @@
 //! Ratchet: lists of known violations that existed before their rule was added.
 //!
-//! A list must only get shorter, and a number must only decrease. The checks report when an
-//! entry can be removed or lowered. There is one exception: you can add an import that
-//! causes an unavoidable cycle, together with the reason.
+//! Never add an entry to a list, and never increase a number. The checks report when an entry can
+//! be removed, or when a number can be lowered. There is one exception: if an import cycle is
+//! unavoidable, you can add the import and the reason.
 
 use crate::circles::Exception;
 use crate::{fields, phrases};
@@ -16,5 +16,5 @@ pub const FIELDS: &[fields::Listed] = &[];
 /// Files that are allowed to exceed the limit for lines of code.
 pub const LINES: &[(&str, usize)] = &[];
 
-/// Forbidden phrases that a folder still has.
+/// The forbidden phrases that still occur, with their folders and counts.
 pub const PHRASES: &[phrases::Listed] = &[];

@@ -1,4 +1,4 @@
-//! Rust: splits a source into tokens, and finds its tests.
+//! Rust: splits a source file into tokens, and finds the tests in the file.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -36,7 +36,8 @@ pub fn tokens(code: &str) -> Vec<(usize, &str)> {
 /// The code without comments, strings and tests. All lines keep their numbers.
 pub fn shipped(source: &str) -> String {
     let mut code = split(source).code;
-    // Begin with the last test, because a replacement can move the text after it.
+    // Process the tests from last to first, because a replacement can shift the offsets of the text
+    // that follows.
     for test in tests(&code).into_iter().rev() {
         let blank = code[test.clone()]
             .chars()

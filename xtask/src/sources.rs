@@ -1,5 +1,5 @@
-//! Sources: every file must have a header and a limited length, and must contain no
-//! unfinished work.
+//! Sources: every file must have a header, stay within a length limit, and contain no unfinished
+//! work.
 
 use crate::Complaint;
 use crate::lexer::{lines_with, split};
@@ -10,10 +10,11 @@ use crate::rust::lines_of_code;
 /// tests do not count. A longer file should become two modules.
 pub const LINES_MAX: usize = 500;
 
-/// Code that is not finished, and tests that do not run.
+/// Text patterns that indicate unfinished code or a disabled test.
 const UNFINISHED: &[&str] = &["todo!", "unimplemented!", "#[ignore"];
 
-/// Notes about open work. Finish the work in the same change, or put it into the tracker.
+/// Words that mark unfinished work, and are forbidden. Finish the work in the same change, or put
+/// it into the issue tracker.
 const NOTES: &[&str] = &["TODO", "FIXME", "XXX"];
 
 /// Checks one Rust source.

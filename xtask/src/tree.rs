@@ -26,7 +26,7 @@ pub struct File {
     pub text: String,
 }
 
-/// The folder of the repository that contains this crate.
+/// The root folder of the repository.
 pub fn root() -> PathBuf {
     // Read `CARGO_MANIFEST_DIR` at run time, not at compile time, because several checkouts
     // can share one build.

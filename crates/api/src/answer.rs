@@ -1,5 +1,5 @@
-//! Answer: writes JSON responses. The memory of a response is freed when the client has
-//! read it.
+//! Answer: writes JSON responses. The memory of a response is freed when the client has read the
+//! response.
 
 use axum::body::{Body, Bytes};
 use axum::http::HeaderValue;

@@ -1,4 +1,5 @@
-//! App: the state that all request handlers share: a node, its settings and its limits.
+//! App: the state that all request handlers share. This state consists of a handle to the node, and
+//! the API's settings and limits.
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
@@ -20,30 +21,29 @@ use crate::tls::Tls;
 /// Each stream needs a connection and a few kilobytes. A dashboard needs one stream.
 pub const WATCHERS_MAX: usize = 256;
 
-/// The memory budget for large request bodies from clients without a token, such as
-/// logins.
+/// The memory budget in bytes for the large bodies of unauthenticated requests. A login is an
+/// example of an unauthenticated request.
 const TOKENLESS_BYTES_MAX: usize = 1 << 20;
 
-/// The settings of the API that do not belong to the node.
+/// The settings of the API. The node has its own, separate settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Whether clients on other hosts are served without a token. Then every host
-    /// that can reach the port can control the node. So use this only for
-    /// `--api-insecure`. It has no effect if tokens are required: see
+    /// Whether clients on other hosts are served without a token. Then every host that can reach
+    /// the port can control the node. So set this field only if the user has passed
+    /// `--api-insecure`. The field has no effect if tokens are required: see
     /// [`App::require_tokens`].
     pub open: bool,
     /// Whether `/metrics` also requires a token. It has an effect only if tokens
     /// are required.
     pub metrics_token: bool,
-    /// Whether the node was started with `--insecure`. It is shown in `/v1/self`.
+    /// Whether the node was started with `--insecure`. This value is shown in `/v1/self`.
     pub insecure: bool,
     /// How many requests one client can send in a second, or `None` for no limit. The
     /// limit never applies to a client that is on this host and needs no token.
     pub requests_per_second: Option<NonZeroU32>,
-    /// How many requests can be open at the same time on an HTTP/2 connection. As in
-    /// etcd, this number also limits the open requests of all clients of etcd's JSON
-    /// gateway together. If this is `None`, only the memory budget limits open
-    /// requests.
+    /// How many requests can be open at the same time on an HTTP/2 connection. As in etcd, this
+    /// number also limits the total number of open requests to etcd's JSON gateway. If this is
+    /// `None`, only the memory budget limits open requests.
     pub max_concurrent_streams: Option<NonZeroU32>,
     /// The address of the client port. It is shown in `/v1/self`.
     pub client_address: SocketAddr,
@@ -66,7 +66,7 @@ struct Shared {
     handle: Handle,
     settings: Mutex<Settings>,
     policy: watch::Sender<Policy>,
-    /// The certificates and keys of the client port. `None` if it does not use TLS.
+    /// The certificates and keys of the client port. `None` if the port does not use TLS.
     tls: watch::Sender<Option<Tls>>,
     failures: Failures,
     rates: Option<Rates>,
@@ -84,7 +84,7 @@ struct Shared {
     taken: Arc<Taken>,
     /// The API of etcd. It is created when the first request for it arrives.
     etcd: OnceLock<Etcd>,
-    /// Limits the open requests at the JSON gateway, if there is a limit.
+    /// Limits the number of open requests to etcd's JSON gateway. `None` if there is no limit.
     gateway: Option<Arc<Semaphore>>,
 }
 
@@ -131,8 +131,7 @@ impl App {
         settings.health_address = health_address;
     }
 
-    /// Sets the version of the program. It is shown in `/v1/status`. The default is
-    /// the version of this crate.
+    /// Sets the program version that `/v1/status` shows. The default is the version of this crate.
     pub fn set_build(&self, build: &'static str) {
         // The version of a program never changes, so later calls are ignored.
         let _ = self.0.build.set(build);
@@ -193,7 +192,7 @@ impl App {
         self.0.gateway.as_ref()
     }
 
-    /// The queries that programs have fetched over HTTP and will answer.
+    /// The store for the queries that other programs fetch from this node and answer over HTTP.
     pub(crate) fn taken(&self) -> &Arc<Taken> {
         &self.0.taken
     }

@@ -182,7 +182,7 @@ fn seen(seen: &ViewMember) -> api::ViewMember {
 pub(crate) fn views(views: &Views, after: Option<u64>) -> api::ViewList {
     let later = views.views.iter();
     let later = later.filter(|view| after.is_none_or(|after| view.number > after));
-    // Without a cluster there are no views.
+    // If this node knows no cluster id, the list of views is empty.
     let later = views
         .cluster
         .map(|cluster| later.map(|one| view(cluster, one)).collect());
@@ -233,7 +233,8 @@ pub(crate) fn managers(
                 _ => api::Part::Standby,
             },
             // If the Raft group has no information about this manager, use the leader's
-            // announcement (`news`). Its flag `ephemeral` means that no voter has a data directory.
+            // announcement (`news`). If `ephemeral` is true in the announcement, no voter has a
+            // data directory.
             durable: kind.or_else(|| news.filter(|it| votes && it.ephemeral).map(|_| false)),
             matched: own.or_else(|| leading.and_then(|status| status.matched.get(&id).copied())),
         }

@@ -19,7 +19,7 @@ use crate::refusal::Refusal;
 /// The timeout for a diagnostic run. It includes the time that the run may have to wait
 /// for an earlier run to finish.
 const TIMEOUT: Duration = Duration::from_secs(50);
-/// The highest number of addresses in one request.
+/// The largest number of addresses in the parameter `join` of one request.
 const PLACES_MAX: usize = 64;
 
 #[derive(Deserialize, IntoParams)]

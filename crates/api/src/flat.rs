@@ -12,7 +12,7 @@ use utoipa::openapi::{Object, RefOr, Schema, Type};
 /// Schemas by name.
 type Schemas = BTreeMap<String, RefOr<Schema>>;
 
-/// Copies the fields of other schemas into each schema that refers to them.
+/// Replaces each `allOf` schema with one schema that lists all fields directly.
 pub(crate) fn flatten(schemas: &mut Schemas) {
     let parts = schemas.clone();
     let mut forms = BTreeSet::new();
@@ -54,7 +54,8 @@ fn add(whole: &mut Object, part: &RefOr<Schema>, parts: &Schemas, forms: &mut BT
                 add(whole, part, parts, forms);
             }
         }
-        // Each variant has different fields, so none of these fields is required.
+        // A value has the fields of only one variant. So the fields of the variants must not be
+        // marked as required.
         RefOr::T(Schema::OneOf(one)) => {
             let required = whole.required.len();
             for form in &one.items {

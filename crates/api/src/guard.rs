@@ -39,7 +39,7 @@ use crate::etcd::{self, Call};
 use crate::in_flight::InFlight;
 use crate::refusal::Refusal;
 
-/// All routes of a port, behind the guard.
+/// All routes of a port, and the guard, which checks whether each request is allowed.
 ///
 /// The guard is not a layer of the router. With a layer, axum would copy the route
 /// several times for each request.
@@ -48,8 +48,8 @@ pub(crate) struct Routes {
     /// The node that the guard protects, or `None` if the port has no guard.
     pub(crate) app: Option<App>,
     pub(crate) router: Router,
-    /// Finds the handlers of frequent requests faster than the router does. Used only if the port
-    /// has a guard.
+    /// Finds the handlers of frequent requests faster than the router does. Used only if `app` is
+    /// set.
     pub(crate) shortcut: Shortcut,
 }
 
@@ -209,8 +209,9 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
     let has_principal = client.is_some();
     let in_flight = match has_principal {
         true => InFlight::new(app.handle().budget(), consumer, connection)?,
-        // Unauthenticated requests have a separate budget. `connection` is not passed,
-        // because the HTTP/2 connection itself limits the number of these requests.
+        // Unauthenticated requests have a separate memory budget. Pass `None` for `connection`,
+        // because the HTTP/2 code already limits how many of these requests are open on a
+        // connection.
         false => InFlight::new(app.tokenless(), consumer, None)?,
     };
     let extensions = request.extensions_mut();
@@ -277,13 +278,14 @@ impl<S: Send + Sync> FromRequestParts<S> for Principal {
     }
 }
 
-/// Checks a request for `/metrics`. Web pages in a browser on this host must not read
-/// the metrics. Clients on other hosts may use any host name for the node, as
-/// monitoring systems do. With `--metrics-token`, every client also needs a token.
+/// Checks a request for `/metrics`. Web pages in a browser on this host must not read the metrics.
+/// Clients on other hosts are allowed to use any host name for the node, because monitoring systems
+/// use host names. With `--metrics-token`, every client also needs a token.
 pub(crate) fn check_metrics(app: &App, request: &Request) -> Result<(), Refusal> {
     check_rebinding(request)?;
     if app.settings().metrics_token {
-        // The health port serves clients on every host, so pass `true` for `is_local`.
+        // The health port serves clients on every host. So pass `true` for `is_local`, which makes
+        // the check of the client's host succeed.
         let client = app
             .policy()
             .authenticate(true, None, bearer(request.headers()));
@@ -297,7 +299,8 @@ fn check_rebinding(request: &Request) -> Result<(), Refusal> {
         return Ok(());
     }
     // With DNS rebinding, the `Host` header contains the attacker's domain, which has a dot. So
-    // allow an IP address, a name without a dot, and a missing header.
+    // allow the request only if the header is missing, or if it contains an IP address or a name
+    // without a dot.
     let host = request.headers().get(HOST).map(|host| host.to_str());
     match host {
         Some(Ok(host)) if is_address(host) || !host.contains('.') => {
@@ -351,9 +354,9 @@ fn check(
     }
     let host = match &client {
         Some(Principal::Anyone) if !encrypted => check_host(request)?,
-        // A web page from another origin has neither a token nor a certificate. So a
-        // request with a token or a certificate may use any host name, such as the name
-        // of a service.
+        // The host name is checked only to block a web page that uses DNS rebinding. This attack
+        // fails if the node requires tokens or uses TLS. So in these cases any host name is
+        // allowed, such as the name of a service.
         _ => host(request).unwrap_or_default(),
     };
     let scheme = if encrypted { "https://" } else { "http://" };
@@ -426,8 +429,8 @@ fn is_address(host: &str) -> bool {
     }
 }
 
-/// Checks that the request does not come from a web page of another server. The
-/// `Origin` header contains the server of the page.
+/// Refuses a request from a web page that another server has served. A browser sends the address of
+/// that server in the `Origin` header.
 fn check_origin(headers: &HeaderMap, scheme: &str, host: &str) -> Result<(), Refusal> {
     for origin in headers.get_all(ORIGIN) {
         let page = origin

@@ -87,8 +87,8 @@ pub(crate) async fn ready(State(app): State<App>) -> Answer {
     Err(Refusal::new(Code::NotReady, lacking(&leadership, others)))
 }
 
-/// Explains why a node that is not leaving is not ready. `others` is true if the node
-/// has found a peer.
+/// Explains why the node is not ready yet. Do not call this for a node that is leaving. `others` is
+/// true if the node has found a peer.
 fn lacking(leadership: &LeaderStatus, others: bool) -> String {
     let no_peer = "the node has found no peer yet and is still in its first discovery window";
     let why = leadership

@@ -1,14 +1,14 @@
 //! HTTP threads: starts more threads when there are many connections.
 //!
-//! An idle node has one thread. One thread is also best for a few clients. With many clients, most
-//! of the work is reading and writing HTTP, which does not need the node's main loop. So above a
-//! certain number of connections, the node starts more threads. These threads serve new
-//! connections, and the node's own thread stays free for the main loop. Each additional thread
-//! needs more than half a megabyte of memory, so idle threads exit after a while.
+//! With few clients, a node uses one thread for both its main loop and HTTP. With many clients,
+//! most of the work is reading and writing HTTP, and this work does not need the main loop. So if
+//! many connections are open, the node starts more threads. These threads serve new connections,
+//! and the node's own thread stays free for the main loop. Each additional thread needs more than
+//! half a megabyte of memory, so idle threads exit after a while.
 //!
-//! The first few connections start on the node's own thread. If such a connection has many
-//! requests, it moves to an additional thread. Without this move, each of its requests would
-//! interrupt the main loop, and the total throughput would be 10% lower.
+//! The first few connections start on the node's own thread. If such a connection carries many
+//! requests while many connections are open, it moves to an additional thread. Without this move,
+//! each of its requests would interrupt the main loop, and the total throughput would be 10% lower.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -56,7 +56,7 @@ pub(crate) struct HttpThreads {
     is_crowded: Arc<AtomicBool>,
 }
 
-/// The future that serves the rest of a connection.
+/// The future that serves a connection until the connection is closed.
 pub(crate) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Each open connection holds a clone of this `Arc`. A thread keeps running as long as
@@ -79,8 +79,8 @@ impl HttpThreads {
         self.is_crowded.store(is_crowded, Ordering::Relaxed);
     }
 
-    /// Serves a connection on the node's own thread. If the connection must move to another
-    /// thread, returns its unfinished future.
+    /// Serves a connection on the node's own thread. If the connection must move to another thread,
+    /// returns the unfinished future `work`, so that the other thread can continue to poll it.
     pub(crate) fn until_busy(
         &self,
         work: Work,

@@ -1,4 +1,4 @@
-//! In flight: counts the memory that one request takes from the node's budget.
+//! In flight: charges the memory that one request uses to the node's memory budget.
 //!
 //! The request body is counted when it arrives. The response is counted before it is created. Both
 //! stay counted until the client has received the response. The first bytes of the body and of the
@@ -34,8 +34,8 @@ pub(crate) const FREE_BYTES: usize = 16 << 10;
 /// of a connection is free. The body and the response are counted separately.
 pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 
-/// The free allowance of a request that is charged [`REQUEST_BYTES`]. Such a request
-/// gets this allowance instead of [`FREE_BYTES`].
+/// The number of body bytes that are not charged to the memory budget if the request is already
+/// charged [`REQUEST_BYTES`]. For such a request, this value replaces [`FREE_BYTES`].
 const INCLUDED_BYTES: usize = 512;
 
 /// The largest body of a request whose route has no limit of its own.
@@ -148,12 +148,13 @@ impl InFlight {
     /// nothing. If the budget is full, the response to such a request is replaced by a
     /// refusal.
     pub(crate) fn answered(self, response: Response, reads: bool) -> Response {
-        // The size of a stream is not known. Its messages are counted one by one.
+        // Skip a streamed response, because its size is not known. The messages of a stream are
+        // charged one by one.
         if let Some(bytes) = response.body().size_hint().exact() {
             match self.answer(usize::try_from(bytes).unwrap_or(usize::MAX)) {
                 Err(refusal) if reads => return refusal.into_response(),
-                // A write has already been executed, so the client must get the response
-                // even if the budget is full.
+                // If the request was a write, the write has already been executed. So the client
+                // must get the response even if the memory budget is full.
                 Ok(()) | Err(_) => {}
             }
         }

@@ -13,7 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of sources that get their own log lines.
 const SOURCES_MAX: usize = 16;
 
-/// Counts events of one kind until the next line is logged.
+/// Limits how often events of one kind are logged, and counts the events between two log lines.
 #[derive(Debug)]
 pub struct LogLimit<Source = ()>(Mutex<Sources<Source>>);
 

@@ -107,7 +107,8 @@ fn stands_by(_: &[Manager], manager: &Manager) -> bool {
 }
 
 /// Whether the manager is a voter, or cannot become one yet because too few managers are alive. The
-/// number of voters must stay odd, so a new voter may have to wait for a second new voter.
+/// number of voters must stay odd, so voters are usually added in pairs. A manager then has to wait
+/// until a second manager is available.
 fn votes_or_waits(managers: &[Manager], manager: &Manager) -> bool {
     let votes = |manager: &&Manager| matches!(manager.part, Part::Leader | Part::Voter);
     let alive = |manager: &&Manager| manager.state == MemberState::Alive;

@@ -173,8 +173,8 @@ pub(crate) async fn forget(
 ) -> Answer<Member> {
     let force = switch("force", query.force.as_deref())?;
     let id = resolve::find_id(&app, &text, Preference::Gone).await?;
-    // The client relies on a successful response. So wait until the removal of the
-    // member is stored on disk.
+    // A successful response tells the client that the removal is permanent. So wait until the
+    // removal of the member is stored on disk.
     let forgotten = app.handle().forget(id, force).await?;
     let Some(member) = forgotten else {
         return Ok(Json(convert::unlisted(id)));

@@ -122,7 +122,7 @@ impl IntoResponses for Always {
     }
 }
 
-/// Errors that writes of shared entries can return.
+/// The errors of routes that write shared entries.
 pub(crate) struct WriteRefusals;
 
 impl IntoResponses for WriteRefusals {
@@ -143,7 +143,7 @@ impl IntoResponses for WriteRefusals {
     }
 }
 
-/// Errors that reads of the managers' data can return.
+/// The errors of routes that read data from the managers.
 pub(crate) struct AgreedReads;
 
 impl IntoResponses for AgreedReads {
@@ -156,7 +156,7 @@ impl IntoResponses for AgreedReads {
     }
 }
 
-/// Errors that writes to the managers' data can return.
+/// The errors of routes that change data on the managers.
 pub(crate) struct AgreedWrites;
 
 impl IntoResponses for AgreedWrites {
@@ -176,7 +176,7 @@ impl IntoResponses for AgreedWrites {
     }
 }
 
-/// Errors that a route with a member parameter returns if no member matches, or if
+/// The errors of routes whose parameter identifies a member. They occur if no member matches, or if
 /// several members match.
 pub(crate) struct NotOneMember;
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use dui_node::Pace;
 use tokio::time::{Sleep, sleep_until};
 
-/// How long the node waits for one client.
+/// A timeout that detects a client that sends or reads too slowly.
 pub(crate) struct Patience {
     interval: Duration,
     /// The current wait; `None` while the node does not wait for the client.

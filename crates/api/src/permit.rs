@@ -21,7 +21,8 @@ impl Permit {
         Self { client, policies }
     }
 
-    /// Whether the node would no longer serve the client.
+    /// Whether the client has lost its access to the node, for example because its token was
+    /// removed.
     pub(crate) fn is_revoked(&self) -> bool {
         !self.policies.borrow().admits(&self.client)
     }

@@ -2,8 +2,8 @@
 //!
 //! All listeners of a port share its limits. The limits depend on how many files the process can
 //! open (`ulimit -n`). If the port refuses a client, it sends the reason, and then closes the
-//! connection. Such connections have a small separate limit, so they take no connections away from
-//! other clients.
+//! connection. The connections of refused clients have a small limit of their own, so they do not
+//! count towards the limit for other clients.
 
 use std::future::{pending, ready};
 use std::io;
@@ -32,7 +32,7 @@ use crate::tls::{Tls, invalid_certificate};
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// The header timeout for a connection that is accepted only to send a refusal.
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
-/// How many clients can get a refusal at the same time.
+/// The largest number of open connections that were accepted only to send an error.
 const REFUSED_MAX: usize = 16;
 /// How many requests an HTTP/2 connection to the health port can have open.
 const HEALTH_STREAMS_MAX: u32 = 8;
@@ -56,12 +56,12 @@ struct Shared {
     streams_max: Option<u32>,
     strangers: Budget,
     served: Admission,
-    /// Limits the connections that only get a refusal.
+    /// Limits the number of connections that were accepted only to send an error.
     refused: Admission,
-    /// Limits the log lines about missing file descriptors.
+    /// Limits how often the port logs that the process has no free file descriptor.
     log: LogLimit,
-    /// Limits the log lines about clients that use TLS on a port without it, or
-    /// plain HTTP on a port with TLS.
+    /// Limits the log lines about protocol mismatches: TLS on a plain HTTP port, or plain HTTP on a
+    /// TLS port.
     protocols: LogLimit<IpAddr>,
 }
 
@@ -214,9 +214,10 @@ impl Port {
         &self.0.strangers
     }
 
-    /// Whether this client may use plain HTTP, although the port has TLS. This is allowed if the
-    /// client connects through loopback, while the node's client address is not a loopback address.
-    /// So commands on the node's own host need no certificate files.
+    /// Whether this client may use plain HTTP, although the port has TLS. Two conditions must be
+    /// true: the client connects through loopback, and the port's configured address
+    /// (`client_address`) is not a loopback address. With this exception, commands on the node's
+    /// own host need no certificate files.
     pub(crate) fn takes_plain(&self, peer: SocketAddr) -> bool {
         let is_local = peer.ip().to_canonical().is_loopback();
         let is_elsewhere = |app: &App| !app.settings().client_address.ip().is_loopback();
@@ -230,8 +231,8 @@ impl Port {
         self.refuse(peer, || Refusal::new(Code::TlsNeeded, detail))
     }
 
-    /// Logs that a client uses TLS and this port does not, or the other way round.
-    /// `spoken` is what the client uses: `http` or `tls`.
+    /// Logs a protocol mismatch: TLS on a plain HTTP port, or plain HTTP on a TLS port. `spoken` is
+    /// what the client uses: `http` or `tls`.
     pub(crate) fn note_protocol(&self, peer: SocketAddr, spoken: &'static str) {
         let address = peer.ip().to_canonical();
         let Some(times) = self.0.protocols.note(Instant::now(), address) else {
@@ -292,9 +293,10 @@ impl Port {
 }
 
 impl From<Router> for Port {
-    /// Creates a port with the limits of a client port. The port itself accepts all hosts, and has
-    /// no special limits for unauthenticated clients. If untrusted clients can reach the port, use
-    /// [`Port::clients`] or [`Port::health`].
+    /// Creates a port that serves `router`, with the limits of a client port. This port has no
+    /// access check of its own: it accepts clients from all hosts, and has no special limits for
+    /// unauthenticated clients. If untrusted clients can reach the port, use [`Port::clients`] or
+    /// [`Port::health`].
     fn from(router: Router) -> Self {
         Self::new(None, || router, Kind::Clients, None)
     }

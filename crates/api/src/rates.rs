@@ -14,14 +14,15 @@ use std::time::{Duration, Instant};
 
 use dui_node::Consumer;
 
-/// The maximum number of clients in the table. When the table is full, clients that
-/// have sent nothing for a second are removed.
+/// The maximum number of clients whose request rate is tracked. When this number is reached,
+/// clients that have sent nothing for a second are removed.
 const CLIENTS_MAX: usize = 10_000;
 
 /// Limits the requests of all clients.
 #[derive(Debug)]
 pub(crate) struct Rates {
-    /// The time that one request uses up: one second divided by the rate limit.
+    /// One second divided by the rate limit. Each allowed request advances its client's timestamp
+    /// in `paid_until` by this time.
     part: Duration,
     paid_until: Mutex<HashMap<Consumer, Instant>>,
 }

@@ -1,5 +1,5 @@
-//! Recover: the routes for recovery, backup and restore. Only an operator can decide to
-//! use them.
+//! Recover: the routes for recovery, backup and restore. A node never starts these operations
+//! automatically: an operator must request them.
 
 use std::time::Duration;
 
@@ -52,10 +52,10 @@ const STORED_BYTES: u64 = 8 << 20;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct RecoverQuery {
-    /// Which shared entries to keep after two parts of the cluster had no contact for too
-    /// long. With `keep`, the entries of both parts are kept. Send `keep` to one node. With
-    /// `discard`, this node deletes its entries, and receives the entries of the other
-    /// part. Send `discard` to every node of one part.
+    /// Which shared entries to keep after two parts of the cluster had no contact for too long. To
+    /// keep the entries of both parts, send `keep` to one node. To keep the entries of only one
+    /// part, send `discard` to every node of the other part. A node that gets `discard` deletes its
+    /// own entries, and receives the entries that are kept.
     #[param(value_type = Option<SharedChoice>)]
     shared: Option<String>,
     /// If `true`, this manager alone creates a new cluster from its own data. Use this
@@ -209,11 +209,13 @@ pub(crate) async fn backup(
 
 /// Create a cluster from a backup.
 ///
-/// The node must be a manager that belongs to no cluster. It creates the cluster alone, and other
-/// managers can join later. The first revision of the new cluster is at least 2^40 higher than the
-/// last revision in the backup. The first revision also depends on the current time. If the clock
-/// is correct, this revision is higher than the revisions of earlier restores. So fencing tokens
-/// never decrease.
+/// The node must be a manager that belongs to no cluster. This manager creates the cluster alone,
+/// and other managers can join later.
+///
+/// Fencing tokens are revisions, and must never decrease. So the first revision of the new cluster
+/// is at least 2^40 higher than the last revision in the backup. The first revision also depends on
+/// the current time. If the clock is correct, the first revision is higher than the revisions of
+/// all clusters that were restored earlier.
 #[utoipa::path(
     put, path = "/v1/restore", operation_id = "restoreBackup", tag = "leader",
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "A backup from `GET /v1/backup`"),
@@ -243,9 +245,10 @@ pub(crate) async fn restore(
     while let Some(part) = body.next().await? {
         let is_beginning = bytes < BEGINNING_BYTES;
         bytes += part.len() as u64;
-        // If the restore is refused, decode only the beginning of the backup. The whole backup and
-        // the current state might not fit into memory together. But still read the whole body,
-        // because many clients read the response only after they have sent everything.
+        // If the restore is refused, decode only the beginning of the backup. This saves memory:
+        // the whole backup might not fit into memory next to the data that the node already has.
+        // But still read the whole body, because many clients read the response only after they
+        // have sent everything.
         if allowed.is_ok() || is_beginning {
             // Sending fails only if the runtime is shutting down, so the error is ignored.
             let _ = parts.send(part).await;

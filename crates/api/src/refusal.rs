@@ -81,8 +81,7 @@ impl From<HandleError> for Refusal {
             HandleError::Forget(ForgetError::Full { .. }) => Code::ForgottenFull,
             HandleError::NotKept { .. } | HandleError::NotDurable { .. } => Code::StorageFailed,
             HandleError::NotParted(_) => Code::NotParted,
-            // The error may come from a newer node, with a variant that this `match`
-            // does not know.
+            // The error type is defined in another crate, which may add new variants.
             _ => Code::Internal,
         };
         let remedy = match code {
@@ -123,8 +122,7 @@ impl From<WriteFailure> for Refusal {
                 WriteError::ClockAhead { .. } => (Code::ClockAhead, ", or write on another node"),
                 WriteError::Busy { .. } => (Code::TooManyWrites, ""),
                 WriteError::Leaving => (Code::Leaving, ": ask another node"),
-                // The error may come from a newer node, with a variant that this `match`
-                // does not know.
+                // The error type is defined in another crate, which may add new variants.
                 _ => (Code::Internal, ""),
             },
         };
@@ -137,8 +135,9 @@ impl From<WriteFailure> for Refusal {
 }
 
 impl From<NotDone> for Refusal {
-    /// Converts an error from the leader. The error message is passed on unchanged,
-    /// because the leader may run another version of dui.
+    /// Converts an error from the leader. The leader might run another version of dui, and send an
+    /// error code that this node does not know. So the error message of the leader is passed on
+    /// unchanged.
     fn from(NotDone { code, why }: NotDone) -> Self {
         let of_managers = [
             Code::NotAManager,

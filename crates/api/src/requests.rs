@@ -1,8 +1,7 @@
-//! Requests: counts the requests that the client port has answered, and how long
-//! that took.
+//! Requests: counts the requests that the client port has answered, and measures their duration.
 //!
-//! The measured time ends when the response begins. So a watch that lasts for days
-//! counts like any other read.
+//! The measured time ends when the response begins. So a watch that streams events for days is
+//! recorded as a short read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

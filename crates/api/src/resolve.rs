@@ -6,11 +6,12 @@
 //!
 //! Several members may have the same name. For example, suppose that a node without a data
 //! directory is killed and started again. Then it is a new member, and the old member is still in
-//! the list for a day. So each request prefers some members, such as the live ones. A name only
-//! needs to be unique among the preferred members.
+//! the list for a day. To choose between such members, each kind of request prefers some members,
+//! such as the live ones. A name only needs to be unique among the preferred members.
 //!
-//! An id prefix must be unique among all members. It is easy to type a wrong digit, and removing
-//! the wrong member cannot be undone.
+//! An id prefix must be unique among all members, not only among the preferred members. This rule
+//! is stricter because a user can easily mistype a digit, and the removal of the wrong member
+//! cannot be undone.
 
 use std::fmt::Write;
 
@@ -168,8 +169,8 @@ fn short_id(members: &[Member], id: NodeId) -> String {
             !hides && (member.id == id || !begins(member.id))
         })
     };
-    // If no prefix is unique, use the whole id. A whole id always selects the member
-    // with this id, even if another member has the same string as its name.
+    // If no prefix is unique, use the whole id. A whole id always selects the member with this id,
+    // even if another member's name is equal to the id.
     let digits = (SHOWN_DIGITS_MIN..ID_DIGITS).find(alone);
     text.truncate(digits.unwrap_or(ID_DIGITS));
     text

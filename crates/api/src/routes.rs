@@ -1,8 +1,9 @@
 //! Routes: a table with the method, path, role and handler of each route.
 //!
 //! The client router, the health router and the OpenAPI document are generated from this table. The
-//! document is generated only when a client requests it. Otherwise the startup would need more than
-//! twice as many CPU instructions. The paths of etcd's API are in the table of [`dui_etcd`].
+//! document is generated only when a client requests it. Generating it at startup would more than
+//! double the CPU instructions of the startup. The paths of etcd's API are in a separate table, in
+//! [`dui_etcd`].
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -48,10 +49,10 @@ macro_rules! method {
     (delete) => { Method::DELETE };
 }
 
-/// Generates the routers and the OpenAPI document from the route table. A value in
-/// brackets is the maximum body size of a route, and replaces the default limit. Every
-/// route of the client port must have a role, and every admin route must have a command
-/// name for the audit log. Otherwise the table does not compile.
+/// Generates the routers and the OpenAPI document from the route table. In the table, an optional
+/// value in brackets sets the maximum body size of a route. Every route of the client port must
+/// have a role, and every admin route must have a command name for the audit log. Otherwise the
+/// table does not compile.
 macro_rules! routes {
     (
         client { $($method:ident $path:literal $role:ident $(($command:literal))? $($handler:ident)::+ $([$body_bytes_max:expr])?;)+ }
@@ -66,7 +67,8 @@ macro_rules! routes {
             router
         }
 
-        /// The handler of a request with a key in its path.
+        /// Finds the handler of a request if its route ends in `{*key}`. Returns `None` for all
+        /// other requests.
         fn with_key(request: &Request) -> Option<fn(Request, App) -> Answering> {
             $(
                 if let Some(before) = $path.strip_suffix("{*key}")
@@ -102,8 +104,8 @@ macro_rules! routes {
     };
 }
 
-// Each handler repeats its method and its path in `#[utoipa::path]`, for the OpenAPI
-// document. A test checks that they match this table.
+// Each handler repeats its method and its path in `#[utoipa::path]`, for the OpenAPI document. A
+// test checks that these attributes match this table.
 routes! {
     client {
         get "/" Read root;

@@ -31,12 +31,12 @@ const GRACE: Duration = Duration::from_secs(2);
 /// closes the connection.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(120);
 
-/// The tasks of the connections. If a connection moves to another thread, its task
-/// returns the unfinished future.
+/// The tasks that serve the connections. If a connection must move to another thread, its task
+/// returns a future that continues to serve the connection.
 type Connections = JoinSet<Option<Work>>;
 
-/// Serves `port` at `listener` until `shutdown` resolves. `port` can also be a
-/// `Router`, which then gets the limits of a client port.
+/// Accepts connections from `listener`, and serves the routes of `port`, until `shutdown` resolves.
+/// `port` can also be a `Router`, which then gets the limits of a client port.
 ///
 /// After `shutdown`, event streams get a last event `leaving`, and end. Open
 /// requests have 2 s to finish. All other connections are closed. When this
@@ -103,8 +103,8 @@ pub async fn serve_moving(
 /// Starts the task of a connection.
 ///
 /// This function must not be generic or async. Such a function would be compiled in the calling
-/// crate, together with the whole HTTP server. The calling crate (the dui binary) is optimized for
-/// size, but this crate is optimized for speed.
+/// crate, together with the whole HTTP server. That would slow down the server: this crate is
+/// optimized for speed, but the calling crate (the dui binary) is optimized for size.
 #[inline(never)]
 fn spawn(
     connections: &mut Connections,
@@ -163,7 +163,8 @@ async fn moved(
     }
 }
 
-/// Performs the TLS handshake of a connection. `None` if the connection is closed.
+/// Performs the TLS handshake of a connection. Returns `None` if the handshake fails, or if the
+/// server closes the connection.
 async fn begin(
     stream: TcpStream,
     peer: SocketAddr,

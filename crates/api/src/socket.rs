@@ -2,8 +2,9 @@
 //!
 //! The wrapper has three tasks:
 //!
-//! - It tells the port whether the connection waits for its client.
-//! - It closes the connection if the client does not read its answer.
+//! - It marks the connection as idle while the server waits for the client. If there are too many
+//!   connections, the server can close an idle one.
+//! - It closes the connection if the client does not read the response.
 //! - If hyper cannot parse a request, the wrapper sends an error response with the reason. This
 //!   replaces hyper's own response, which has only a status.
 
@@ -81,8 +82,8 @@ impl Stage {
         self.has_moved.store(true, Ordering::Relaxed);
     }
 
-    /// If the connection has moved, registers its socket with the runtime of the current
-    /// thread.
+    /// If the connection has moved to another thread, registers its socket with the runtime of the
+    /// current thread.
     pub(crate) fn follow(&self, stream: &mut Stream, context: &Context<'_>) {
         if !self.has_moved.load(Ordering::Relaxed) {
             return;
@@ -107,9 +108,9 @@ impl Stage {
         self.endless.store(true, Ordering::Relaxed);
     }
 
-    /// Resolves when the client of an endless stream has closed its side. Either the client
-    /// has disconnected, or it has only stopped sending (half-close). The next write shows
-    /// which of the two is true.
+    /// Resolves when the client closes its side of the connection during an endless response.
+    /// Either the client has disconnected, or it has only stopped sending (half-close). The next
+    /// write shows which of the two is true.
     pub(crate) async fn client_done(&self) {
         self.client_done.notified().await;
     }
@@ -134,7 +135,8 @@ pub(crate) struct Socket {
     rejected: bool,
     /// Whether the client's first bytes are a TLS record.
     is_tls: bool,
-    /// Whether the client of an endless stream has closed its side.
+    /// Whether the client has closed its side of the connection. This is checked only while the
+    /// response is an endless stream.
     client_done: bool,
 }
 
@@ -187,16 +189,16 @@ impl Socket {
     /// head.
     fn rejects(&mut self) -> bool {
         self.rejected |= self.stage.is(HEAD);
-        // hyper writes nothing before the response, except "100 Continue". So a write
-        // in the stage `ANSWER` belongs to the response.
+        // In the stage `ANSWER`, the response is ready. hyper writes only "100 Continue" before
+        // that stage. So a write in this stage is a part of the response.
         if self.stage.is(ANSWER) {
             self.stage.set(WRITTEN);
         }
         self.rejected
     }
 
-    /// Checks whether the client of an endless stream has closed its side. Returns an error
-    /// if the client has certainly disconnected.
+    /// Checks whether the client has closed its side of the connection during an endless response.
+    /// Returns an error if the client has certainly disconnected.
     fn look_for_client(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         if self.client_done {
             return self.stream.take_error()?.map_or(Ok(()), Err);

@@ -49,10 +49,10 @@ pub(crate) fn warn_of_owner(path: &Path, found: &Metadata) {
     }
 }
 
-/// Writes a secret to a new file. Only its owner can read it.
+/// Writes a secret to a new file, which only the file's owner can read.
 ///
-/// # Errors
-/// If the file exists or cannot be written. In both cases, no new file is left behind.
+/// # Errors Fails if the file exists or cannot be written. In both cases, no new file is left
+/// behind.
 pub(crate) fn create(path: &Path, secret: &str) -> Result<(), String> {
     let place = path.display();
     let mut file = OpenOptions::new()

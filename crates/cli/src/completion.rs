@@ -1,9 +1,9 @@
 //! Completion: finds the words that a shell offers when the user presses Tab.
 //!
-//! The script of `dui completions` starts this binary to get the words. This lets the completion
-//! include member names and entry keys from a running node. Other users may have chosen these names
-//! and keys. So a word is not offered if it contains a character that has a special meaning for a
-//! shell.
+//! `dui completions` prints a shell script, and this script starts the `dui` binary to get the
+//! words. In this way, the words can include member names and entry keys from a running node. Other
+//! users may have chosen these names and keys. So a word is not offered if it contains a character
+//! that has a special meaning for a shell.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -60,7 +60,8 @@ pub(crate) fn script(shell: Shell) -> io::Result<Vec<u8>> {
     Ok(script)
 }
 
-/// Adds the completions that come from a node or from a file.
+/// Adds dynamic completions to the arguments of `command` and its subcommands. Member names, keys
+/// and lease ids come from a node. Context names come from the contexts file.
 fn with_words(command: Command) -> Command {
     let name = command.get_name().to_owned();
     let with_words_of = |arg: Arg| match (name.as_str(), arg.get_id().as_str()) {

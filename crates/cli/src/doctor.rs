@@ -1,10 +1,10 @@
 //! Doctor: `dui doctor` finds out why nodes do not find one another, and what to
 //! do.
 //!
-//! If a node runs on this host, the command asks that node to examine its connections,
-//! because only the node sees which packets reach its sockets. If no node runs, for
-//! example because it cannot start, the command examines the host on its own. In this
-//! case, the command uses the settings that `dui run` would use.
+//! If a node runs on this host, the command asks that node for a diagnosis. Only the node itself
+//! can see which packets reach its sockets. If no node runs, for example after a failed start, the
+//! command examines the host directly. In this case, the command uses the settings that `dui run`
+//! would use.
 
 use std::io::Write;
 
@@ -21,8 +21,8 @@ use crate::table::{Cell, Layout, Table};
 use crate::text::{Paint, Text, wrap};
 use crate::{local, plan, run, token};
 
-/// Examines the connections, and prints the result. The exit code is 0 if nothing
-/// is wrong.
+/// Examines whether this host can connect to other nodes, and prints the diagnosis. The exit code
+/// is 0 if nothing is wrong.
 pub(crate) async fn doctor(args: DoctorArgs) -> Result<u8, Failure> {
     let loaded = load_for(&args.flags, args.config.as_deref(), Cli::command);
     let found = match asked(&args, &loaded).await? {

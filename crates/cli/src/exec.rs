@@ -26,10 +26,11 @@ pub(crate) const GRACE: Duration = Duration::from_secs(5);
 /// The name of an environment variable. For a command that runs under a lock, this variable
 /// contains the key of the lock.
 pub(crate) const LOCK: &str = "DUI_LOCK";
-/// How many bytes of a command's stderr are kept. This many bytes fit into one log field.
+/// The maximum number of bytes that are kept from a command's stderr. The kept text must fit into
+/// one field of a log line.
 const STDERR_BYTES_MAX: usize = 400;
 
-/// A command, with its input and its variables.
+/// A command, with its input and its environment variables.
 #[derive(Debug)]
 pub(crate) struct Job {
     /// The command. It must be created by [child](crate::parent::child), so that it reacts to
@@ -55,7 +56,7 @@ pub(crate) struct Written {
 pub(crate) enum End {
     Code(i32),
     Signal(i32),
-    /// The command was stopped, because it took longer than this.
+    /// The command was stopped, because it exceeded the given time limit.
     Late(Duration),
     /// The command was stopped, because the caller cancelled it.
     Cancelled,
@@ -142,8 +143,8 @@ impl Job {
 
     fn start(&mut self, output: fn() -> Stdio) -> io::Result<(Child, Group)> {
         for (name, value) in &self.variables {
-            // A value can be an entry key, which can contain a NUL byte. An environment variable
-            // cannot contain that byte, so escape it.
+            // Escape NUL bytes, because an environment variable cannot contain them. `value` can
+            // contain such bytes if it is the key of an entry.
             self.command.env(name, value.replace('\0', "\\0"));
         }
         let child = self
@@ -205,9 +206,9 @@ impl Group {
         Self { leader, lock: None }
     }
 
-    /// Makes this `Group` also include the command's processes that have moved to another process
-    /// group. For example, the program `timeout` creates its own group. These processes are found
-    /// by their environment, which contains the lock key `key`.
+    /// Makes this `Group` include all processes that run under the lock `key`, even if they are in
+    /// another process group. For example, the program `timeout` creates its own group. A process
+    /// runs under the lock if its variable `DUI_LOCK` is set to `key`.
     pub(crate) fn with_lock(mut self, key: &str) -> Self {
         self.lock = Some(key.into());
         self

@@ -5,12 +5,12 @@ use std::io;
 use crate::text::escape;
 use crate::words;
 
-/// The exit code for a negative result, such as a refused request. It is also used if this node has
-/// left the cluster, but no other node confirmed the leave.
+/// The exit code for a negative result, such as a refused request. `dui run` also uses this code if
+/// its node leaves the cluster without a confirmation from another node.
 pub(crate) const FAILED: u8 = 1;
 /// The exit code for an invalid command line. The argument parser uses the same code.
 const USAGE: u8 = 2;
-/// The exit code if no node has answered, so that the result is unknown.
+/// The exit code if no node has answered. In this case, the result of the request is unknown.
 const NO_ANSWER: u8 = 3;
 /// The exit code for an invalid configuration (`EX_CONFIG`). Nothing was started, and a restart
 /// will not help.

@@ -1,7 +1,7 @@
 //! Free files: checks that a command has enough free file descriptors for its files and sockets.
 //!
-//! Without enough file descriptors, any step of a command could fail with an error that
-//! wrongly blames a disk or the network. The async runtime even panics.
+//! Without enough file descriptors, any step of a command could fail with an error that wrongly
+//! blames a disk or the network. If the async runtime cannot get its file descriptors, it panics.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -14,7 +14,8 @@ use crate::parent::raise_own_file_limit;
 
 /// How many file descriptors a node needs. A lone manager opens about 25.
 const NODE_MIN: usize = 32;
-/// How many file descriptors other commands need. The runtime opens six.
+/// The number of file descriptors that each command other than `dui run` needs. The async runtime
+/// opens six of them.
 const COMMAND_MIN: usize = 12;
 
 /// Checks that enough file descriptors are free. Call this before the runtime is created.

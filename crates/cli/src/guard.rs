@@ -24,7 +24,8 @@ use tokio::time::sleep;
 use crate::exec::Group;
 use crate::failure::Failure;
 
-/// How often `dui lock` sends the guard a new deadline.
+/// The interval at which `dui lock` sends a new deadline to the guard process. If a deadline
+/// passes, the guard kills the user's command.
 const EVERY: Duration = Duration::from_millis(500);
 
 /// Starts the guard of a process group, and keeps sending it new deadlines. Each deadline is the
@@ -60,7 +61,7 @@ pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Er
     pending().await
 }
 
-/// Runs the guard process. At the deadline `ends_ms`, it kills the command that runs under
+/// Runs the guard process. At the deadline `ends_ms`, the guard kills the command that runs under
 /// the lock `key`. Each new deadline that arrives on stdin replaces the previous deadline.
 pub(crate) fn stand(key: &str, mut ends_ms: u64) -> Failure {
     // The command may send a signal to its whole group. The guard must ignore such

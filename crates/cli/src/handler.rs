@@ -24,15 +24,15 @@ type Failures = LogLimit<(String, String)>;
 
 /// Returns the reason why this process cannot run handler commands, or `None` if it can run them.
 pub(crate) fn refusal() -> Option<&'static str> {
-    // PID 1 must reap all orphaned processes. In doing so, it would also consume the
-    // exit codes of the handler commands.
+    // A process with PID 1 must reap all orphaned processes. It would also reap the handler
+    // commands, so their exit codes would be lost.
     (std::process::id() == 1).then_some(
         "a node with --handler cannot be the first process of a container: use docker run --init, \
          or shareProcessNamespace: true in Kubernetes",
     )
 }
 
-/// Answers queries to this node until the node leaves. When this returns, all
+/// Answers queries to this node until the node leaves. When this function returns, all handler
 /// commands have ended.
 pub(crate) async fn answer_queries(node: Handle, command: String, mut signals: Signals) {
     let mut queries = node.answer_queries(None);
@@ -78,13 +78,13 @@ async fn answer(command: String, query: Query, failures: Arc<Failures>) {
         }
         Ok(End::Code(0)) => {
             tracing::debug!(target: "dui", event = "handler_answered", query = query.name, stderr);
-            // The answer may be too late. In that case, the node that sent the query
-            // reports the timeout.
+            // If the query has already timed out, no error is logged here. The node that sent the
+            // query reports the timeout.
             query.answer(stdout);
             return;
         }
-        // Do not include the length of the timeout, which differs for each query. The rate limit
-        // for log lines works only if repeated failures have the same text.
+        // Leave the duration of the timeout out of this text, because the duration differs for each
+        // query. The rate limit for log lines works only if repeated failures have the same text.
         Ok(End::Late(_)) => "it got SIGTERM, because the query timed out".into(),
         Ok(end) => format!("it ended with {end}"),
         Err(error) => format!("it cannot be started: {error}"),

@@ -3,10 +3,10 @@
 //! Each line has one key in base64. A line that begins with `#` is a comment. The first key
 //! encrypts, and all keys decrypt. A key has 32 random bytes, so nobody can guess it.
 //!
-//! A user who can write the file can move this node into another cluster. So the file
-//! is refused if other users can write it. A user who can read the file can join this
-//! cluster. But a readable file only causes a warning, because container secrets often
-//! have such permissions. A file that belongs to another user also causes a warning.
+//! A user who can write the file can make this node join another cluster. So the file is refused if
+//! other users can write it. A user who can read the file can add a node to this cluster. But
+//! container secrets are often readable by all users, so read access causes only a warning. A file
+//! that belongs to another user also causes a warning.
 
 use std::fs::{File, Metadata};
 use std::io::{ErrorKind, Read};
@@ -24,13 +24,14 @@ use zeroize::Zeroizing;
 use crate::access::{create, foreign_owner, others_write, permissions, unreadable};
 
 const KEY_BYTES: usize = 32;
-/// The maximum number of bytes that are read from a key file. A file with 16 keys and comments is
-/// much smaller. The limit exists because a wrong path may lead to a large file.
+/// The maximum number of bytes that are read from a key file. A real key file is much smaller. The
+/// limit matters if the user passes the path of a large file by mistake.
 const FILE_BYTES_MAX: usize = 64 * 1024;
 
-/// The result of reading a key file. On success, it has the keys, and a warning if other users can
-/// read or change the file. An error message says what is wrong, and includes the path, the line
-/// and the remedy. The message never contains any part of a key.
+/// The result of reading a key file. On success, it contains the keys. It also contains a warning
+/// if other users can read the file, or if another user owns the file. An error message says what
+/// is wrong, and includes the path, the line and the remedy. The message never contains any part of
+/// a key.
 pub(crate) type KeyFile = Result<(Keyring, Option<String>), String>;
 
 /// Protects the memory of this process. Call this before reading keys. After the call, other
@@ -49,7 +50,8 @@ pub(crate) fn read(path: &Path) -> KeyFile {
             "there is no key file {place}: copy the key file of another node, or make the first \
              one with \"dui keys generate --out {place}\""
         ),
-        // The file may be UTF-16, because PowerShell uses that encoding for `>`.
+        // The file might be in UTF-16. PowerShell uses that encoding when it redirects output to a
+        // file.
         ErrorKind::InvalidData => format!(
             "the key file {place} is not UTF-8 text: save it as UTF-8, or make a key with \"dui \
              keys generate\""
@@ -103,8 +105,8 @@ fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     let remedy = if us.is_root() || found.uid() == us.as_raw() {
         format!("chmod 600 {place}")
     } else {
-        // This user cannot `chmod` the file. The file is probably a secret that an orchestrator has
-        // mounted.
+        // This process does not own the file, so its user cannot run `chmod` on the file. The file
+        // is probably a secret that an orchestrator has mounted.
         "set the mode 0400 or 0440 in the definition of the mounted secret".into()
     };
     let open = format!("everybody on this machine can read {place}: {remedy}");

@@ -1,9 +1,9 @@
-//! Listeners: opens the client, health and etcd ports, and moves them when the node's address
-//! changes.
+//! Listeners: opens the client, health and etcd ports, and reopens them at the new address when the
+//! node's address changes.
 //!
 //! If a port is bound to an address other than loopback, it is also opened on 127.0.0.1. So
-//! `dui leave` and health checks on the same host do not need to know the node's address. They also
-//! keep working after that address has changed.
+//! `dui leave` and health checks on the same host do not need to know the node's address. They keep
+//! working when the node's address changes.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -13,8 +13,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-/// The first retry delay if another program uses the port at the new address. The delay
-/// doubles with each attempt.
+/// The delay before the first retry if a port cannot be reopened after the node's address has
+/// changed. The delay doubles with each attempt.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
@@ -48,7 +48,7 @@ impl Listeners {
     }
 }
 
-/// Moves one port when the node's address changes.
+/// Reopens one port at the new address when the node's address changes.
 pub(crate) struct Mover {
     what: &'static str,
     at: SocketAddr,
@@ -96,7 +96,7 @@ impl Mover {
     }
 }
 
-/// Moves all ports each time the node's address changes.
+/// Each time the node's address changes, reopens all ports at the new address.
 pub(crate) async fn follow(
     mut bound: watch::Receiver<SocketAddr>,
     mut client: Mover,
@@ -120,7 +120,7 @@ pub(crate) async fn follow(
             if all == [true; 3] {
                 break;
             }
-            // If the address changes again during this wait, move at once.
+            // If the address changes again during this wait, try the newest address at once.
             let again = tokio::select! {
                 () = sleep(wait) => Ok(()),
                 changed = bound.changed() => changed,

@@ -1,9 +1,9 @@
 //! Local: finds the nodes on this host, for commands that were given no address.
 //!
-//! The first node on a host uses the default client port, and further nodes use the following
-//! ports. If no node listens on the default port, the command reads the kernel's socket tables to
-//! find which of the following ports are in use. A port that is also bound for UDP is skipped,
-//! because it is the peer port of a node and not a client port.
+//! The first node on a host uses the default client port, and each further node uses a higher port.
+//! If no node listens on the default port, this module reads the kernel's socket tables to find the
+//! higher ports that are in use. A port that is also bound for UDP is skipped, because it is the
+//! peer port of a node and not a client port.
 
 use std::collections::BTreeSet;
 use std::fs::read_to_string;
@@ -13,7 +13,8 @@ use std::time::Duration;
 use crate::stderr;
 use crate::text::Text;
 
-/// How many ports after the default port are tried. Higher ports probably belong to other programs.
+/// The number of ports above the default client port that are searched for a node. Higher ports
+/// probably belong to other programs.
 const PORTS_MAX: u16 = 32;
 /// How long to wait for a connection on this host. Normally it takes much less
 /// time.
@@ -60,9 +61,9 @@ fn client_port() -> u16 {
     port("DUI_CLIENT_PORT", 7777)
 }
 
-/// Returns the port number from the environment variable `variable`, or else `default`. In a
-/// container, this process has the same environment as the node, so the result is the port that the
-/// node uses.
+/// Returns the port number from the environment variable `variable`, or else `default`. If this
+/// process runs in the container of a node, both have the same environment. So the result is the
+/// port of that node.
 fn port(variable: &str, default: u16) -> u16 {
     let port = std::env::var(variable).ok();
     port.and_then(|port| port.parse().ok()).unwrap_or(default)

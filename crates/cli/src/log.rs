@@ -1,4 +1,4 @@
-//! Log: writes one line for each event to stderr, for people or for programs.
+//! Log: writes each log event to stderr as one line, in plain text or in JSON.
 //!
 //! Writing a line is fast, and never blocks: see [`crate::stderr`].
 
@@ -20,8 +20,8 @@ const VALUE_CHARS_MAX: usize = 400;
 /// The initial capacity of the buffer for a line. Most lines are shorter.
 const LINE_BYTES: usize = 512;
 
-/// The `tracing` target for lines that are written at every log level. For example, the
-/// program that started the node relies on the line `ready`.
+/// The `tracing` target for lines that are always written, regardless of the log level. An example
+/// is the line `ready`, because the program that started the node might wait for this line.
 pub(crate) const ALWAYS: &str = "dui::always";
 
 /// The name of the node in this process. It is added to JSON lines.
@@ -33,7 +33,7 @@ pub(crate) fn name_node(name: &str) {
     let _ = NODE.set(name.to_owned());
 }
 
-/// Writes all events of this process. Clones are cheap.
+/// Writes all log events of this process to stderr. Clones are cheap.
 #[derive(Clone)]
 pub(crate) struct Log {
     format: LogFormat,
@@ -68,8 +68,8 @@ impl Log {
 impl Subscriber for Log {
     fn enabled(&self, of: &Metadata<'_>) -> bool {
         let shown = self.level.load(Relaxed);
-        // Filter the events of libraries: show only their warnings and errors. Show no events of
-        // the Raft library, because the node itself logs the important Raft events.
+        // From libraries, log only warnings and errors. Log nothing from openraft, because the node
+        // itself logs the important Raft events.
         let theirs = of.target().starts_with("openraft");
         let ours = of.target().starts_with("dui") || (*of.level() <= Level::WARN && !theirs);
         of.target() == ALWAYS || (ours && rank(*of.level()) <= shown)
@@ -90,8 +90,8 @@ impl Subscriber for Log {
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
         let all = [Level::INFO, Level::DEBUG, Level::TRACE];
-        // Return at least the level info, because lines with the target `ALWAYS` can have that
-        // level. Otherwise, `tracing` would drop these lines before it calls `enabled`.
+        // Always allow `Level::INFO`, because lines with the target `ALWAYS` can have that level.
+        // Otherwise, `tracing` would drop these lines before it calls `enabled`.
         let shown = self.level.load(Relaxed).max(rank(Level::INFO));
         let level = all.into_iter().find(|level| rank(*level) == shown);
         level.map(LevelFilter::from_level)

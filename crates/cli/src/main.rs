@@ -3,7 +3,7 @@
 //! stdout has the data, and stderr has everything else. The exit codes are:
 //!
 //! - 0: success
-//! - 1: a request was refused, or a leave was incomplete
+//! - 1: a request was refused, or the node left the cluster without a confirmation
 //! - 2: the command line is wrong
 //! - 3: no node answers
 //! - 78: the configuration is wrong
@@ -60,9 +60,9 @@ use args::{Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, Token
 use failure::Failure;
 use text::Text;
 
-/// mimalloc is used for two reasons: one thread often frees memory that another thread
-/// has allocated, and entries stay in memory for a long time. With the system
-/// allocator, a put takes 25 % longer.
+/// The memory allocator. mimalloc suits the way in which a node uses memory: entries are stored for
+/// a long time, and one thread often frees memory that another thread has allocated. With the
+/// system allocator, a put takes 25 % longer.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -132,8 +132,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Managers(args) => ask::managers(args).await,
         Command::Why(args) => ask::why(args).await,
         Command::Watch(args) => {
-            // With --exec, do not exit when stdout is closed. The watch itself prints nothing then,
-            // and it must keep running as long as the user's commands run.
+            // With --exec, do not exit when stdout is closed. In this mode, the watch itself prints
+            // nothing, and it must continue to run the user's commands.
             let writes = args.handlers.exec.is_none();
             while_read(writes, ask::watch(args)).await
         }

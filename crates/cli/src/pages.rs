@@ -67,8 +67,8 @@ fn page(command: &Command) -> io::Result<Vec<u8>> {
     Ok(page)
 }
 
-/// Writes the notes that the help shows below the options. Each note becomes a
-/// section.
+/// Adds the notes that `--help` shows below the options to the manual page. Each note becomes a
+/// section of the page.
 fn write_notes(command: &Command, page: &mut dyn Write) -> io::Result<()> {
     let notes = command.get_after_long_help();
     let notes = notes.or_else(|| command.get_after_help());
@@ -77,7 +77,7 @@ fn write_notes(command: &Command, page: &mut dyn Write) -> io::Result<()> {
     for note in notes.split("\n\n") {
         if let Some((title, lines)) = note.split_once(":\n") {
             roff.control("SH", [title.to_uppercase().as_str()]);
-            // Between `nf` and `fi`, the lines are not wrapped.
+            // roff does not wrap the lines between the requests `nf` (no fill) and `fi` (fill).
             roff.control("nf", []);
             for line in lines.lines() {
                 roff.text([roman(line)]);

@@ -1,11 +1,10 @@
 //! Parent: starts commands that are killed when this process dies.
 //!
-//! To start such a command, this binary starts itself again as a child process. The child asks the
-//! kernel to send it SIGKILL when its parent dies, so that the command cannot continue without
-//! supervision. The child also unblocks all signals, because it has inherited the signal mask of
-//! this process. With that mask, SIGTERM would have no effect on the command. If this process has
-//! raised its limit of open files, the child restores the original limit. Finally, the child calls
-//! `exec` to become the command.
+//! To start such a command, this process runs its own binary as a child process. The child prepares
+//! three things, and then calls `exec` to become the command. First, it uses `set_pdeathsig` to get
+//! SIGKILL when its parent dies. Second, it unblocks all signals, because the inherited signal mask
+//! would block SIGTERM. Third, it restores the original limit of open files, if the parent has
+//! raised that limit.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -20,11 +19,12 @@ use tokio::process::Command;
 
 use crate::failure::Failure;
 
-/// The original soft limit of open files. Commands are started with this limit. The value is stored
-/// when this process raises its own limit.
+/// The soft limit of open files that this process had before it raised the limit. Child processes
+/// get this original limit.
 static FILES: OnceLock<u64> = OnceLock::new();
 
-/// Raises the limit of open files for this process, but not for its commands.
+/// Raises the limit of open files for this process. Commands that this process starts keep the
+/// original limit.
 pub(crate) fn raise_own_file_limit() -> io::Result<()> {
     let former = dui_node::raise_file_limit()?;
     FILES.get_or_init(|| former);
@@ -54,7 +54,7 @@ pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsStrin
     }
     let _ = SigSet::empty().thread_set_mask();
     if let (Some(soft), Ok((_, hard))) = (files, getrlimit(Resource::RLIMIT_NOFILE)) {
-        // If this fails, the command runs with the higher limit.
+        // If this fails, the command keeps the higher limit that it inherits from the parent.
         let _ = setrlimit(Resource::RLIMIT_NOFILE, soft, hard);
     }
     let (program, arguments) = match command {
@@ -66,7 +66,7 @@ pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsStrin
     Failure { code: 127, text }
 }
 
-/// Asks the system to send this process a signal when its parent dies.
+/// Asks the kernel to send the signal `by` to this process when the parent process dies.
 pub(crate) fn end_with(parent: i32, by: Signal) -> Result<(), Failure> {
     prctl::set_pdeathsig(by)
         .map_err(|error| Failure::failed(format!("cannot watch the parent process: {error}")))?;

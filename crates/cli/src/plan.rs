@@ -27,8 +27,9 @@ pub(crate) fn options(
         Place::Auto => false,
     };
     let pod_ip = match pod_ip.filter(|text| !text.is_empty()) {
-        // If `bind` alone decides the address, ignore `POD_IP`, even if it is invalid. The variable
-        // is then probably inherited from the parent process, and is not meant for dui.
+        // The node's address follows from `--bind` alone, so ignore `POD_IP`, even if its value is
+        // invalid. In this case, the variable is probably inherited from the parent process, and is
+        // not meant for dui.
         Some(_) if bind_decides && advertise.is_none() => None,
         Some(text) => Some(text.parse().map_err(|_| {
             format!(

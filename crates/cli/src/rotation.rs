@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use crate::keys::{self, KeyFile};
 use crate::signals::Signals;
 
-/// Time between two reads of the file.
+/// Time between two reads of the key file.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the node waits before it reads a changed key file again. The node accepts the change
 /// only if both reads return the same keys.
@@ -33,8 +33,8 @@ pub(crate) async fn follow(handle: Handle, path: PathBuf, mut signals: Signals) 
     loop {
         tokio::select! {
             () = sleep(LOOK_INTERVAL) => {}
-            // Forget the last result. After SIGHUP, the user expects a log line, even if the file
-            // has the same error as before.
+            // Forget the result of the last read. After SIGHUP, the user expects a log line, even
+            // if the file has the same error as before.
             () = signals.reload() => last = None,
         }
         let Some(seen) = settled(&path, last.as_ref()).await else {

@@ -3,12 +3,12 @@
 //! The order of the steps matters. At startup, the process sets up the signals first, and then the
 //! settings, the sockets, the node, and the API. `ready` is logged after all ports accept
 //! connections. At shutdown, the node is first marked as not ready. Then the node waits for the
-//! duration that `--drain` sets. After that, the node leaves the cluster while streams and requests
-//! finish. Finally, the node closes its ports.
+//! time that is set with `--drain`. After that, the node leaves the cluster while streams and
+//! requests finish. Finally, the node closes its ports.
 //!
 //! File I/O can hang: a file may be a pipe without a writer, or its disk might not respond. So
-//! files are read and written in separate threads, and each of these operations has a time limit.
-//! As a result, the process always reacts to signals.
+//! files are read and written in separate threads, and the shutdown waits for disk writes only for
+//! a limited time. As a result, the process always reacts to signals.
 
 use std::hint::black_box;
 use std::net::SocketAddr;
@@ -40,15 +40,16 @@ use crate::token_file::TokenFile;
 use crate::version::version;
 use crate::{handler, keys, plan, rotation, stderr, supervisor};
 
-/// How much longer than `--leave-timeout` a node may take to leave. The sum of all shutdown
-/// timeouts is below 10 s, because Docker kills a container 10 s after SIGTERM.
+/// How much longer than `--leave-timeout` a node may take to leave. With the default settings, the
+/// whole shutdown should take at most 10 s, because Docker kills a container 10 s after SIGTERM.
 const LEAVE_MARGIN: Duration = Duration::from_millis(500);
 /// How long a node keeps memory that it no longer needs.
 const UNUSED_MEMORY_KEPT: Duration = Duration::from_secs(30);
-/// A number of bytes that can never be allocated. The number must not be much larger, or the
-/// allocator would refuse it without trying.
+/// A size in bytes that is too large for any allocation. `give_memory_back` needs the allocator to
+/// try this size and fail. The allocator would refuse a much larger size without trying.
 const MORE_THAN_THERE_IS: usize = 1 << 47;
-/// How long the shutdown waits for the last disk writes, and for the handler task.
+/// The longest time that the shutdown waits for the last disk writes. The same limit applies to the
+/// task that runs the `--handler` command.
 const LAST_WRITE: Duration = Duration::from_secs(1);
 
 /// Runs a node until it must stop. Returns the exit code.
@@ -99,15 +100,16 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     });
     let code = node.serve(&mut signals, &settings).await;
     if let Some(handler) = handler {
-        // Wait briefly for the handler task. Normally, it has already finished. It can still be
-        // running only if the node stopped by itself.
+        // Wait briefly for the task that runs the `--handler` command. Normally, this task has
+        // already finished. It can still be running only if the node stopped by itself.
         let _ = tokio::time::timeout(LAST_WRITE, handler).await;
     }
     code
 }
 
-/// Periodically makes the allocator return unused memory to the system. To do so, this function
-/// requests an impossible allocation: the allocator returns memory whenever an allocation fails.
+/// Periodically makes the allocator return unused memory to the system. The allocator does this
+/// whenever an allocation fails. So this function requests an allocation that is too large to
+/// succeed.
 ///
 /// Without this function, the allocator would return memory only after 10,000 searches for a free
 /// page. On an idle node, that takes hours.
@@ -223,7 +225,8 @@ fn loaded(args: &RunArgs) -> Result<Loaded, Failure> {
         .map_err(|problems| Failure::config(problems.join("\n")))
 }
 
-/// The cluster keys, and a warning about their file.
+/// Loads the cluster keys. Also returns a warning about the permissions of the key file, if there
+/// is one.
 pub(crate) fn keyring(loaded: &Loaded) -> Result<(Keyring, Option<String>), Failure> {
     if loaded.key.is_some() || loaded.settings.key_file.value.is_some() {
         keys::guard();
@@ -253,8 +256,8 @@ struct Opened {
 }
 
 impl Opened {
-    /// Opens all ports and starts the node. This function is safe to cancel, because
-    /// other nodes learn of this node only after the function has returned.
+    /// Opens all ports and starts the node. It is safe to cancel this function, because the node
+    /// contacts no other node until the function has returned.
     async fn open(settings: &Settings, keys: Keyring) -> Result<Self, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         if let Some(reason) = settings.handler.value.as_ref().and(handler::refusal()) {
@@ -322,14 +325,14 @@ struct Running {
     /// The servers of the client port. They end when `close` is set.
     clients: JoinSet<()>,
     close: watch::Sender<bool>,
-    /// The servers of the health port, and the task that moves the ports. The
-    /// health port answers until the process ends.
+    /// The servers of the health port, and the task that reopens the ports when the node's address
+    /// changes. The health port answers until the process ends.
     _health: JoinSet<()>,
 }
 
 impl Running {
-    /// Starts serving all ports at once, without waiting for other nodes. A health check needs an
-    /// answer even if the node has not found any other nodes yet.
+    /// Starts serving all ports immediately, without waiting for other nodes. A health check needs
+    /// an answer even if the node has not found any other nodes yet.
     fn start(opened: Opened, settings: &Settings, signals: &Signals) -> Self {
         let Opened {
             node,
@@ -386,7 +389,7 @@ impl Running {
         running
     }
 
-    /// Spawns the servers of the ports, and the task that moves the ports when the node's address
+    /// Spawns the servers of the ports, and the task that reopens the ports when the node's address
     /// changes.
     fn serve_ports(&mut self, clients: Listeners, etcd: Option<Listeners>, probes: Listeners) {
         let (client, moved_clients) = Mover::of(&clients);
@@ -406,8 +409,8 @@ impl Running {
                 let _ = closing.wait_for(|closing| *closing).await;
             }
         };
-        // Each task creates its router when it first runs, which is after `ready` is logged. Until
-        // then, new connections wait in the listen backlog of the socket.
+        // Each task below creates its HTTP router when the task first runs. That happens after
+        // `ready` is logged. Until then, new connections wait in the listen backlog of the socket.
         let app = self.app.clone();
         self.clients.spawn(async move {
             let port = dui_api::Port::clients(app);
@@ -446,7 +449,8 @@ impl Running {
         Ok(self.goodbye(settings.leave_timeout.value).await)
     }
 
-    /// Drains the node, and then makes it leave the cluster. Returns the exit code.
+    /// Marks the node as not ready, waits for the time of `--drain`, and then makes the node leave
+    /// the cluster. Returns the exit code.
     async fn goodbye(mut self, leave_timeout: Duration) -> u8 {
         self.app.drain().await;
         let finish = async {
@@ -465,8 +469,8 @@ impl Running {
         // Write everything that is not on disk yet. The disk might hang, so there is a timeout.
         let _ = tokio::time::timeout(LAST_WRITE, self.node.stop()).await;
         match left {
-            // The node was already leaving because of an earlier request. That request has reported
-            // the result of the leave.
+            // The node was already leaving because of an earlier request. The sender of that
+            // request gets the result, so this code does not report it.
             Ok((true, Ok(_))) => 0,
             Ok((_, Ok(LeaveOutcome { acked: 0, wanted }))) if wanted > 0 => {
                 tracing::warn!(target: "dui", event = "leave_incomplete", wanted);
@@ -493,7 +497,8 @@ pub(crate) fn planned(settings: &Settings, keys: Keyring) -> Result<Options, Str
     plan::options(settings, keys, pod_ip.as_deref())
 }
 
-/// The addresses that a node would use now.
+/// Determines the addresses that a node with these settings would bind and advertise if it started
+/// now.
 async fn locate(settings: &Settings, keys: Keyring) -> Result<Location, String> {
     let options = planned(settings, keys)?;
     options.locate().await.map_err(|error| error.to_string())
@@ -556,7 +561,8 @@ mod tests {
 
     #[test]
     fn one_principal_can_have_ten_thousand_watches() {
-        // With `ulimit -n 20000` or higher, the client port accepts 16,384 connections.
+        // 16,384 is the maximum number of client connections. It applies with `ulimit -n 20000` or
+        // higher.
         let limit = watchers_max(16_384);
         let (mut shares, ann) = (Shares::default(), Consumer::Named("ann".into()));
         assert!((0..10_000).all(|_| shares.take(Some(&ann), 1, limit).is_ok()));

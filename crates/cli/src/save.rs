@@ -5,10 +5,11 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// Writes a file. On return it is durable, and only its owner can read it.
+/// Writes a file atomically and durably. Only the owner of the file can read it.
 ///
 /// # Errors
-/// The I/O error. The file then has all of its old bytes, or all of the new bytes.
+/// If an I/O operation fails. Even then, the file has either its complete old content or the
+/// complete new content.
 pub(crate) fn save(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut draft = Draft::new(file)?;
     draft.write(bytes)?;
@@ -24,10 +25,11 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// Creates the temporary file that will replace `file`. Only its owner can read it.
+    /// Creates the temporary file that will replace `file`. Only the owner of the temporary file
+    /// can read it.
     ///
     /// # Errors
-    /// The error of the system.
+    /// If an I/O operation fails.
     pub(crate) fn new(file: &Path) -> io::Result<Self> {
         // Refuse a target that is not a regular file, such as /dev/null. The rename would replace
         // the device with a regular file.
@@ -50,7 +52,7 @@ impl Draft {
                 return Err(error);
             }
             // An earlier process with the same PID was killed and left the temporary file behind.
-            // Remove it. If it is a link, only the link is removed.
+            // Remove that file. If the file is a link, its target is not changed.
             fs::remove_file(&temporary)?;
             options.open(&temporary)
         });
@@ -64,7 +66,7 @@ impl Draft {
     /// Appends `bytes` to the temporary file.
     ///
     /// # Errors
-    /// The error of the system.
+    /// If an I/O operation fails.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.contents.write_all(bytes)
     }
@@ -72,7 +74,7 @@ impl Draft {
     /// Renames the temporary file to the target path. On return, the file is durable.
     ///
     /// # Errors
-    /// The error of the system.
+    /// If an I/O operation fails.
     pub(crate) fn finish(self) -> io::Result<()> {
         let dir = match self.file.parent() {
             Some(dir) if !dir.as_os_str().is_empty() => dir,

@@ -1,8 +1,9 @@
 //! Screen: writes text or data to stdout. It can also show a *picture*: text that a
 //! terminal redraws in place when the text changes.
 //!
-//! Colours and cursor movements are used only on terminals. Other output is plain text of
-//! at most 80 columns. A picture must fit on the screen, but other text can be longer.
+//! Colours and cursor movements are used only on terminals. If stdout is not a terminal, the output
+//! is plain text with a width of 80 columns. A picture must fit on the screen. Other text can have
+//! more lines than the screen.
 
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -93,8 +94,8 @@ impl Screen {
     }
 
     /// Shows `body`, followed by `foot`. On a terminal, this text replaces the text of the previous
-    /// call. Otherwise, the text is appended after an empty line. If the terminal has too few
-    /// lines, the end of `body` is cut off, and `foot` is kept.
+    /// call. If the terminal has too few lines, the end of `body` is cut off. If stdout is not a
+    /// terminal, the text is appended after an empty line.
     pub(crate) fn draw(&mut self, body: &Text, foot: &Text) -> io::Result<()> {
         let text = self.redraw(body, foot);
         self.write(text.as_bytes())
@@ -110,9 +111,9 @@ impl Screen {
                 lines => format!("\x1b[{lines}A\r"),
             };
             self.drawn = kept.matches('\n').count();
-            // Clear all lines below the cursor, because the previous picture may have been longer.
-            // Turn off line wrapping, so that the terminal cuts long lines. With wrapping, the
-            // picture would have more lines than `drawn` counts.
+            // Clear all lines below the cursor, because the previous text may have been longer.
+            // Turn off line wrapping, so that the terminal cuts long lines. With wrapping, the text
+            // would occupy more lines than `drawn` records.
             format!("{up}\x1b[J\x1b[?7l{kept}\x1b[?7h")
         } else {
             let gap = if self.drawn > 0 { "\n" } else { "" };
@@ -130,9 +131,9 @@ impl Screen {
     }
 }
 
-/// Resolves when the program that reads stdout has closed it. Without this, a command
-/// that waits for events would notice the closed pipe only when it writes the next
-/// event. That event may never come, so a command with `| head -1` would not exit.
+/// Resolves when stdout is a pipe and its reader has closed it. Without this function, a command
+/// that waits for events would notice the closed pipe only when it writes the next event. That
+/// event may never come, so a command with `| head -1` would not exit.
 pub(crate) async fn abandoned() {
     while !closed(io::stdout()) {
         tokio::time::sleep(Duration::from_millis(500)).await;

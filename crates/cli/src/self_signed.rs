@@ -32,11 +32,12 @@ const CLIENT: &str = "client";
 /// The number of characters in a line of a PEM text (RFC 7468, section 2).
 const LINE_CHARS: usize = 64;
 
-/// Writes all files to the directory `out`. Returns the commands that use them.
+/// Creates certificates and keys, and writes them to the directory `out`. Returns example commands
+/// that use these files.
 ///
 /// # Errors
-/// If a name is not a valid host, or if a file exists or cannot be written. In these
-/// cases, no new files are left behind.
+/// If a name is not a valid host name or IP address. Also if a file already exists or cannot be
+/// written. In these cases, no new files are left behind.
 pub(crate) fn make(names: &[String], out: &Path) -> Result<Text, Failure> {
     if let Some(name) = names.iter().find(|name| !is_host(name)) {
         let problem = format!("--name '{name}': give a host name or an IP address");
@@ -53,7 +54,7 @@ pub(crate) fn make(names: &[String], out: &Path) -> Result<Text, Failure> {
     made.map_err(|error| Failure::failed(format!("cannot create {}: {error}", out.display())))?;
     for (count, (name, text)) in files.iter().enumerate() {
         if let Err(problem) = create(&out.join(name), text) {
-            // The files work only together, so remove the files that were already written.
+            // An incomplete set of files is useless, so remove the files that were already written.
             for (made, _) in &files[..count] {
                 let _ = fs::remove_file(out.join(made));
             }

@@ -1,4 +1,5 @@
-//! Signals: converts Unix signals to requests to leave or to reload.
+//! Signals: converts Unix signals to two kinds of requests: "leave the cluster and exit", and "read
+//! the files again".
 //!
 //! All threads mask the signals, and one separate thread waits for them. So signals work even if
 //! other threads hang, for example while they read a file. When a second termination signal
@@ -20,19 +21,21 @@ use tokio::sync::watch;
 use crate::failure::Failure;
 use crate::stderr;
 
-/// The exit code after SIGQUIT, which exits the process without leaving the cluster. A shell
-/// reports the same code for a process that SIGQUIT killed.
+/// The exit code after SIGQUIT. On this signal, the process exits without leaving the cluster. A
+/// shell reports the same code for a process that SIGQUIT killed.
 const QUIT: i32 = 131;
 
-/// The time after the first termination signal during which further such signals are ignored. One
-/// action of the user can cause two signals. For example, the program `timeout` signals its child,
-/// and then the whole process group.
+/// How long further termination signals are ignored after the first one. They are ignored because
+/// one action of the user can cause two signals. For example, the program `timeout` signals its
+/// child, and then the whole process group.
 const ECHO: Duration = Duration::from_millis(50);
 
-/// How long an immediate exit waits for the last log lines to be written.
+/// The longest time to wait for the last log lines to be written, when a signal forces the process
+/// to exit.
 const LAST_LINES: Duration = Duration::from_millis(100);
 
-/// Notifies other tasks of requests to leave or to reload.
+/// Lets a task wait for signals. A signal asks the process either to exit, or to read its files
+/// again.
 #[derive(Clone)]
 pub(crate) struct Signals {
     leave: watch::Receiver<bool>,
@@ -45,7 +48,7 @@ pub(crate) enum Children {
     /// This process starts no other processes. If it is PID 1, it inherits all orphaned
     /// processes, and must reap them.
     Orphans,
-    /// This process starts other processes, and the code that starts them waits for them.
+    /// This process starts child processes. The code that starts a child also reaps that child.
     Own,
 }
 
@@ -54,7 +57,7 @@ impl Signals {
     /// Also call it before there is a second thread, because threads inherit the signal mask.
     ///
     /// # Errors
-    /// An error of the system.
+    /// If a system call fails.
     pub(crate) fn install(children: Children) -> Result<Self, Failure> {
         let (signals, mut held) = Self::hold(children)?;
         held.release()?;
@@ -64,7 +67,7 @@ impl Signals {
     /// The same as [`Self::install`], but signals stay pending until [`Held::release`].
     ///
     /// # Errors
-    /// An error of the system.
+    /// If a system call fails.
     pub(crate) fn hold(children: Children) -> Result<(Self, Held), Failure> {
         // Only PID 1 reaps orphans. In any other process, the code that started a child
         // waits for that child.
@@ -104,8 +107,8 @@ impl Signals {
         }
     }
 
-    /// Resolves when a signal asks the process to read its files again. Every clone of `Signals`
-    /// gets every request.
+    /// Resolves when a signal asks the process to read its files again. The signal wakes every
+    /// clone of `Signals`.
     pub(crate) async fn reload(&mut self) {
         // An error means that the signal thread has ended. No request can come any more, so wait
         // forever.
@@ -115,14 +118,16 @@ impl Signals {
     }
 }
 
-/// The signal thread before it has started. Until it starts, signals stay pending in the kernel.
+/// The data that is needed to start the signal thread later. Until that thread starts, signals stay
+/// pending in the kernel.
 pub(crate) struct Held(Option<(Waiter, SigSet)>);
 
 impl Held {
-    /// Starts the thread, unless it already runs. Call this before anything can block.
+    /// Starts the thread that waits for signals, unless it is already running. Call this before
+    /// anything can block.
     ///
     /// # Errors
-    /// An error of the system.
+    /// If a system call fails.
     pub(crate) fn release(&mut self) -> Result<(), Failure> {
         if let Some((waiter, awaited)) = self.0.take() {
             let named = thread::Builder::new().name("dui-signals".into());
@@ -154,7 +159,7 @@ impl Waiter {
                 Ok(Signal::SIGQUIT) => end(QUIT),
                 Ok(Signal::SIGHUP) if !self.hang_up_leaves => self.reload.send_replace(()),
                 Ok(signal) => self.leave(signal),
-                // The call was interrupted, for example by a debugger.
+                // The wait for a signal was interrupted, for example by a debugger.
                 Err(_) => {}
             }
         }
@@ -186,8 +191,8 @@ fn has_terminal() -> bool {
     std::fs::File::open("/dev/tty").is_ok()
 }
 
-/// Whether SIGHUP was ignored when this process started, as with nohup. Then the
-/// process must continue when the terminal is closed.
+/// Whether SIGHUP was ignored when this process started, as with nohup. Such a process must keep
+/// running when its terminal is closed.
 fn hang_up_is_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

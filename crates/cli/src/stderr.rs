@@ -8,8 +8,8 @@
 //! Waking the thread takes more time than writing a line. So if lines arrive in quick succession,
 //! the thread pauses between writes, and writes several lines together.
 //!
-//! The thread normally starts only when the node is ready. Until then, a line is written directly
-//! if stderr is a pipe that has room for the line. All other lines wait in the queue.
+//! The thread normally starts only when the node is ready. Before that, lines wait in the queue,
+//! with one exception: if stderr is a pipe with enough free space, they are written directly.
 //!
 //! A full disk may accept only a part of a line. The thread writes the rest when there is space
 //! again, so no line stays incomplete.
@@ -29,8 +29,8 @@ use nix::sys::signal::{SigSet, Signal};
 /// The maximum size of the queue in bytes, which is enough for a few thousand lines. The writer
 /// thread can hold the same amount of unwritten lines in its own buffer.
 const QUEUE_BYTES_MAX: usize = 512 * 1024;
-/// The maximum size of one write, which is PIPE_BUF. A pipe write of at most this size is atomic,
-/// so the lines of several processes are never mixed.
+/// The maximum size of one write, in bytes. It equals `PIPE_BUF`. A pipe write of at most this size
+/// is atomic, so the lines of several processes are never mixed.
 const WRITE_BYTES_MAX: usize = 4096;
 /// Time until a failed write is tried again.
 const RETRY: Duration = Duration::from_secs(1);
@@ -68,8 +68,8 @@ pub(crate) fn hold() -> io::Result<()> {
     Ok(())
 }
 
-/// Writes a line, which must end with a line break. After [`hold`], this never
-/// waits.
+/// Writes a line, which must end with a line break. After a call of [`hold`], this function never
+/// blocks.
 pub(crate) fn write(line: &str) {
     match STDERR.get().filter(|lines| !lines.0.state().has_failed) {
         Some(lines) => lines.add(line),
@@ -79,8 +79,8 @@ pub(crate) fn write(line: &str) {
     }
 }
 
-/// Sets the function that formats the line about dropped lines. Its argument is the
-/// count of dropped lines.
+/// Sets the function that formats the message "N lines dropped". That message is logged after the
+/// queue has overflowed. The function gets N as its argument.
 pub(crate) fn tell_dropped_by(tell: fn(u64) -> String) {
     if let Some(lines) = STDERR.get() {
         lines.0.state().tell_dropped = tell;
@@ -100,31 +100,32 @@ struct Lines(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
-    /// Notified when there is a line for the waiting thread, or when the process
-    /// ends.
+    /// Wakes the writer thread when a line arrives, or when the process is exiting.
     work: Condvar,
     /// Notified when the thread has ended.
     done: Condvar,
 }
 
 struct State {
-    /// The output file. When the thread starts, it takes the file, and this field becomes `None`.
+    /// The output file. When the writer thread starts, it takes the file, and this field becomes
+    /// `None`.
     file: Option<File>,
     /// A non-blocking descriptor for the output file, if that file is a pipe. The descriptor is
-    /// used until the thread starts.
+    /// used until the writer thread starts.
     pipe: Option<File>,
-    /// The lines that the thread has not taken yet.
+    /// The lines that the writer thread has not taken yet.
     queue: Vec<u8>,
-    /// How many lines were dropped since the last line in the queue.
+    /// How many lines were dropped because the queue was full. The writer thread reports this
+    /// number and resets it.
     dropped: u64,
     tell_dropped: fn(u64) -> String,
-    /// Whether the thread is waiting for a line.
+    /// Whether the writer thread is waiting for a line.
     idle: bool,
-    /// Whether the process is exiting. The thread must then write the remaining lines without a
-    /// pause.
+    /// Whether the process is exiting. If so, the writer thread must write the remaining lines
+    /// without a pause.
     ending: bool,
     ended: bool,
-    /// Whether the thread failed to start. In that case, the process exits with that error.
+    /// Whether the writer thread failed to start. If so, the process exits with an error.
     has_failed: bool,
 }
 
@@ -149,14 +150,14 @@ impl Lines {
         let lines = Self(Arc::default());
         let mut state = lines.0.state();
         // Ignore the error. Without a non-blocking descriptor, the first lines wait in the queue
-        // until the thread starts.
+        // until the writer thread starts.
         state.pipe = own_pipe(&file).ok();
         state.file = Some(file);
         drop(state);
         lines
     }
 
-    /// Starts the thread, unless it already runs.
+    /// Starts the writer thread, unless it is already running.
     fn start(&self) -> io::Result<()> {
         let mut state = self.0.state();
         let Some(file) = state.file.take() else {
@@ -177,8 +178,9 @@ impl Lines {
 
     fn add(&self, line: &str) {
         let mut state = self.0.state();
-        // Before the thread starts, try to write directly to the pipe. A pipe write of at most
-        // PIPE_BUF bytes is atomic, so it never writes only a part of the line.
+        // If the writer thread has not started yet and the output is a pipe, try to write directly.
+        // A pipe write of at most PIPE_BUF bytes is atomic, so it never writes only a part of the
+        // line.
         let is_next = state.queue.is_empty() && line.len() <= WRITE_BYTES_MAX;
         if let Some(pipe) = &mut state.pipe
             && is_next
@@ -196,8 +198,8 @@ impl Lines {
         state.queue.extend_from_slice(line.as_bytes());
         let idle = std::mem::take(&mut state.idle);
         drop(state);
-        // Notify the thread only if it is waiting. A notification costs a system call, even if no
-        // thread waits.
+        // Notify the writer thread only if it is waiting. A notification costs a system call, even
+        // if no thread waits.
         if idle {
             self.0.work.notify_one();
         }
@@ -205,8 +207,8 @@ impl Lines {
 
     fn finish(&self, wait_max: Duration) {
         let deadline = Instant::now() + wait_max;
-        // Start the thread if it does not run yet. If it cannot start, the lines in the queue are
-        // lost.
+        // Start the writer thread if it is not running yet. If it cannot start, the lines in the
+        // queue are lost.
         let _ = self.start();
         let mut state = self.0.state();
         state.ending = true;
@@ -257,15 +259,16 @@ impl Shared {
 struct Writer {
     file: File,
     shared: Arc<Shared>,
-    /// The state of the rate limit for writes. Each write moves this time forward by [`GATHER`]. If
-    /// this time is too far in the future, the thread pauses between writes.
+    /// A timestamp that limits the rate of writes. Each write adds [`GATHER`] to it. If the
+    /// timestamp is too far in the future, the writer thread pauses between writes.
     paid_until: Instant,
 }
 
 impl Writer {
     fn work(mut self) {
-        // With the option `tostop`, a terminal uses SIGTTOU to stop background jobs that write to
-        // it. Block this signal, so that writing the log does not stop the process.
+        // If a terminal has the option `tostop`, a background job that writes to the terminal is
+        // suspended with SIGTTOU. Block this signal, so that writing the log does not suspend this
+        // process.
         let stop = SigSet::from_iter([Signal::SIGTTOU]);
         let _ = stop.thread_block();
         let mut buffer = Vec::new();
@@ -288,9 +291,9 @@ impl Writer {
         self.shared.done.notify_all();
     }
 
-    /// Records a write. Returns `true` if the thread must pause to collect more lines. It must
-    /// pause after several writes in quick succession. It never pauses after a large write, because
-    /// the queue could overflow during the pause.
+    /// Records a write. Returns `true` if the writer thread must now pause to collect more lines.
+    /// The thread pauses after several writes in quick succession. But it never pauses after a
+    /// large write, because the queue could overflow during the pause.
     fn gathers(&mut self, now: Instant, bytes: usize) -> bool {
         let latest = now + GATHER * PROMPT_WRITES_MAX;
         self.paid_until = latest.min(self.paid_until.max(now) + GATHER);
@@ -361,7 +364,7 @@ fn ends_within_a_line(file: &File) -> bool {
         file.read_exact_at(&mut last, end)?;
         Ok(last[0])
     };
-    // If the last byte cannot be read, do not add a line break.
+    // If the last byte cannot be read, assume that the last line is complete.
     last().is_ok_and(|last| last != b'\n')
 }
 
@@ -411,8 +414,8 @@ mod tests {
             let mut text = String::new();
             reader.read_to_string(&mut text).map(|_| text)
         });
-        // Wait until the thread has taken all lines from the queue. After that, the queue accepts a
-        // new line again. That line is written after the message about dropped lines.
+        // Wait until the writer thread has taken all lines from the queue. After that, the queue
+        // accepts a new line again. That line is written after the message about dropped lines.
         while !lines.0.state().queue.is_empty() {
             thread::yield_now();
         }
@@ -420,7 +423,7 @@ mod tests {
         lines.finish(PATIENCE);
         let text = reading.join().unwrap().unwrap();
         // Check that each line was either written or counted as dropped. If the queue was full
-        // before the thread began to work, there can be two messages about dropped lines.
+        // before the writer thread first ran, there can be two messages about dropped lines.
         let (mut next, mut dropped) = (0, 0);
         for text in text.strip_suffix("last\n").unwrap().split_inclusive('\n') {
             match text.strip_suffix(" lines dropped\n") {
@@ -440,7 +443,7 @@ mod tests {
         assert!(one_more > QUEUE_BYTES_MAX, "{dropped} of {all} lines");
     }
 
-    /// A node logs at this rate when hundreds of nodes start on one machine.
+    /// A node logs about 40 lines per second when hundreds of nodes start on one machine.
     #[test]
     fn forty_lines_in_a_second_take_nine_writes() {
         let start = Instant::now();

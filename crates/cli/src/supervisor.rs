@@ -21,8 +21,8 @@ use std::time::Duration;
 use dui_node::Handle;
 use tokio::time::sleep;
 
-/// Reports that the node accepts connections. From now on, the supervisor expects
-/// regular messages.
+/// Tells systemd that the node accepts connections. If systemd's watchdog is enabled, also starts a
+/// task that sends regular keep-alive messages.
 pub(crate) fn ready(node: Handle) {
     tell("READY=1");
     if let Some(limit) = watchdog_limit() {
@@ -36,7 +36,7 @@ pub(crate) fn leaving() {
     tell("STOPPING=1");
 }
 
-/// Sends regular messages, as long as the main loop of the node reacts.
+/// Sends `WATCHDOG=1` to systemd at each `interval`, as long as the node's main loop responds.
 async fn keep_alive(node: Handle, interval: Duration) {
     while node.status().await.is_ok() {
         tell("WATCHDOG=1");
@@ -49,8 +49,8 @@ async fn keep_alive(node: Handle, interval: Duration) {
 fn watchdog_limit() -> Option<Duration> {
     let number = |name: &str| env::var(name).ok()?.parse::<u64>().ok();
     let limit = number("WATCHDOG_USEC").filter(|limit| *limit > 0)?;
-    // This process may have inherited the variables from its parent. If `WATCHDOG_PID` is set, the
-    // watchdog applies only to the process with that PID.
+    // This process may have inherited the `WATCHDOG_*` variables from its parent. If `WATCHDOG_PID`
+    // is set, the watchdog applies only to the process with that PID.
     let ours = number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(process::id()));
     ours.then(|| Duration::from_micros(limit))
 }

@@ -1,4 +1,4 @@
-//! Table: prints rows for people, so that they fit the width of the terminal.
+//! Table: prints human-readable tables that fit the width of the terminal.
 //!
 //! Names, ids and numbers are never truncated, because users compare and copy them. Long values,
 //! such as the value of an entry, may be truncated. Sentences are wrapped. If the terminal is still
@@ -221,7 +221,7 @@ fn lines(row: &[Cell], widths: &[usize], colour: bool) -> Text {
 pub(crate) mod tests {
     use super::*;
 
-    /// The layout for a pipe with this many columns.
+    /// The layout for output to a pipe, with a width of `columns`.
     pub(crate) fn pipe(columns: usize) -> Layout {
         Layout {
             columns,

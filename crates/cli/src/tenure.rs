@@ -1,10 +1,10 @@
 //! Tenure: runs a command for as long as this process holds a lock.
 //!
-//! If no node answers any more, the lease cannot be renewed, and the lock is lost when the lease
-//! expires. When a third of the lease's TTL is left, the command gets SIGTERM. Just before the
-//! lease expires, the command gets SIGKILL. So the command exits before another process gets the
-//! lock. If this process cannot send these signals, the guard process (module `guard`) kills the
-//! command.
+//! The lock is attached to a lease. If no node answers, the lease cannot be renewed, and the lock
+//! is lost when the lease expires. When a third of the lease's TTL is left, the command gets
+//! SIGTERM. Just before the lease expires, the command gets SIGKILL. So the command exits before
+//! another process gets the lock. If this process cannot send these signals, the guard process
+//! (module `guard`) kills the command.
 
 use std::env;
 use std::ffi::OsString;
@@ -25,20 +25,23 @@ use crate::guard;
 use crate::parent;
 use crate::signals::Signals;
 
-/// A divisor of the lease's TTL: the command gets SIGTERM when TTL / `TERM` is left.
+/// A divisor of the lock's TTL. When the lock has only TTL / `TERM` left before it expires, the
+/// command gets SIGTERM.
 const TERM: u32 = 3;
-/// A divisor of the lease's TTL: the command gets SIGKILL when TTL / `KILL` is left.
+/// A divisor of the lock's TTL. When the lock has only TTL / `KILL` left before it expires, the
+/// command gets SIGKILL.
 const KILL: u32 = 20;
-/// A divisor of the lease's TTL: the guard process sends SIGKILL when TTL / `GUARD` is left.
+/// A divisor of the lock's TTL. When the lock has only TTL / `GUARD` left before it expires, a
+/// helper process (module `guard`) kills the command.
 const GUARD: u32 = 40;
 
-/// The command of a user, and its limits.
+/// A user's command that runs under a lock, and its time limits.
 #[derive(Debug)]
 pub(crate) struct Task<'a> {
     /// The program and its arguments.
     pub(crate) command: &'a [OsString],
     pub(crate) time_max: Option<Duration>,
-    /// How long the lock still exists after the last contact with a node.
+    /// The TTL of the lock's lease: how long the lock stays valid after the last renewal.
     pub(crate) ttl: Duration,
 }
 
@@ -56,11 +59,12 @@ impl Task<'_> {
     /// returns the code that a shell would return: 128 plus the signal number.
     pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<u8, Failure> {
         let mut child = self.start(lock).map_err(failed)?;
-        // The group contains all background processes of the command. Dropping `group` kills them.
-        // They must not outlive the command, because the lock is released when the command exits.
+        // `group` is the process group of the command, including all background processes. Dropping
+        // `group` kills these processes. They must not outlive the command, because the lock is
+        // released when the command exits.
         let group = Group::of(&child).with_lock(lock.key());
         tokio::select! {
-            // Poll the branches in order, so that the guard is started first.
+            // Poll the branches in order, so that `guard::keep` starts its helper process first.
             biased;
             error = guard::keep(&group, lock, self.ttl / GUARD) => Err(failed(error)),
             ended = self.watch(&mut child, &group, lock, signals) => ended,
@@ -86,8 +90,8 @@ impl Task<'_> {
         };
         let why = tokio::select! {
             // Check the lock first. If the lock is about to expire, the guard process may already
-            // have killed the command. In that case, the result must be the lost lock, and not the
-            // command's exit code.
+            // have killed the command. In that case, report that the lock was lost, and do not
+            // return the command's exit code.
             biased;
             () = lock.nearly_lost(self.ttl / TERM) => Why::Lost,
             ended = child.wait() => return Ok(code(ended.map_err(failed)?)),
@@ -98,8 +102,8 @@ impl Task<'_> {
         let killed = async {
             match why {
                 Why::Late(_) => sleep(GRACE).await,
-                // There is no fixed grace period. The command may continue as long as this process
-                // is certain to hold the lock.
+                // Set no timer for SIGKILL here. After SIGTERM, the command can keep running until
+                // the lock is about to expire.
                 Why::Stopped | Why::Lost => pending().await,
             }
         };

@@ -1,5 +1,4 @@
-//! Text: makes output safe for terminals, even if it contains text of other
-//! programs.
+//! Text: makes output safe for terminals, even if the output contains text from other programs.
 //!
 //! Names, keys, values and reasons come from other nodes and programs. They can contain dangerous
 //! characters. An ESC can change the whole screen. A line break can look like a new line of our
@@ -16,7 +15,8 @@ use icu_properties::props::DefaultIgnorableCodePoint;
 use serde::Serialize;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// Complete lines that are safe for a terminal.
+/// Zero or more complete lines of text. Dangerous characters are escaped, so the text is safe to
+/// print on a terminal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Text(String);
 
@@ -44,8 +44,8 @@ impl Text {
         let json = serde_json::to_string(value)?;
         let mut line = String::with_capacity(json.len() + 1);
         for c in json.chars() {
-            // Escaping keeps the JSON valid, because invisible characters can occur only inside its
-            // strings.
+            // Invisible characters occur only inside JSON strings, where an escape sequence is
+            // valid.
             push_json(&mut line, c);
         }
         line.push('\n');
@@ -81,7 +81,7 @@ pub(crate) enum Paint {
 }
 
 impl Paint {
-    /// The parameters of the control sequence for this style (SGR).
+    /// The parameters of the ANSI escape sequence (SGR) that selects this style.
     fn code(self) -> &'static str {
         match self {
             Self::Plain => "",
@@ -103,8 +103,8 @@ impl Paint {
 
 // --- text of other programs ---
 
-/// Puts the text on one line, and makes every character visible. For example, a hidden
-/// character becomes `\n` or `\u{202e}`. This function is idempotent.
+/// Puts the text on one line, and makes every character visible. Control characters and invisible
+/// characters become escape sequences, such as `\n` or `\u{202e}`. This function is idempotent.
 pub(crate) fn escape(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut before = ' ';
@@ -119,7 +119,7 @@ pub(crate) fn escape(text: &str) -> String {
     shown
 }
 
-/// Converts bytes to text that is safe for a terminal. Line breaks stay.
+/// Converts bytes to text that is safe for a terminal. Line breaks are kept.
 pub(crate) fn escape_lines(bytes: &[u8]) -> Text {
     let mut shown = String::with_capacity(bytes.len() + 1);
     for chunk in bytes.utf8_chunks() {
@@ -138,8 +138,8 @@ pub(crate) fn escape_lines(bytes: &[u8]) -> Text {
     Text(shown)
 }
 
-/// Adds a character to a JSON string. A hidden character is written as an escape, even
-/// if JSON does not require that.
+/// Adds a character to a JSON string. A control character or an invisible character is written as
+/// an escape sequence, even if JSON does not require that.
 pub(crate) fn push_json(line: &mut String, c: char) {
     if !is_hidden(c) {
         return line.push(c);
@@ -149,8 +149,8 @@ pub(crate) fn push_json(line: &mut String, c: char) {
     }
 }
 
-/// Whether a terminal would react to the character, or would not show it. These are
-/// control characters, line separators, direction marks, joiners, fillers and tags.
+/// Whether `c` is a control character or is invisible on a terminal. The invisible characters
+/// include line separators, direction marks, joiners, fillers and tags.
 fn is_hidden(c: char) -> bool {
     if c.is_ascii() {
         return c.is_ascii_control();

@@ -15,7 +15,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
             let duration = span.to_duration(SpanRelativeTo::days_are_24_hours());
             duration.ok()?.try_into().ok()
         }
-        // The fallback parser also accepts fractions of a day, such as `1.5d`.
+        // Try the parser of `dui_client`, which also accepts fractions of a day, such as `1.5d`.
         Err(_) => dui_client::parse_duration(text),
     }
 }
@@ -43,7 +43,7 @@ pub(crate) fn age(stamp: &str) -> Option<Duration> {
     Some(age.try_into().unwrap_or_default())
 }
 
-/// Formats timestamps in one time zone. The date is added if it is not today.
+/// Formats timestamps in one time zone. The date is shown only if the timestamp is not from today.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     zone: TimeZone,

@@ -1,5 +1,5 @@
-//! TLS files: loads the certificate of the client port, its key, and the certificate authorities
-//! for clients.
+//! TLS files: loads the certificate and the private key of the client port. Also loads the
+//! certificate authorities that sign client certificates.
 //!
 //! The node reads the files again when one of them has changed. A new certificate and its key are
 //! not written at the same moment. So the node first waits until the files have not changed for a
@@ -24,7 +24,7 @@ use crate::keys;
 use crate::settings::Settings;
 use crate::signals::Signals;
 
-/// Time between two checks whether the files have changed.
+/// How often the node checks the TLS files for changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The warning period: the node logs a warning when its certificate expires within this time.
 const REMINDER: Duration = Duration::from_secs(7 * 86_400);
@@ -57,7 +57,7 @@ impl TlsFiles {
     /// Reads the TLS files for the first time. Returns `None` if the settings contain no TLS files.
     ///
     /// # Errors
-    /// Which file cannot be used, and why.
+    /// If a file cannot be used. The message gives the file and the reason.
     pub(crate) async fn open(settings: &Settings) -> Result<Option<(Self, Tls)>, String> {
         let certificate = settings.tls_cert.value.clone();
         let key = settings.tls_key.value.clone();
@@ -208,7 +208,7 @@ fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
     Ok(text)
 }
 
-/// Logs a warning if every user of this machine can read the key.
+/// Logs a warning if every user of this machine can read the private key file.
 fn warn_if_open(key: &Path) -> Result<(), String> {
     let place = key.display();
     let found = fs::metadata(key).map_err(|error| format!("{place}: {error}"))?;

@@ -1,9 +1,8 @@
 //! Token: finds the token that a command sends to a node.
 //!
-//! The token comes from the file of `--token-file`, from `DUI_TOKEN`, or from the file of
-//! `DUI_TOKEN_FILE`. The first of these sources that is set is used. In a container,
-//! `DUI_TOKEN_FILE` may point to the token file of the node itself. That file has only hashes, so
-//! the command finds no token in it.
+//! The sources are, in order of priority: `--token-file`, `DUI_TOKEN` and `DUI_TOKEN_FILE`. Only
+//! the first source that is set is used. In a container, `DUI_TOKEN_FILE` might point to the node's
+//! own token file. That file has only hashes of tokens, so the command finds no token in it.
 
 use std::fs::File;
 use std::io::Read;
@@ -23,13 +22,14 @@ const TOKEN_BYTES: usize = 32;
 /// path may lead to a large file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
-/// The text of a token. Its memory is overwritten when it is dropped.
+/// The text of a token. When this value is dropped, its memory is overwritten with zeros.
 pub(crate) type Secret = Zeroizing<String>;
 
-/// The token from the environment variables. `None` if they provide no token.
+/// Returns the token from `DUI_TOKEN` or `DUI_TOKEN_FILE`. Returns `None` if these variables
+/// provide no token.
 ///
 /// # Errors
-/// If the file of `DUI_TOKEN_FILE` cannot be read.
+/// If `DUI_TOKEN_FILE` points to a file that cannot be read.
 pub(crate) fn of_environment() -> Result<Option<Secret>, Failure> {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
     if let Some(token) = variable("DUI_TOKEN") {
@@ -41,7 +41,7 @@ pub(crate) fn of_environment() -> Result<Option<Secret>, Failure> {
     }
 }
 
-/// Reads the token in a file.
+/// Reads a token from a file.
 ///
 /// # Errors
 /// If the file cannot be read, or has no token.
@@ -55,8 +55,8 @@ pub(crate) fn of_file(path: &Path) -> Result<Secret, Failure> {
     })
 }
 
-/// Reads the token in a file. Returns `None` if the file has no token, for example if
-/// it has only the `role:name:hash` lines that nodes read.
+/// Reads a token from a file. Returns `None` if the file has no token, for example if it has only
+/// the `role:name:hash` lines that nodes read.
 pub(crate) fn read(path: &Path) -> Result<Option<Secret>, Failure> {
     let failed = |error| {
         let (place, why) = (path.display(), unreadable(path, &error));
@@ -79,9 +79,9 @@ fn token(text: &str) -> Option<&str> {
         .find(|line| !line.is_empty() && !line.contains(':'))
 }
 
-/// Creates a token. Returns two lines: the line for the token files of nodes, and
-/// the token itself. With `out`, the token is written to this new file and is not
-/// returned.
+/// Creates a token. Returns two lines: a `role:name:hash` line for the token files of nodes, and
+/// the token itself. If `out` is set, writes the token to a new file at that path, and returns only
+/// the first line.
 ///
 /// # Errors
 /// If the name is not valid, or if the file exists or cannot be written.

@@ -18,7 +18,7 @@ use crate::access::{others_write, permissions, unreadable, warn_of_owner};
 use crate::file_version::FileVersion;
 use crate::signals::Signals;
 
-/// Time between two checks whether the file has changed.
+/// How often the node checks the token file for changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a changed file must stay unchanged before the node uses it. The wait is needed because
 /// another program may be writing the file line by line.
@@ -69,9 +69,8 @@ impl TokenFile {
         }
     }
 
-    /// Reads the file if it has changed. Returns its tokens, or `None` if the file is unchanged or
-    /// not valid. After the read, waits for the time `settle`. Also returns `None` if the file
-    /// changes again during this wait.
+    /// If the file has changed, reads it, waits for the time `settle`, and returns its tokens.
+    /// Returns `None` if the file is unchanged, is not valid, or changes again during the wait.
     async fn changed(&mut self, settle: Duration) -> Option<Tokens> {
         let (path, seen) = (self.path.clone(), self.seen);
         // Read in a separate thread, so that a hanging file system does not block the node.
@@ -108,8 +107,9 @@ impl TokenFile {
     }
 }
 
-/// Reads the tokens of the file. Also returns the file's version, if it is known.
-/// Returns `None` if the file still has the version `seen`, or if it changes during `wait`.
+/// Reads the tokens from the file, and then calls `wait`. Also returns the file's version, if that
+/// is known. Returns `None` if the file still has the version `seen`, or if the file changes before
+/// `wait` returns.
 fn read_if_changed(
     path: &Path,
     seen: Option<FileVersion>,

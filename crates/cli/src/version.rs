@@ -1,7 +1,7 @@
-//! Version: the output of `dui --version`. A static binary also shows its commit.
+//! Version: the output of `dui --version`. A statically linked binary also shows its Git commit.
 //!
-//! `xtask/stamp` writes the commit id into the finished binary. If the id were compiled in, the
-//! binary would have to be built again for each commit, which takes ten minutes.
+//! `xtask/stamp` writes the commit id into the finished binary. If the id were compiled in, each
+//! commit would require a new build, and a build takes ten minutes.
 
 use std::hint::black_box;
 use std::str::from_utf8;
@@ -16,7 +16,7 @@ const BYTES: usize = 96;
 
 static MARKED: [u8; BYTES] = marked(PACKAGE.as_bytes());
 
-/// Builds the buffer for the binary: the marker, then the version, and then zero padding.
+/// Builds the content of `MARKED`: first `MARK`, then `version`, and then zeros as padding.
 const fn marked(version: &[u8]) -> [u8; BYTES] {
     let mut text = [0; BYTES];
     let mut at = 0;
@@ -33,8 +33,8 @@ const fn marked(version: &[u8]) -> [u8; BYTES] {
 
 /// The version, such as `0.1.0` or `0.1.0 (3f2a9c0d5e6b)`.
 pub(crate) fn version() -> &'static str {
-    // Without `black_box`, the compiler could inline the original text, and ignore the change that
-    // `xtask/stamp` makes.
+    // Without `black_box`, the compiler could inline the text of `MARKED`. The program would then
+    // not see the commit id that `xtask/stamp` writes into the binary.
     let text = &black_box(&MARKED)[MARK_BYTES..];
     from_utf8(text).map_or(PACKAGE, |text| text.trim_end_matches('\0'))
 }

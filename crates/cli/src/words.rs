@@ -38,7 +38,8 @@ const WORDS: &[(&str, &str)] = &[
     ("GET /v1/shared", "\"dui list\""),
 ];
 
-/// Replaces the phrases of the API in this error message.
+/// Rewrites an error message of a node: replaces API paths and parameters with the equivalent
+/// commands and flags.
 pub(crate) fn of_commands(reason: &str) -> String {
     let known = WORDS.iter();
     known.fold(reason.into(), |text: String, (api, ours)| {
@@ -53,8 +54,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the text of all files below `path`. A string literal that continues on the
-    /// next line is joined.
+    /// Returns the text of all files below `path`. If a line ends with a backslash, the next line
+    /// is joined to it, as in a Rust string literal.
     fn sources(path: &Path) -> String {
         if let Ok(entries) = std::fs::read_dir(path) {
             return entries

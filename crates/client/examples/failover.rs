@@ -1,12 +1,12 @@
-//! Failover: a program that continues while nodes of its cluster fail.
+//! Failover: a program that keeps working when nodes of its cluster fail.
 //!
 //! ```sh
 //! DUI_TOKEN=$(cat web.token) cargo run -p dui-client --features tls --example failover -- 60 10.0.0.7:7777 10.0.0.8:7777
 //! ```
 //!
-//! For nodes at `https://` addresses, `DUI_CA_FILE` is the path of their CA
-//! certificate. `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` are the paths of a client
-//! certificate and its key. Nodes can accept the certificate instead of the token.
+//! For nodes at `https://` addresses, `DUI_CA_FILE` is the path of their CA certificate.
+//! `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` are the paths of a client certificate and its key. If the
+//! nodes accept client certificates, `DUI_TOKEN` is not needed.
 //!
 //! For 60 seconds, the program repeatedly changes an entry, and waits until a watch
 //! shows the change. It has no code to handle a failed node, because the client

@@ -4,7 +4,7 @@
 //! cargo run -p dui-client --example tour -- 127.0.0.1:7777
 //! ```
 //!
-//! The cluster needs a member with the name bo.
+//! The cluster needs a member with the name `bo`.
 
 use std::error::Error;
 

@@ -2,10 +2,10 @@
 //!
 //! Clones of a client share their connections, which stay open between requests.
 //!
-//! A node without a token file and without TLS refuses requests whose URL has a host name instead
-//! of an IP address. This rule prevents DNS rebinding, in which a web page controls the node
-//! through a domain that resolves to the node. Because of the rule, the client replaces `localhost`
-//! with 127.0.0.1.
+//! If a node has neither a token file nor TLS, the URL of a request must have an IP address. The
+//! node refuses host names to prevent DNS rebinding. In that attack, a web page controls the node
+//! through a domain that resolves to the node's address. For this reason, the client replaces
+//! `localhost` with 127.0.0.1 in `http` URLs.
 
 use std::fmt::Display;
 use std::io;
@@ -45,12 +45,12 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
 /// longer if the node also has to resolve names or examine other clusters.
 const DOCTOR_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The timeout for a request that the leader executes. The node has its own timeout for
-/// such a request, and reports the result when that timeout expires.
+/// The timeout for a request that the leader executes. It is longer than the node's own timeout for
+/// such a request, so that the node's response arrives in time.
 pub(crate) const OPERATE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The margin for network delay that the client adds to the node's own timeouts. The node
-/// has such timeouts for a write, for a query, and for finding a leader.
+/// Extra time for network delay. For some requests, such as writes and queries, the node has its
+/// own timeout. The client waits for that timeout plus this margin.
 pub(crate) const MARGIN: Duration = Duration::from_secs(4);
 
 /// Maximum size of a response. It is enough for 1,024 events of 8 KiB, even if JSON has
@@ -78,16 +78,16 @@ pub enum Probe {
     Live,
     /// `/startupz`: whether the sockets are bound.
     Started,
-    /// `/readyz`: whether the node is ready. A node becomes ready when it has found a peer,
-    /// or has finished its first search for other nodes. If it bootstraps with other
-    /// managers, it must also know a leader. It is not ready while it is leaving.
+    /// `/readyz`: whether the node is ready. A node becomes ready when it has found a peer, or has
+    /// finished its first search for other nodes. A manager that bootstraps the cluster with other
+    /// managers must also know a leader. A node is not ready while it is leaving the cluster.
     Ready,
 }
 
 impl Client {
-    /// A client of the node at `address`. The address is `http://IP:PORT` or
-    /// `http://NAME:PORT`, and `http://` may be missing. With the feature `tls`, it
-    /// can also begin with `https://`. This method sends nothing.
+    /// A client of the node at `address`. The address is `http://IP:PORT` or `http://NAME:PORT`.
+    /// The prefix `http://` is optional. With the feature `tls`, the address can also begin with
+    /// `https://`. This method sends nothing.
     ///
     /// # Errors
     /// [`Error::BadAddress`] if the address has another form.
@@ -96,13 +96,13 @@ impl Client {
     }
 
     /// A client of the nodes at these addresses. Each address has the same form as in
-    /// [`Client::new`]. The client sends its requests to one node. If this node does not
-    /// answer, leaves or fails, the client tries the next one. It tries all nodes in a few
-    /// rounds, and waits longer after each round. If a request may have been executed, the
-    /// client retries it only if it is idempotent. All requests are idempotent, except
+    /// [`Client::new`]. The client sends its requests to one node. If this node does not answer,
+    /// leaves or fails, the client tries the next node. The client goes through the list of nodes a
+    /// few times, and waits longer after each round. A request that is not idempotent is retried
+    /// only if it was certainly not executed. All requests are idempotent, except
     /// [`publish`](Self::publish), [`query`](Self::query), [`leave`](Self::leave),
-    /// [`forget`](Self::forget), `doctor`, `next_query`, `answer_query`,
-    /// `abandon_bootstrap`, the `recover_…` methods and [`restore`](Self::restore).
+    /// [`forget`](Self::forget), `doctor`, `next_query`, `answer_query`, `abandon_bootstrap`, the
+    /// `recover_…` methods and [`restore`](Self::restore).
     ///
     /// # Errors
     /// [`Error::BadAddress`] if an address has another form, or if there is no
@@ -129,9 +129,9 @@ impl Client {
         self
     }
 
-    /// Sends this token with each request, for nodes with a token file.
-    /// `dui token generate` makes a token. Spaces and line ends around the token
-    /// are removed, so the text of a file can be used without changes.
+    /// Sets the token that the client sends with each request. Nodes with a token file require a
+    /// token, and `dui token generate` creates one. Spaces and line breaks around the token are
+    /// removed, so the text of a file can be used without changes.
     ///
     /// # Errors
     /// [`Error::BadToken`] if the token is empty, or has characters that a header
@@ -158,8 +158,8 @@ impl Client {
         Ok(self.reconnected())
     }
 
-    /// Sends this certificate to nodes that accept a certificate instead of a token. Both
-    /// arguments are in PEM format.
+    /// Sets the client certificate and its private key. Nodes can be configured to accept such a
+    /// certificate instead of a token. Both arguments are in PEM format.
     ///
     /// # Errors
     /// [`Error::BadCertificate`] if the certificate or the key is not valid, or if the
@@ -205,7 +205,7 @@ impl Client {
     /// The state of the node that answers.
     ///
     /// # Errors
-    /// See [`Error`]. The same is true for all methods below.
+    /// See [`Error`]. The methods below can return the same errors.
     pub async fn this(&self) -> Result<SelfInfo, Error> {
         self.get("/v1/self").await
     }
@@ -219,17 +219,17 @@ impl Client {
         Ok(self.get::<MemberList>(&path).await?.members)
     }
 
-    /// Returns one member. `id_or_name` can be the member's id, its name, or a prefix
-    /// of its id. A prefix needs at least 4 digits, and must match only one id. All
-    /// methods that take a member accept these three forms. If several members have
-    /// this name, the result is the member that is alive.
+    /// Returns one member. `id_or_name` can be the member's id, its name, or a prefix of its id. A
+    /// prefix needs at least 4 digits, and must match only one id. All methods that take a member
+    /// accept these three forms. If several members have the given name, the result is the member
+    /// that is alive.
     pub async fn member(&self, id_or_name: &str) -> Result<Member, Error> {
         self.get(&member_path(id_or_name, "")).await
     }
 
-    /// The reasons for the state of a member, as the node knows them. If several members have this
-    /// name, the answer is about the member that is alive. The other members are listed in
-    /// `namesakes`.
+    /// Explains why a member has its current state, according to the node that answers. If several
+    /// members have the given name, the answer is about the member that is alive. The other members
+    /// with that name are listed in `namesakes`.
     pub async fn why(&self, id_or_name: &str) -> Result<Why, Error> {
         self.get(&member_path(id_or_name, "/why")).await
     }
@@ -279,16 +279,15 @@ impl Client {
         self.operate(manager_path(id_or_name, "/promote")).await
     }
 
-    /// Makes a manager a stand-by, and returns the manager in its new state. If no
-    /// other manager takes over its vote within 3 s, the result still shows the demoted
-    /// manager as a voter.
+    /// Makes a manager a stand-by, and returns the manager in its new state. If no other manager
+    /// replaces it as a voter within 3 s, the result still shows the demoted manager as a voter.
     pub async fn demote(&self, id_or_name: &str) -> Result<Manager, Error> {
         self.operate(manager_path(id_or_name, "/demote")).await
     }
 
-    /// Makes a voter the leader, and waits until it leads. If several members have this
-    /// name, the member that is alive is chosen. `promote` and `demote` choose in the same
-    /// way.
+    /// Transfers the leadership to the voter `to`, and waits until the transfer is complete. If
+    /// several members have the name `to`, the member that is alive is chosen. `promote` and
+    /// `demote` choose in the same way.
     pub async fn move_leader(&self, to: &str) -> Result<Leader, Error> {
         self.operate(query("/v1/leader", &[("to", Some(to))])).await
     }
@@ -328,17 +327,17 @@ impl Client {
         Ok(Watch::new(response.into_body(), address))
     }
 
-    /// Makes the node leave its cluster. Returns when the node has left, after two
-    /// minutes at most. The node's process keeps running in the state `left` until
-    /// somebody stops it. It is safe to call this method again.
+    /// Makes the node leave its cluster. Waits until the node has left, but for at most two
+    /// minutes. The node's process keeps running in the state `left` until somebody stops it. It is
+    /// safe to call this method again.
     pub async fn leave(&self) -> Result<LeaveOutcome, Error> {
         let call = Call::new(Method::POST, "/v1/leave");
         self.json(call, LEAVE_TIMEOUT).await
     }
 
-    /// Removes a member permanently, and returns its last known state. A member that is
-    /// alive or suspect is removed only with `force`. If several members have this
-    /// name, the node removes the member that has failed or left.
+    /// Removes a member permanently, and returns its last known state. A member that is alive or
+    /// suspect is removed only with `force`. If several members have the given name, the node
+    /// removes the member that has failed or left.
     pub async fn forget(&self, id_or_name: &str, force: bool) -> Result<Member, Error> {
         let path = member_path(id_or_name, "/forget");
         let path = query(&path, &[("force", force.then_some("true"))]);
@@ -393,7 +392,7 @@ impl Client {
         self.json(Call::get(path), self.timeout).await
     }
 
-    /// Sends a call, with failover to other nodes, and parses the response body as JSON.
+    /// Sends a request, with failover to other nodes, and parses the response body as JSON.
     pub(crate) async fn json<T: DeserializeOwned>(
         &self,
         call: Call,
@@ -405,7 +404,7 @@ impl Client {
         self.parsed(call, timeout, parse).await
     }
 
-    /// Sends a call, with failover to other nodes, and returns the raw response body.
+    /// Sends a request, with failover to other nodes, and returns the raw response body.
     pub(crate) async fn bytes(&self, call: Call, timeout: Duration) -> Result<Bytes, Error> {
         self.parsed(call, timeout, |body, _| Ok(body)).await
     }
@@ -439,8 +438,8 @@ impl Client {
         }
     }
 
-    /// Sends a call whose response is a stream. Returns the response with its unread body,
-    /// and the address of the node.
+    /// Sends a request whose response is a stream. Returns the response with its unread body, and
+    /// the address of the node.
     pub(crate) async fn answer(
         &self,
         call: &Call,
@@ -456,8 +455,8 @@ impl Client {
         }
     }
 
-    /// Sends a call to the node at `address`. Returns the response if its status is a
-    /// success. Otherwise converts the response body to an error.
+    /// Sends a request to the node at `address`. Returns the response if its status is a success.
+    /// Otherwise converts the response body to an error.
     async fn send(&self, call: &Call, address: &str) -> Result<Response<Incoming>, Error> {
         let payload = Payload::Left(call.body.clone().into());
         self.send_with(payload, call, address).await
@@ -609,7 +608,7 @@ pub(crate) fn refused(address: &str, status: impl Display, body: &[u8]) -> Error
     }
 }
 
-/// An error of the JSON gateway of etcd.
+/// The body of an error response from etcd's JSON gateway.
 #[derive(Deserialize)]
 struct OfEtcd {
     code: i32,

@@ -1,15 +1,16 @@
 //! Clock: a clock that keeps running while the machine is suspended.
 //!
-//! A lease can expire while the machine of its holder is suspended. Tokio's clock stops
-//! during a suspend. With that clock, the holder would learn too late that the lease
-//! has expired. Only Linux has a clock that keeps running during a suspend.
+//! A lease can expire while the machine of its holder is suspended. Tokio's clock stops during a
+//! suspend. With that clock, the holder would learn too late that the lease has expired. So on
+//! Linux, this module uses `CLOCK_BOOTTIME`. On other systems, it uses the standard clock, which
+//! might stop during a suspend.
 
 use std::time::Duration;
 
 use tokio::time::sleep;
 
-/// The longest time between two readings of the clock during a sleep. After a suspend, a
-/// timer may fire late by up to this time.
+/// The longest time that `sleep_until` sleeps before it reads the clock again. After the machine
+/// was suspended, `sleep_until` can return late by up to this time.
 const TICK: Duration = Duration::from_millis(500);
 
 /// The time since an arbitrary moment.

@@ -39,7 +39,7 @@ impl ReadOptions {
     }
 }
 
-/// The conditions of a write of a consistent entry, and its lease.
+/// Options for writing a consistent entry, such as conditions and a lease.
 ///
 /// ```
 /// use dui_client::ConsistentOptions;
@@ -52,7 +52,8 @@ pub struct ConsistentOptions {
     if_absent: bool,
     lease: Option<String>,
     previous: bool,
-    /// The key of a lock, and its token.
+    /// The key and the fencing token of a lock. If set, the write succeeds only while this lock is
+    /// held.
     guard: Option<(String, String)>,
 }
 
@@ -71,23 +72,24 @@ impl ConsistentOptions {
         self
     }
 
-    /// Attaches the entry to this lease, so that it is deleted when the lease ends. Only
-    /// for puts.
+    /// Attaches the entry to this lease, so that the entry is deleted when the lease ends. This
+    /// option is only for puts.
     #[must_use]
     pub fn lease(mut self, lease: impl Into<String>) -> Self {
         self.lease = Some(lease.into());
         self
     }
 
-    /// Writes only if the client still holds the lock with this key and fencing token. The lock can
-    /// also belong to an election. Take the key and the token from [`Lock`](crate::Lock).
+    /// Writes only if the client still holds the lock with this key and fencing token. This also
+    /// works for elections, because they use locks. Take the key and the token from
+    /// [`Lock`](crate::Lock).
     #[must_use]
     pub fn guarded(mut self, key: impl Into<String>, token: u64) -> Self {
         self.guard = Some((key.into(), token.to_string()));
         self
     }
 
-    /// Asks for the entry as it was before the write.
+    /// Makes the response include the entry as it was before the write.
     #[must_use]
     pub fn previous(mut self) -> Self {
         self.previous = true;
@@ -119,7 +121,7 @@ impl Client {
     /// The consistent entry of a key, or `None` if there is none.
     ///
     /// # Errors
-    /// See [`Error`]. The same is true for all methods below.
+    /// See [`Error`]. The methods below can return the same errors.
     pub async fn get_consistent(
         &self,
         key: &str,
@@ -181,7 +183,7 @@ impl Client {
         self.json(call, self.consistent_timeout()).await
     }
 
-    /// Does all operations of a transaction in one revision.
+    /// Executes a transaction atomically. All its writes get the same revision.
     pub async fn txn(&self, txn: &Txn) -> Result<TxnResult, Error> {
         // This cannot fail, because JSON can express all values of these types.
         let body = serde_json::to_vec(txn).unwrap_or_default();
@@ -191,8 +193,8 @@ impl Client {
         self.write_once(call).await
     }
 
-    /// Drops the history of all revisions before this one, to free memory. Nodes
-    /// also do this by themselves.
+    /// Deletes the history before `revision`, to free memory. By default, the cluster also deletes
+    /// old history automatically.
     pub async fn compact(&self, revision: u64) -> Result<Revision, Error> {
         let revision = revision.to_string();
         let path = query("/v1/consistent:compact", &[("rev", Some(&revision))]);
@@ -202,13 +204,14 @@ impl Client {
     /// Sends a write, and returns the answer. Even if the client sends the write several times, the
     /// managers apply it only once.
     pub(crate) async fn write_once<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
-        // The id is released when this function returns, or when the caller drops this future.
+        // The request id is released when this function returns, or when the caller drops this
+        // future.
         let id = self.request_ids.take();
         let call = call.with(REQUEST_ID, id.to_string()).repeatable();
         self.json(call, self.consistent_timeout()).await
     }
 
-    /// The longest wait for an answer that needs the leader.
+    /// The timeout for requests that the leader must handle.
     pub(crate) fn consistent_timeout(&self) -> Duration {
         self.timeout + MARGIN
     }
@@ -227,8 +230,9 @@ mod tests {
 
     use super::*;
 
-    /// If a caller stops waiting for a write, the next write must use the next request id of the
-    /// same series. Otherwise, a node could still apply the first write after the second write.
+    /// A request id consists of a series and a number. If a caller stops waiting for a write, the
+    /// next write must use the same series with the next number. Otherwise, a node could still
+    /// apply the first write after the second write.
     #[tokio::test]
     async fn the_next_write_ends_one_whose_caller_has_stopped_waiting() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -1,7 +1,7 @@
 //! Consistent entries: data on which a majority of the managers agrees.
 //!
-//! Each change has a revision, which is one higher than the revision of the previous
-//! change. So every node has the same changes in the same order.
+//! Each change has a revision, which is one higher than the revision of the previous change. Every
+//! node sees the changes in the order of their revisions.
 
 use serde::{Deserialize, Serialize};
 
@@ -66,8 +66,8 @@ pub struct ConsistentWritten {
 pub struct ConsistentChange {
     /// `put` or `deleted`. An entry is also deleted when its lease ends.
     pub change: ChangeKind,
-    /// The entry after the change. If it was deleted, the value is empty, and
-    /// `revision` is the revision of the deletion.
+    /// The entry after the change. If the entry was deleted, the value is empty, and `revision` is
+    /// the revision of the deletion.
     pub entry: ConsistentEntry,
 }
 

@@ -1,4 +1,5 @@
-//! Discovery: the results and errors of each provider.
+//! Discovery: the results and errors of each provider. A provider is a method to find other nodes,
+//! such as multicast or DNS.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,7 @@ pub enum ProviderState {
     Working,
     /// The provider has no error, but no node has answered yet.
     Waiting,
-    /// The provider has an error. It tries again.
+    /// The provider has an error, and keeps retrying.
     Failing,
 }
 
@@ -44,10 +45,10 @@ pub struct ProviderInfo {
     pub state: ProviderState,
     /// The error, and what to do about it. `null`: there is no error.
     pub error: Option<String>,
-    /// Number of different addresses that the provider has found, even if no node
-    /// answers there.
+    /// Number of different addresses that the provider has found. This includes addresses at which
+    /// no node answers.
     pub found: u64,
-    /// Number of beacons or lists that the provider has received.
+    /// Number of beacons or address lists that the provider has received.
     pub heard: u64,
     /// When the provider last received something (RFC 3339, UTC, ms). `null`:
     /// never.

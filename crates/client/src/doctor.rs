@@ -38,7 +38,7 @@ pub struct Finding {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Check {
-    /// `sockets`, `names`, `answers`, `cluster`, `key`, `version`, `udp`,
+    /// The name of the check: `sockets`, `names`, `answers`, `cluster`, `key`, `version`, `udp`,
     /// `packet_size`, `tcp`, `multicast`, `broadcast`, `clock` or `address`.
     #[cfg_attr(feature = "openapi", schema(example = "udp"))]
     pub name: String,

@@ -65,8 +65,9 @@ pub struct Written {
     pub at: String,
     /// The id of the responding node, which made the write.
     pub updated_by: String,
-    /// Number of members that have stored the write durably, including the responding node.
-    /// The node stops counting at the requested number.
+    /// Number of members that have stored the write durably, including the responding node. The
+    /// node responds as soon as the requested number is reached, so more members may store the
+    /// write later.
     pub acked: u64,
 }
 
@@ -209,8 +210,8 @@ pub enum ChangeKind {
 pub struct SharedChange {
     /// The kind of the change.
     pub change: ChangeKind,
-    /// The entry after the change. If it was deleted or has expired, the value is
-    /// empty, and `version` identifies the write that removed it.
+    /// The entry after the change. If the entry was deleted or has expired, the value is empty, and
+    /// `version` identifies the write that removed the entry.
     pub entry: Entry,
 }
 

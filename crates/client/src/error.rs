@@ -66,10 +66,10 @@ pub enum Error {
         /// The error message of the system.
         why: String,
     },
-    /// The node has refused the request. See `code` and `detail` of the problem.
+    /// The node has refused the request. The fields `code` and `detail` give the reason.
     #[error("{0}")]
     Problem(Box<Problem>),
-    /// The JSON gateway of etcd has refused the request.
+    /// A request to etcd's JSON gateway API was refused.
     #[error("{address} refuses: {why}")]
     Etcd {
         /// The base URL.
@@ -79,8 +79,8 @@ pub enum Error {
         /// The error message of etcd.
         why: String,
     },
-    /// The answer does not come from a node, or comes from a version that this
-    /// client does not understand.
+    /// The client cannot parse the response. The server is not a dui node, or it runs an
+    /// incompatible version.
     #[error("{address} answers, but not like a dui node ({why}): check the address and the port")]
     NotUnderstood {
         /// The base URL.
@@ -90,7 +90,7 @@ pub enum Error {
     },
 }
 
-/// Turns the error for an unknown key into `None`.
+/// Converts the error `UnknownKey` (the entry does not exist) to `Ok(None)`.
 pub(crate) fn unless_unknown<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
     match answer {
         Ok(answer) => Ok(Some(answer)),
@@ -112,8 +112,7 @@ impl Error {
     pub fn may_pass(&self) -> bool {
         match self {
             Self::Unreachable { .. } | Self::Timeout { .. } | Self::Broken { .. } => true,
-            // Status 507 is excluded, because it is not transient: the node has no
-            // memory left for entries.
+            // Status 507 (the node has no memory left for entries) is not a transient error.
             Self::Problem(problem) => matches!(problem.status, 429 | 500..=504),
             Self::Etcd { code, .. } => *code == UNAVAILABLE,
             _ => false,

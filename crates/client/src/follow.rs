@@ -1,8 +1,8 @@
 //! Follow: a watch that switches to another node when its node stops or fails.
 //!
-//! The watch resumes after the last event that it has received. If it reconnects to the
-//! same node process, no event is missing. If it reaches another process, the stream
-//! begins with a `reset` event.
+//! The watch resumes after the last event that it has received. If the watch reconnects to the same
+//! node process, no event is lost. If the watch connects to another process, the stream begins with
+//! a `reset` event.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -20,8 +20,8 @@ type Connecting = Pin<Box<dyn Future<Output = Result<Watch, Error>> + Send>>;
 /// A stream of events that switches to another node when necessary. The events of each
 /// node come in order. This stream never ends. To stop it, drop it.
 ///
-/// An error means that the client could not watch any node. The next call tries
-/// again, after a wait that grows each time.
+/// An error means that the client could not watch any node. When the caller requests the next
+/// event, the stream tries again. The delay before each attempt grows.
 pub struct Follow {
     client: Client,
     filter: WatchFilter,
@@ -106,7 +106,7 @@ impl Follow {
                             }
                             return Poll::Ready(Ok(watched));
                         }
-                        // The stream has broken or ended, so watch another node.
+                        // The stream has broken or ended, so connect to another node.
                         Some(Err(_)) | None => {
                             self.client.turn_from(watch.address());
                             self.reconnect();

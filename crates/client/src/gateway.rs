@@ -64,7 +64,7 @@ impl Client {
 }
 
 fn call(method: &str, request: &impl Serialize) -> Call {
-    // This cannot fail, because JSON can express all values in requests.
+    // This cannot fail, because all request types can be serialized as JSON.
     let body = serde_json::to_vec(request).unwrap_or_default();
     Call::new(Method::POST, format!("/v3/{method}"))
         .with(CONTENT_TYPE, "application/json")
@@ -77,7 +77,7 @@ impl Messages {
     /// no message is lost.
     ///
     /// # Errors
-    /// The stream has broken, or the server is not etcd.
+    /// If the connection breaks, or if a message is not valid.
     pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, Error> {
         loop {
             // Each message is one line.

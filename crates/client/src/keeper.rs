@@ -1,8 +1,8 @@
 //! Keeper: renews a lease as long as the caller needs it, and then revokes it.
 //!
-//! After a renewal, the lease is valid at least for its time to live. The client counts
-//! this time from the moment when it *sent* the renewal. So even if no node answers any
-//! more, the holder knows how long the lease is guaranteed to be valid.
+//! After a renewal, the lease is valid at least for its time to live. The client measures this time
+//! from the moment when it *sent* the renewal. So even if no node answers any more, the client
+//! knows how long the lease is guaranteed to be valid.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::lease::Lease;
 use crate::problem::Code;
 
-/// How often the lease is renewed during one time to live.
+/// The number of renewals per TTL (time to live) of the lease.
 const RENEWALS: u32 = 3;
 /// The number of renewal attempts that fit into one renewal interval. The timeout of one
 /// attempt is the interval divided by this number.
@@ -25,7 +25,7 @@ const TRIES: u32 = 2;
 /// nodes refuse renewals immediately.
 const TRIES_MAX: u32 = 20;
 
-/// Renews a lease until this value is dropped. Then the lease is revoked at once.
+/// A lease that is renewed in the background. Dropping this value revokes the lease.
 #[derive(Debug)]
 pub(crate) struct Kept {
     pub(crate) id: String,
@@ -55,7 +55,8 @@ impl Kept {
         self.ends.borrow().saturating_sub(clock::now())
     }
 
-    /// Waits until [`Self::certain_for`] has dropped to `left`.
+    /// Waits until the guaranteed remaining time of the lease ([`Self::certain_for`]) is at most
+    /// `left`.
     pub(crate) async fn nearly_over(&self, left: Duration) {
         let mut ends = self.ends.clone();
         loop {
@@ -100,8 +101,8 @@ async fn keep(
     }
 }
 
-/// Renews a lease periodically, until a node reports that the lease no longer exists.
-/// Returns that error.
+/// Renews a lease periodically, until a node reports that the lease no longer exists. Returns the
+/// error from that node.
 async fn over(client: &Client, id: &str, ttl: Duration, ends: &watch::Sender<Duration>) -> Error {
     loop {
         sleep(ttl / RENEWALS).await;
@@ -112,9 +113,8 @@ async fn over(client: &Client, id: &str, ttl: Duration, ends: &watch::Sender<Dur
     }
 }
 
-/// Renews a lease, and returns the time until which it is guaranteed to be valid.
-/// Retries until the renewal succeeds, or until a node reports that the lease no longer
-/// exists.
+/// Renews a lease, and returns the time until which the lease is guaranteed to be valid. Retries
+/// until the renewal succeeds, or until a node reports that the lease no longer exists.
 async fn renewed(client: &Client, id: &str, ttl: Duration) -> Result<Duration, Error> {
     loop {
         let asked = clock::now();

@@ -14,16 +14,14 @@ pub struct MemberKeys {
     pub name: String,
     /// The state of the member, as the responding node sees it.
     pub state: MemberState,
-    /// The fingerprints of the member's keys. The first key encrypts, and every key
-    /// decrypts. Empty: the member does not encrypt. `null`: the keys are not
-    /// known, because the member has just started, was away for a day, or has an
-    /// older version.
+    /// The fingerprints of the member's keys. The first key encrypts, and every key decrypts.
+    /// Empty: the member does not encrypt. `null`: the keys are not known, because the member has
+    /// just started, was away for a day, or runs an older version of dui.
     pub keys: Option<Vec<String>>,
 }
 
-/// How the live members use one key. A member whose keys are unknown is listed in both
-/// `first_on` and `missing_on`. The reason is that any key change might disconnect that
-/// member.
+/// How the live members use one key. If the keys of a member are unknown, any key change might
+/// disconnect that member. So such a member is listed in both `first_on` and `missing_on`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyUse {
@@ -45,7 +43,7 @@ pub struct KeyUse {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyList {
-    /// The members in all states, sorted by name.
+    /// All members, in any state, sorted by name.
     pub members: Vec<MemberKeys>,
     /// All keys of the live members.
     pub keys: Vec<KeyUse>,

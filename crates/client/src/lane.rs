@@ -1,10 +1,10 @@
 //! Lane: a dedicated connection for load tests. It sends requests that are prepared in
 //! advance.
 //!
-//! [`Client`] builds each request from scratch, and deserializes each response. In a
-//! load generator, this would take more CPU time than the node itself needs. A lane
-//! sends the same bytes each time, and changes only a number in the key. It checks the
-//! status of a response, and parses the body only after an error.
+//! [`Client`] builds each request from scratch, and deserializes each response. A load generator
+//! with such a client would use more CPU time than the node under test. A lane sends the same bytes
+//! each time, except for a number at the end of the key. It checks the status of a response, and
+//! parses the body only after an error.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -29,10 +29,10 @@ const BUFFER_BYTES: usize = 16 * 1024;
 /// A template for requests. The requests differ only in the number at the end of the key.
 #[derive(Clone, Debug)]
 pub struct Prepared {
-    /// The part of the head before the number.
+    /// The start of the HTTP request, up to the number at the end of the key.
     before: Vec<u8>,
-    /// The part of the request head after the number. It excludes the headers that are
-    /// the same for all requests on a connection.
+    /// The rest of the request line after the key's number, and the headers. This field excludes
+    /// the headers that are the same for all requests on a connection.
     after: Vec<u8>,
     body: Bytes,
     /// The options of a write.
@@ -40,7 +40,8 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Prepares requests that write `value` to the keys that consist of `prefix` and a number.
+    /// Prepares requests that write `value`. The key of each request is `prefix` followed by a
+    /// number.
     pub fn put(prefix: &str, value: impl Into<Bytes>, options: &WriteOptions) -> Self {
         Self::new(
             Method::PUT,
@@ -50,7 +51,8 @@ impl Prepared {
         )
     }
 
-    /// Prepares requests that read the keys that consist of `prefix` and a number.
+    /// Prepares requests that read an entry. The key of each request is `prefix` followed by a
+    /// number.
     pub fn get(prefix: &str) -> Self {
         Self::new(
             Method::GET,
@@ -60,7 +62,8 @@ impl Prepared {
         )
     }
 
-    /// Prepares requests that delete the keys that consist of `prefix` and a number.
+    /// Prepares requests that delete an entry. The key of each request is `prefix` followed by a
+    /// number.
     pub fn delete(prefix: &str, options: &WriteOptions) -> Self {
         Self::new(
             Method::DELETE,
@@ -86,8 +89,8 @@ impl Prepared {
     }
 
     fn consistent(method: Method, prefix: &str, body: Bytes) -> Self {
-        // Pass write options even for a read. They extend the timeout, so that the lane waits
-        // long enough for a new leader.
+        // Pass write options even for a read. They extend the timeout, so that the request does not
+        // time out while the managers elect a new leader.
         let options = WriteOptions::default();
         Self::new(
             method,
@@ -97,7 +100,8 @@ impl Prepared {
         )
     }
 
-    /// Prepares a request. `path` is the URL path of the key that ends with the number 0.
+    /// Creates the template. `path` is the URL path of a sample key, and must end with the digit 0.
+    /// Each request replaces this digit with its own number.
     fn new(method: Method, path: &str, body: Bytes, options: Option<&WriteOptions>) -> Self {
         let whole = options.map_or_else(|| path.to_owned(), |options| options.query(path));
         let (before, after) = (&path[..path.len() - 1], &whole[path.len()..]);
@@ -122,15 +126,15 @@ fn first(prefix: &str) -> String {
 
 /// Sends one request after another on one connection.
 ///
-/// The first request opens the connection. After an error, the next request opens a
-/// new one. A request is never repeated.
+/// The first request opens the connection. After an error, the next request opens a new connection.
+/// A request is never repeated.
 pub struct Lane {
     client: Client,
     open: Option<Box<Connection>>,
 }
 
 impl Client {
-    /// A separate connection, for programs that put load on a node.
+    /// Creates a `Lane`: a dedicated connection for load tests.
     ///
     /// ```no_run
     /// # async fn example(client: dui_client::Client) -> Result<(), dui_client::Error> {
@@ -151,7 +155,7 @@ impl Client {
 }
 
 impl Lane {
-    /// Sends the request with this number in its key, and waits for the answer.
+    /// Sends `request` with `number` at the end of its key, and waits for the answer.
     ///
     /// # Errors
     /// See [`Error`]. If there was no answer, the client uses another node for the
@@ -252,8 +256,8 @@ impl Connection {
 
 struct Wire {
     stream: Stream,
-    /// The headers that are the same for all requests of this connection. They come
-    /// last.
+    /// The headers that are the same for all requests of this connection. They are sent after the
+    /// other headers.
     headers: Vec<u8>,
     /// The head of the current request.
     head: Vec<u8>,

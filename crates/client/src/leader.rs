@@ -1,8 +1,8 @@
 //! The leader: which manager leads, as one node knows it.
 //!
-//! Every node knows the leader, including workers. While there is no leader, a node
-//! still reports the last known term, cluster and fencing token. So programs can still
-//! compare tokens.
+//! Every node, even a worker, knows the leader. While there is no leader, a node reports the last
+//! known term, cluster id and fencing token. So programs can compare fencing tokens even during an
+//! election.
 
 use std::fmt;
 
@@ -16,14 +16,14 @@ use serde::{Deserialize, Serialize};
 pub enum LeaderState {
     /// There is a leader.
     Led,
-    /// The cluster is formed, but has no leader now.
+    /// The managers have created the cluster, but it has no leader now.
     Electing,
-    /// There is no formed cluster yet.
+    /// The managers have not created the cluster yet.
     Unformed,
 }
 
 impl LeaderState {
-    /// The word in JSON: `led`, `electing` or `unformed`.
+    /// The name of this state in JSON: `led`, `electing` or `unformed`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Led => "led",
@@ -57,16 +57,16 @@ pub struct Leader {
     pub address: Option<String>,
     /// The latest known term. `null`: there was no election yet.
     pub term: Option<u64>,
-    /// The id of the formed cluster, 32 hexadecimal digits. `null`: there is none
-    /// yet.
+    /// The id of the cluster: 32 hexadecimal digits. `null`: the managers have not created the
+    /// cluster yet.
     #[cfg_attr(
         feature = "openapi",
         schema(example = "5e6b41829d10c4a7e2f80b357f3a9c0d")
     )]
     pub cluster_id: Option<String>,
-    /// The fencing token: the revision at which the latest leader was elected. The token
-    /// never decreases, even if the cluster is recovered. (The term can decrease.) `null`:
-    /// there was no election yet.
+    /// The fencing token: the revision at which the latest leader was elected. The token never
+    /// decreases, even if the cluster is recovered. In contrast, `term` can decrease. `null`: there
+    /// was no election yet.
     pub revision: Option<u64>,
     /// Whether there is a leader.
     pub state: LeaderState,

@@ -17,7 +17,7 @@ pub struct Lease {
     /// The id of the lease: 16 hexadecimal digits.
     #[cfg_attr(feature = "openapi", schema(example = "694d81417acd4754"))]
     pub id: String,
-    /// The time to live, in milliseconds. It begins again with each renewal.
+    /// The time to live, in milliseconds. Each renewal restarts this period.
     pub ttl_ms: u64,
 }
 
@@ -41,7 +41,7 @@ impl Client {
         self.write_once(Call::new(Method::POST, path)).await
     }
 
-    /// Renews a lease. Its time to live begins again.
+    /// Renews a lease, which restarts its time to live.
     pub async fn keep_alive(&self, lease: &str) -> Result<Lease, Error> {
         self.renew(lease, self.consistent_timeout()).await
     }

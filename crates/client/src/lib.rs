@@ -11,9 +11,9 @@
 //! # }
 //! ```
 //!
-//! The server sends exactly these types. The OpenAPI document at `/openapi.json` is
-//! generated from them, so clients in other languages have the same names. Later
-//! versions only add fields. A client ignores fields that it does not know.
+//! The server sends exactly these types. The OpenAPI document at `/openapi.json` is generated from
+//! these types, so clients in other languages use the same names. Later versions only add fields. A
+//! client ignores fields that it does not know.
 //!
 //! With the feature `tls`, a client can use nodes at `https://` addresses; see
 //! `Client::with_ca`.

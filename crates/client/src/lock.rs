@@ -1,4 +1,4 @@
-//! Locks and elections: only one client at a time has a lock, or leads.
+//! Locks and elections: only one client at a time holds a lock, or is the leader of an election.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), dui_client::Error> {
@@ -60,10 +60,9 @@ impl Default for LockOptions {
 }
 
 impl LockOptions {
-    /// Sets the time to live of the lock's lease. If the holder disappears, another
-    /// client gets the lock after this time. The default is 10 s, and the minimum is 2
-    /// s. With a short time, a slow network or a leader failure can make the holder
-    /// lose the lock.
+    /// Sets the time to live of the lock's lease. If the holder disappears, another client gets the
+    /// lock after this time. The default is 10 s, and the minimum is 2 s. If the time to live is
+    /// short, the holder can lose the lock when the network is slow or the managers' leader fails.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
@@ -120,13 +119,13 @@ impl Lock {
         &self.held.key
     }
 
-    /// The lease of the lock. When it ends, the client loses the lock.
+    /// The lease of the lock. When the lease ends, the client loses the lock.
     pub fn lease(&self) -> &str {
         &self.held.lease
     }
 
-    /// How long the client is still guaranteed to hold the lock, even if no node
-    /// answers. If the result is zero, another client may hold the lock.
+    /// How long the client is still guaranteed to hold the lock, even if no node answers. If the
+    /// result is zero, it is possible that another client holds the lock.
     pub fn certain_for(&self) -> Duration {
         self.kept.certain_for()
     }
@@ -137,13 +136,13 @@ impl Lock {
         self.nearly_lost(Duration::ZERO).await;
     }
 
-    /// Waits until [`Self::certain_for`] has dropped to `left`. This happens if the client
-    /// could not renew the lock for a while.
+    /// Waits until [`Self::certain_for`] returns at most the duration `left`. This happens if the
+    /// client could not renew the lock for a while.
     pub async fn nearly_lost(&self, left: Duration) {
         self.kept.nearly_over(left).await;
     }
 
-    /// Releases the lock, and returns when the next client can have it.
+    /// Releases the lock, and returns when the next client can acquire the lock.
     ///
     /// # Errors
     /// [`Code::UnknownLease`] if the client had already lost the lock.
@@ -166,7 +165,7 @@ impl Deref for Leadership {
 }
 
 impl Leadership {
-    /// Announces another value.
+    /// Replaces the value that this leader announces to the other clients.
     ///
     /// # Errors
     /// [`Code::LockLost`] if the client is no longer the leader.
@@ -236,8 +235,8 @@ impl Client {
         lock.await?.map_err(|never| match never {})
     }
 
-    /// The same as [`Self::lock`], but the wait ends when `stop` returns. Then the
-    /// client leaves the queue, and this method returns the result of `stop`.
+    /// The same as [`Self::lock`], but stops waiting when the future `stop` completes. In that
+    /// case, the client leaves the lock's queue, and this method returns the output of `stop`.
     ///
     /// # Errors
     /// The same as for [`Self::lock`].
@@ -280,9 +279,8 @@ impl Client {
         leadership.await?.map_err(|never| match never {})
     }
 
-    /// The same as [`Self::campaign`], but the wait ends when `stop` returns. Then
-    /// the client is no longer a candidate, and this method returns the result of
-    /// `stop`.
+    /// The same as [`Self::campaign`], but stops waiting when the future `stop` completes. In that
+    /// case, the client withdraws from the election, and this method returns the output of `stop`.
     ///
     /// # Errors
     /// The same as for [`Self::lock`].
@@ -327,7 +325,8 @@ impl Client {
         Ok(list.elections)
     }
 
-    /// Waits until this client has the lock or leads, or until `stop` returns.
+    /// Waits until this client holds the lock or wins the election, or until the future `stop`
+    /// completes.
     async fn take<S>(
         &self,
         path: &str,
@@ -386,9 +385,8 @@ impl Client {
             let is_late = options.wait.is_some_and(|wait| wait <= began.elapsed());
             match answer {
                 Ok(held) if is_certain => return Ok(held),
-                // The lock was granted, but this process was paused before it read the
-                // response. The lease may have expired during the pause, so send the
-                // request again.
+                // The lock was granted, but this process was paused before it read the response. It
+                // is possible that the lease expired during the pause, so send the request again.
                 Ok(_) => {}
                 Err(error) if error.is(Code::LockHeld) && !is_late => continue,
                 Err(error) if is_late || !is_certain || !error.may_pass() => return Err(error),

@@ -21,7 +21,7 @@ pub struct HeldLock {
     /// The fencing token. It is the revision at which the lock's entry (`key`) was created.
     /// So each later holder has a higher token.
     pub token: u64,
-    /// The lease of the lock. When it ends, the client loses the lock.
+    /// The lease of the lock. When the lease ends, the client loses the lock.
     #[cfg_attr(feature = "openapi", schema(example = "694d81417acd4754"))]
     pub lease: String,
 }

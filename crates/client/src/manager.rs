@@ -17,15 +17,16 @@ pub enum Part {
     Leader,
     /// The manager votes, and may lead.
     Voter,
-    /// The manager receives the Raft log, and will vote when it has all records. Only
-    /// voters and learners report this role. Other nodes report the manager as a stand-by.
+    /// The manager receives the Raft log, and will vote when it has all records. This role appears
+    /// only if the responding node is a voter or a learner. Other nodes report a learner as a
+    /// stand-by.
     Learner,
     /// The manager does not vote, but can replace a voter.
     Standby,
 }
 
 impl Part {
-    /// The word in JSON: `leader`, `voter`, `learner` or `standby`.
+    /// The name of the role in JSON: `leader`, `voter`, `learner` or `standby`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -65,13 +66,13 @@ pub struct Manager {
     pub matched: Option<u64>,
 }
 
-/// The managers in all states, sorted by name.
+/// All managers, regardless of their state, sorted by name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ManagerList {
     /// The managers.
     pub managers: Vec<Manager>,
-    /// The id of the formed cluster. `null`: there is none yet.
+    /// The id of the cluster. `null`: the managers have not created the cluster yet.
     pub cluster_id: Option<String>,
     /// Whether the set of voters is changing now, as far as the responding node knows.
     pub changing: bool,

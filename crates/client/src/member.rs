@@ -1,8 +1,8 @@
 //! Members: the nodes of the cluster, as one node sees them.
 //!
-//! Each response shows what the responding node knows. For a moment, two nodes may
-//! disagree. If they report different states for a member, the state with the higher
-//! `incarnation` is newer.
+//! Each response shows what the responding node knows. Two nodes can disagree for a short time. If
+//! two nodes report different states for a member, the state with the higher `incarnation` is
+//! newer.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,7 +23,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// The word in JSON: `manager` or `worker`.
+    /// The name of the role in JSON: `manager` or `worker`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Manager => "manager",
@@ -56,10 +56,10 @@ pub enum MemberState {
 }
 
 impl MemberState {
-    /// All states, in the order in which a member may pass through them.
+    /// All states, in the order of a member's life cycle.
     pub const ALL: [Self; 4] = [Self::Alive, Self::Suspect, Self::Failed, Self::Left];
 
-    /// The word in JSON: `alive`, `suspect`, `failed` or `left`.
+    /// The name of the state in JSON: `alive`, `suspect`, `failed` or `left`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Alive => "alive",
@@ -117,8 +117,8 @@ pub struct Member {
     /// The version number of the member's state. If two nodes report different states for
     /// this member, the state with the higher incarnation is newer.
     pub incarnation: u64,
-    /// The highest message counter that the responding node has received from the member's
-    /// current process.
+    /// The highest message sequence number that the responding node has received from the member
+    /// since the member's last start.
     pub messages: u64,
     /// The dui version of the node.
     pub version: String,
@@ -152,14 +152,13 @@ pub struct SelfInfo {
     /// The name of the node's cluster.
     #[cfg_attr(feature = "openapi", schema(example = "dui"))]
     pub cluster: String,
-    /// The id of the present process: 32 hexadecimal digits. It is new at every
-    /// start.
+    /// The id of the node's current process: 32 hexadecimal digits. The id changes at every start.
     pub run: String,
-    /// The number of gossip messages (rumors) that this process has created. It is the same
-    /// number as `messages`.
+    /// The number of gossip messages (rumors) that this process has created. This is the same
+    /// number as the member's field `messages`.
     pub message_counter: u64,
-    /// The newest known revision on which the managers have agreed. 0: there is
-    /// none yet.
+    /// The revision of the managers' latest decision, as far as the node knows. 0: the node knows
+    /// of no decision yet.
     pub revision: u64,
     /// The fingerprint of the cluster key that encrypts packets. `null`: there is
     /// no key.
@@ -171,7 +170,7 @@ pub struct SelfInfo {
     /// same fingerprint if they consider the same members alive.
     #[cfg_attr(feature = "openapi", schema(example = "00c0ffee00c0ffee"))]
     pub view: String,
-    /// Whether the node has begun to leave.
+    /// Whether the node has begun to leave the cluster.
     pub leaving: bool,
     /// The address of this API, `IP:PORT`.
     #[cfg_attr(feature = "openapi", schema(example = "127.0.0.1:7777"))]
@@ -194,13 +193,13 @@ pub struct SelfInfo {
 pub struct Why {
     /// The present state of the member.
     pub member: Member,
-    /// The responding node's own health. 0 is healthy, and 8 is the worst. A node that is
-    /// less healthy waits longer before it declares a suspect failed.
+    /// The responding node's own health. 0 is healthy, and 8 is the worst. A node that is less
+    /// healthy waits longer before it marks a suspected member as failed.
     pub awareness: u32,
     /// The last 16 events in the history of this member, the oldest first.
     pub story: Vec<WhyEntry>,
-    /// The other members with the same name, if the request has identified the member by
-    /// name. To request one of these members, use its id.
+    /// The other members with the same name, if the request used a name instead of an id. To look
+    /// up one of these members, use its id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub namesakes: Vec<Member>,
 }
@@ -217,24 +216,24 @@ pub struct WhyEntry {
     /// and others.
     #[cfg_attr(feature = "openapi", schema(example = "accused"))]
     pub what: String,
-    /// The id of the node that reported the event. `null`: the responding node has observed
-    /// it itself.
+    /// The id of the node that reported the event. `null`: the responding node itself has observed
+    /// the event.
     pub by: Option<String>,
     /// Details, as text for people.
     pub detail: String,
 }
 
-/// The result of a leave. The process continues in state `left` until somebody
-/// stops it.
+/// The response to a request to leave the cluster. The node's process keeps running in state `left`
+/// until somebody stops it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LeaveOutcome {
     /// Always `left`.
     pub state: MemberState,
-    /// Number of peers that have confirmed the leave.
+    /// The number of peers that have confirmed that this node leaves.
     pub acked: u64,
-    /// Number of peers that should confirm the leave. The leave succeeds even if fewer
-    /// peers confirm it, because the other nodes learn of it by gossip.
+    /// The number of peers that should confirm that this node leaves. The node leaves even if fewer
+    /// peers confirm, because gossip informs the other nodes.
     pub wanted: u64,
 }
 
@@ -246,9 +245,8 @@ pub struct Forgotten {
     /// `reason`.
     #[serde(flatten)]
     pub member: Member,
-    /// The reason. `operator`: an operator has removed the member permanently.
-    /// `superseded`: a new node has answered at its address. `reaped`: the member left or
-    /// failed long ago.
+    /// The reason. `operator`: an operator has removed the member permanently. `superseded`: a new
+    /// node has answered at the member's address. `reaped`: the member left or failed long ago.
     #[cfg_attr(feature = "openapi", schema(example = "superseded"))]
     pub reason: String,
 }

@@ -19,8 +19,7 @@ pub struct Problem {
         schema(example = "https://github.com/buming/dui/blob/main/docs/errors.md#member_alive")
     )]
     pub kind: String,
-    /// The kind of the error in a few words. It is the same for all errors with one
-    /// code.
+    /// The kind of the error in a few words. All errors with the same `code` have the same title.
     pub title: String,
     /// The HTTP status.
     pub status: u16,
@@ -77,7 +76,7 @@ macro_rules! codes {
             /// All codes, in the order of docs/errors.md.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
-            /// The word for this code in JSON.
+            /// The string for this code in JSON.
             pub fn as_str(self) -> &'static str {
                 match self { $(Self::$name => $word),* }
             }

@@ -1,4 +1,5 @@
-//! Queries: a request that goes to many members at the same time, and their answers.
+//! Queries: a query is a request that is sent to many members at the same time, to collect their
+//! answers.
 
 use std::time::Duration;
 
@@ -60,7 +61,7 @@ pub struct AskedQuery {
     pub name: String,
     /// The id of the node that sent the query.
     pub from: String,
-    /// How long the sender of the query still waits for the answer, in milliseconds.
+    /// The time that is left to answer the query, in milliseconds.
     pub time_ms: u64,
     /// The question: up to 8 KiB of any bytes. In JSON it is `payload` or
     /// `payload_base64`.
@@ -86,7 +87,7 @@ pub struct ClusterStatus {
     pub silent: Vec<SilentMember>,
 }
 
-/// Which members are asked, and how long answers may take.
+/// The options of a query: which members receive the query, and how long to wait for answers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryOptions {
     tags: Vec<String>,
@@ -114,9 +115,8 @@ impl QueryOptions {
 }
 
 impl Client {
-    /// Asks all members that are alive, and waits for their answers. `payload` has
-    /// at most 8 KiB. On each node, a program answers. The client never repeats a
-    /// query.
+    /// Sends a query to all live members, and waits for their answers. `payload` has at most 8 KiB.
+    /// The answers come from programs that use the members' APIs. The client never repeats a query.
     ///
     /// # Errors
     /// See [`Error`]. The same is true for all methods below.
@@ -137,10 +137,9 @@ impl Client {
         self.json(call, timeout + MARGIN).await
     }
 
-    /// Takes the next query with this name from the node, so that this program can
-    /// answer it. Returns `None` if no query came within `wait`, which is 60 s at
-    /// most. Call this method again soon, because the node keeps queries for this
-    /// program only for half a minute.
+    /// Fetches the next query with this name from the node, so that the caller can answer the
+    /// query. Returns `None` if no query arrives within `wait` (at most 60 s). Call this method
+    /// again within 30 s. After that time, the node stops collecting queries with this name.
     pub async fn next_query(
         &self,
         name: &str,

@@ -22,24 +22,25 @@ use crate::error::Error;
 use crate::path::query;
 use crate::upload::Upload;
 
-/// Longest wait for the next piece of a backup. The first piece contains a checksum. To
-/// compute it, the leader must first encode the whole backup.
+/// The longest time that the client waits for the next piece of a backup. The first piece can be
+/// slow, because it contains a checksum. To compute the checksum, the leader must first encode the
+/// whole backup.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The assumed write speed of a slow disk, in bytes per second.
 const STORED_BYTES: u64 = 8 << 20;
 
-/// Which shared entries to keep after a long network partition between two sides of a
-/// cluster. The choice is needed if the partition lasted longer than nodes remember
-/// deletions.
+/// Which shared entries to keep after a long network partition between two sides of a cluster. The
+/// choice is needed if the partition lasted so long that the nodes no longer remember all deletions
+/// from that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum SharedChoice {
-    /// The entries of both sides stay. An entry that only one side has deleted
-    /// comes back. Request this on one node.
+    /// Keeps the entries from both sides of the partition. If only one side has deleted an entry,
+    /// that entry reappears. It is enough to choose this option on one node.
     Keep,
-    /// The entries of the other side stay, and the responding node drops its own. Request
-    /// this on every node of the side that drops its entries.
+    /// The responding node drops its own entries, and uses the entries from the other side of the
+    /// partition. Choose this option on every node of the side that drops its entries.
     Discard,
 }
 
@@ -95,7 +96,7 @@ pub struct RecoveredCluster {
     pub recovered_from: String,
     /// The last revision of the earlier cluster.
     pub revision_before: u64,
-    /// The fencing token of the first leader. It is at least 2^40 higher than
+    /// The fencing token of the new cluster's first leader. The token is at least 2^40 higher than
     /// `revision_before`.
     pub revision: u64,
     /// The number of log records that the new cluster contains, although the earlier
@@ -150,13 +151,14 @@ impl BackupPieces {
     }
 }
 
-/// Methods for decisions of an operator. They affect the responding node.
+/// Methods that carry out an operator's decisions. Each method affects the responding node.
 ///
 /// # Errors
 /// See [`Error`]. The same is true for all methods.
 impl Client {
-    /// Decides which shared entries stay, after two sides had no contact for longer
-    /// than tombstones are kept.
+    /// Decides which shared entries to keep after a long network partition. This decision is needed
+    /// if the partition lasted so long that the nodes no longer remember all deletions from that
+    /// time.
     pub async fn recover_shared(&self, choice: SharedChoice) -> Result<Recovered, Error> {
         let path = query("/v1/recover", &[("shared", Some(choice.as_str()))]);
         self.json(Call::new(Method::POST, path), self.timeout).await
@@ -207,8 +209,7 @@ impl Client {
         Ok(backup.into())
     }
 
-    /// The same as [`backup`](Self::backup), but the backup is never in memory as a
-    /// whole.
+    /// The same as [`backup`](Self::backup), but does not load the whole backup into memory.
     pub async fn backup_in_pieces(&self) -> Result<BackupPieces, Error> {
         let call = Call::get("/v1/backup");
         let (response, address) = self.answer(&call, OPERATE_TIMEOUT).await?;
@@ -223,8 +224,8 @@ impl Client {
         self.restore_from(Cursor::new(backup.into())).await
     }
 
-    /// The same as [`restore`](Self::restore), with a backup that is read from a file
-    /// while it is sent. The client tries only one node.
+    /// The same as [`restore`](Self::restore), but streams the backup from a file. The client tries
+    /// only one node.
     pub async fn restore_from(
         &self,
         file: impl Read + Send + 'static,

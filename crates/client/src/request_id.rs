@@ -1,8 +1,8 @@
 //! Request ids: the managers apply a write only once, even if its client sends it several times.
 //!
-//! An id consists of a *series* and a number. A client has only one open request in
-//! each series. So the managers need only the last answer of each series to
-//! recognize a repeated request.
+//! An id consists of a *series* and a number. In each series, a client sends only one request at a
+//! time. So, to recognize a repeated request, the managers store only the last response of each
+//! series.
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -27,13 +27,14 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// The idle series of request ids. For each series, the list holds the last id that was used.
+/// The series of request ids that no request is using now. The list holds the last used id of each
+/// series.
 #[derive(Debug, Default)]
 pub(crate) struct RequestIds(Mutex<Vec<RequestId>>);
 
-/// The id of an open request. Drop it when the request has finished, even if there was
-/// no response. Then the next request uses the same series, and its higher number
-/// invalidates the earlier request.
+/// The id of a request in progress. Drop this value when the request has finished, even if there
+/// was no response. The next request then reuses the series of this id with a higher number, which
+/// invalidates this id.
 #[derive(Debug)]
 pub(crate) struct OpenRequest<'a> {
     id: RequestId,

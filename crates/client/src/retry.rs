@@ -1,17 +1,17 @@
 //! Retry: if a node fails or does not answer, the client tries another node.
 //!
 //! Every node has all data, so any node can answer. A client uses the same node as long as that
-//! node answers. If the node stops answering, the client switches to the next node. After it has
-//! tried all nodes, it waits. Each wait is longer than the one before, and half of it is random
-//! jitter. So if a node with a thousand clients is lost, the clients do not all reach the next node
-//! at the same moment.
+//! node answers. If the node stops answering, the client switches to the next node. After the
+//! client has tried all nodes, it waits before it tries them again. Each wait is longer than the
+//! previous wait, and has random jitter. The jitter prevents many clients from retrying at the same
+//! moment.
 //!
-//! A client retries a request in three cases: no node has received it, the node has
-//! refused it, or it is idempotent. Writes of shared entries are idempotent, because
-//! the second write stores the same value. Writes of consistent entries have a request
-//! id, so the second write changes nothing. But if this process was paused for minutes,
-//! the client does not retry a write that may already have been applied. The managers
-//! might have forgotten its id, and the retry could overwrite a newer value.
+//! A client retries a request in three cases: no node has received the request, the node has
+//! refused the request, or the request is idempotent. Writes of shared entries are idempotent,
+//! because the second write stores the same value. Writes of consistent entries have a request id,
+//! so the second write changes nothing. However, if a write has an unknown outcome, the client
+//! retries it only within five minutes of the first attempt. After a longer time, the managers
+//! might have forgotten the request id, and the retry could overwrite a newer value.
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
@@ -22,18 +22,18 @@ use crate::clock;
 use crate::error::{Error, UNAVAILABLE};
 use crate::problem::Code;
 
-/// Number of rounds through all nodes before the client returns an error.
+/// How many times the client tries each node before it returns an error.
 const ROUNDS: usize = 4;
 
-/// Wait after the first round. Each further wait is twice as long.
+/// The time to wait after all nodes have been tried once. Each later wait is twice as long.
 const WAIT: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The longest time after the first attempt of a write during which the client retries the
-/// write. The managers remember request ids for ten minutes.
+/// The longest time for which the client retries a write, measured from the first attempt. The
+/// managers remember request ids for ten minutes.
 const REPEAT_MAX: Duration = Duration::from_secs(300);
 
-/// The nodes of a client, and the one that the client uses now.
+/// The nodes that a client can connect to, and the node that the client currently uses.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     bases: Vec<String>,
@@ -97,7 +97,8 @@ impl Nodes {
 pub(crate) struct Tries<'a> {
     nodes: &'a Nodes,
     failed: usize,
-    /// The error of an earlier attempt whose outcome is unknown: a node may have executed it.
+    /// The error of an earlier attempt with an unknown outcome. It is possible that a node executed
+    /// that attempt.
     unknown: Option<Error>,
     /// The time of the first attempt, as [`clock::now`] returns it.
     began: Duration,
@@ -134,9 +135,9 @@ impl Tries<'_> {
         is_unknown && now.saturating_sub(self.began) > REPEAT_MAX
     }
 
-    /// Chooses the error to return after the last attempt. If an earlier attempt may
-    /// have been executed, returns the error of that attempt. The last error could
-    /// wrongly suggest that nothing was executed.
+    /// Chooses the error to return after the last attempt. If `last` is a temporary error and an
+    /// earlier attempt has an unknown outcome, returns the earlier error. Otherwise the caller
+    /// could wrongly conclude that no node executed the request.
     pub(crate) fn result(self, last: Error) -> Error {
         match worth_another(&last, true) {
             true => self.unknown.unwrap_or(last),
@@ -147,7 +148,8 @@ impl Tries<'_> {
     }
 }
 
-/// Returns the backoff time after this number of rounds. Half of the time is random jitter.
+/// Returns the backoff time after `rounds` rounds of attempts. In one round, the client tries each
+/// node once. Half of the time is random jitter.
 pub(crate) fn wait(rounds: usize) -> Duration {
     let doubled = 1 << rounds.saturating_sub(1).min(16);
     let full = (WAIT * doubled).min(WAIT_MAX);
@@ -160,7 +162,7 @@ fn has_waited(error: &Error) -> bool {
     error.is(Code::NoLeader) || error.is(Code::OutcomeUnknown)
 }
 
-/// Whether a node may have carried out the request.
+/// Whether it is possible that a node executed the request despite this error.
 fn may_be_done(error: &Error) -> bool {
     let is_broken = matches!(error, Error::Timeout { .. } | Error::Broken { .. });
     is_broken || error.is(Code::Stalled) || error.is(Code::OutcomeUnknown)

@@ -110,9 +110,9 @@ impl Client {
     /// Sets the value of a key. If a key is written twice, the later write wins on every
     /// node.
     ///
-    /// If the client has several nodes ([`Client::of`]) and one node does not answer,
-    /// the client sends the request to the next node. In that case, there may be two
-    /// writes, with the same value and different versions.
+    /// If the client has several nodes ([`Client::of`]) and one node does not answer, the client
+    /// sends the request to the next node. In that case, the value can be written twice, with
+    /// different versions.
     pub async fn put(
         &self,
         key: &str,
@@ -155,8 +155,8 @@ impl Client {
         self.json(call, self.timeout).await
     }
 
-    /// All entries whose keys begin with `prefix`, in the order of their keys.
-    /// Their number is not limited.
+    /// All entries whose keys begin with `prefix`, in the order of their keys. There is no limit on
+    /// the number of entries.
     pub fn entries(&self, prefix: &str) -> Entries {
         Entries {
             client: self.clone(),
@@ -197,8 +197,7 @@ pub struct Entries {
 impl Entries {
     /// The next entry, or `None` after the last one.
     ///
-    /// # Errors
-    /// See [`Error`]. The next call continues at the same place.
+    /// # Errors See [`Error`]. After an error, the next call resumes at the same position.
     pub async fn next(&mut self) -> Result<Option<Entry>, Error> {
         while self.page.is_empty() {
             if self.begun && self.cursor.is_none() {

@@ -1,8 +1,8 @@
 //! Server-sent events: turns the bytes of a stream into messages.
 //!
-//! The network may divide a line anywhere, even between CR and LF. So the parser
-//! keeps the incomplete part. Lines and messages have a maximum size. Otherwise a
-//! server that never ends a line could fill the client's memory.
+//! A chunk from the network can end anywhere in a line, even between CR and LF. So the parser
+//! buffers the incomplete line. Lines and messages have a maximum size. Otherwise a server that
+//! never ends a line could fill the client's memory.
 //!
 //! Source: WHATWG HTML, "Server-sent events", section 9.2.6.
 
@@ -19,7 +19,8 @@ pub(crate) struct Message {
     pub(crate) event: String,
     /// The values of the `data:` lines, with line feeds between them.
     pub(crate) data: String,
-    /// The last `id:` in the stream so far. It may come from an earlier message.
+    /// The last `id:` in the stream so far. If this message has no `id:`, the value comes from an
+    /// earlier message.
     pub(crate) id: Option<String>,
 }
 

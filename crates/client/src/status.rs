@@ -54,13 +54,13 @@ pub struct NodeStatus {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberCounts {
-    /// Members that answer.
+    /// The number of members that answer.
     pub alive: u64,
-    /// Members that did not answer a probe.
+    /// The number of members that did not answer a probe.
     pub suspect: u64,
-    /// Members that have stopped answering, and were declared failed.
+    /// The number of members that have stopped answering, and were declared failed.
     pub failed: u64,
-    /// Members that have left the cluster voluntarily.
+    /// The number of members that have left the cluster voluntarily.
     pub left: u64,
 }
 
@@ -83,7 +83,8 @@ pub struct DiskUse {
     /// The path of the directory.
     #[cfg_attr(feature = "openapi", schema(example = "/var/lib/dui"))]
     pub path: String,
-    /// The free space on its disk, in bytes. `null`: the system does not report it.
+    /// The free space on the disk of the data directory, in bytes. `null`: the system does not
+    /// report it.
     pub free_bytes: Option<u64>,
 }
 

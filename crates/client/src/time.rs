@@ -59,12 +59,12 @@ pub fn rfc3339(ms: u64) -> String {
 
 /// Converts a number of days since 1970-01-01 to year, month and day.
 ///
-/// Years begin in March here. So the leap day is the last day of the year, and
-/// month m begins on day (153 m + 2) / 5. An era is 400 years. After it, the
-/// calendar repeats.
+/// In this calculation, a year begins in March. So the leap day is the last day of the year, and
+/// month m begins on day (153 m + 2) / 5. The calendar repeats every 400 years, and this period is
+/// called an era.
 ///
-/// Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms",
-/// `civil_from_days`. Negative numbers of days are left out here.
+/// Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", `civil_from_days`. This
+/// version does not support dates before 1970.
 fn civil_from_days(days: u64) -> (u64, u64, u64) {
     const DAYS_PER_ERA: u64 = 146_097;
     let since_march_0000 = days + 719_468;

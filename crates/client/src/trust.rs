@@ -1,4 +1,4 @@
-//! Trust: which certificates a client accepts, and which one it sends.
+//! Trust: which certificates a client accepts, and which certificate the client sends.
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -29,8 +29,8 @@ impl Trust {
         self.0.clone()
     }
 
-    /// Sets the certificate authorities, in PEM format. The client accepts a node only if
-    /// one of them has signed its certificate.
+    /// Sets the certificate authorities, in PEM format. The client accepts a node only if one of
+    /// these authorities has signed the node's certificate.
     pub(crate) fn set_authorities(&mut self, text: &[u8]) -> Result<(), Error> {
         let mut roots = RootCertStore::empty();
         for certificate in certificates(text)? {
@@ -139,8 +139,8 @@ fn explained(error: &rustls::Error) -> String {
 /// What is wrong with the certificate of a node.
 fn certificate(why: &CertificateError) -> String {
     match why {
-        // A bad signature can also mean an unknown CA that has the same name as a
-        // trusted CA. This is common if the same program has created both CAs.
+        // `BadSignature` also occurs if the issuer is an unknown certificate authority (CA) with
+        // the same name as a trusted CA. This is common if the same program has created both CAs.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             "this client does not know the authority that has signed the node's certificate: pass the authority's certificate (--ca-file or DUI_CA_FILE)".into()
         }

@@ -23,8 +23,7 @@ use crate::entry::OperationKind;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Txn {
-    /// The conditions, at most 128. If there are none, the operations in `success`
-    /// are done.
+    /// The conditions, at most 128. If the list is empty, the operations in `success` are executed.
     #[serde(default)]
     pub compare: Vec<Compare>,
     /// The operations to execute if all conditions are true, at most 128. Each operation
@@ -37,9 +36,9 @@ pub struct Txn {
     pub failure: Vec<TxnOperation>,
 }
 
-/// A condition about one key. Set exactly one of `revision`, `create_revision`, `version`,
-/// `lease`, `value` and `value_base64`. If the key does not exist, its revisions and its
-/// version are 0, and it is not equal to any value.
+/// A condition about one key. Set exactly one of `revision`, `create_revision`, `version`, `lease`,
+/// `value` and `value_base64`. If the key does not exist, its revisions and its version are 0, and
+/// a test for an equal value is always false.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -66,7 +65,7 @@ pub struct Compare {
     /// The value as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// The value in standard base64 with padding.
+    /// The value to compare with, in standard base64 with padding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<Binary>,
 }
@@ -75,17 +74,17 @@ pub struct Compare {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum Comparison {
-    /// The number or value of the entry is equal to the given one.
+    /// The number or value of the entry is equal to the operand of the condition.
     #[default]
     #[serde(rename = "=")]
     Equal,
-    /// The number or value of the entry differs from the given one.
+    /// The number or value of the entry differs from the operand of the condition.
     #[serde(rename = "!=")]
     NotEqual,
-    /// The number or value of the entry is greater.
+    /// The entry's number or value is greater than the operand of the condition.
     #[serde(rename = ">")]
     Greater,
-    /// The number or value of the entry is less.
+    /// The entry's number or value is less than the operand of the condition.
     #[serde(rename = "<")]
     Less,
 }
@@ -203,7 +202,7 @@ impl TxnOperation {
         self
     }
 
-    /// For a put: deletes the entry when this lease ends.
+    /// For a put: attaches the entry to this lease. The entry is deleted when the lease ends.
     #[must_use]
     pub fn lease(mut self, lease: impl Into<String>) -> Self {
         self.lease = Some(lease.into());
@@ -229,9 +228,9 @@ pub struct TxnResult {
     /// Whether all conditions were true. If so, the operations in `success` were executed.
     /// Otherwise the operations in `failure` were executed.
     pub succeeded: bool,
-    /// The revision of the entries after the transaction.
+    /// The revision of the consistent entries after the transaction.
     pub revision: u64,
-    /// The results of the operations that were done, in their order.
+    /// The results of the executed operations, in the order of execution.
     pub results: Vec<TxnOperationResult>,
 }
 
@@ -242,7 +241,7 @@ pub struct TxnOperationResult {
     /// For a get: the entries, at most 1,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entries: Option<Vec<ConsistentEntry>>,
-    /// For a get: whether there are more entries.
+    /// For a get: whether more entries match than `entries` contains.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
     /// For a delete: the number of deleted entries.

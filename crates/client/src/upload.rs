@@ -1,5 +1,5 @@
-//! Upload: a request body that is streamed from a file. So the whole file is never in
-//! memory.
+//! Upload: a request body that is streamed from a file, so that the client does not load the whole
+//! file into memory.
 
 use std::io::{self, Read};
 use std::pin::Pin;

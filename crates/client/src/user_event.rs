@@ -8,8 +8,8 @@ use crate::binary::Payload;
 
 /// An event that a node has published.
 ///
-/// If two nodes have the same events, they list them in the same order. Events are
-/// sorted by `timestamp`, and those with the same timestamp by `origin`.
+/// If two nodes have the same events, they list them in the same order. Events are sorted first by
+/// `timestamp` and then by `origin`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct UserEvent {
@@ -30,10 +30,9 @@ pub struct UserEvent {
     /// The name of the event: 1 to 128 bytes.
     #[cfg_attr(feature = "openapi", schema(example = "deploy"))]
     pub name: String,
-    /// Whether the event was published before the reporting node started. A node receives
-    /// earlier events when it starts, and may have reported the same events before its
-    /// restart. So if this field is `true`, your program may have received the event
-    /// already.
+    /// Whether the event was published before the reporting node started. When a node starts, it
+    /// receives earlier events and reports them again. So if this field is `true`, it is possible
+    /// that your program has already received the event.
     #[serde(default)]
     pub replayed: bool,
     /// The payload: up to 8 KiB of any bytes. In JSON it is `payload` or

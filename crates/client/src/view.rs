@@ -37,7 +37,7 @@ pub struct View {
     pub joined: Vec<ViewMember>,
     /// The ids of members that have left the cluster voluntarily.
     pub left: Vec<String>,
-    /// The ids of members that have failed or were forgotten.
+    /// The ids of members that have failed or that an operator has removed (`dui forget`).
     pub failed: Vec<String>,
 }
 
@@ -46,7 +46,7 @@ pub struct View {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ViewList {
-    /// The id of the cluster. `null`: there is no formed cluster yet.
+    /// The id of the cluster. `null`: the managers have not created the cluster yet.
     pub cluster_id: Option<String>,
     /// The requested views.
     pub views: Vec<View>,

@@ -1,8 +1,7 @@
-//! A watch: the events of one node, as a stream. It ends when the node leaves.
+//! A watch: the events of one node, as a stream. The stream ends when the node leaves the cluster.
 //!
-//! The server sends an SSE comment every 15 s as a keep-alive. If three of them are
-//! missing, the client assumes that the server is gone. Then the stream fails, so the
-//! caller does not wait forever.
+//! Every 15 s, the node sends a keep-alive (a server-sent events comment). If three keep-alives in
+//! a row are missing, the stream returns an error, so the caller does not wait forever.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -32,8 +31,8 @@ pub struct WatchFilter {
     /// Watches shared entries whose keys begin with this prefix. An empty prefix means all
     /// entries.
     pub shared: Option<String>,
-    /// Watches consistent entries whose keys begin with this prefix. An empty prefix means
-    /// all entries. Such a watch can continue at any node, without a gap.
+    /// Watches consistent entries whose keys begin with this prefix. An empty prefix means all
+    /// entries. Such a watch can resume on any node without missing an event.
     pub consistent: Option<String>,
     /// The first revision of consistent entries to report. By default, only new changes are
     /// reported.
@@ -108,13 +107,14 @@ pub struct Watched {
     pub event: WatchEvent,
 }
 
-/// The events of one node, in their order. To end the watch, drop it.
+/// The events of one node, in the order in which the node sent them. To end the watch, drop this
+/// value.
 ///
 /// The stream ends after [`WatchEvent::Leaving`], and after an error. Events of an
 /// unknown kind are skipped.
 #[derive(Debug)]
 pub struct Watch {
-    /// The answer of the node. `None` after the end of the stream.
+    /// The body of the node's HTTP response. `None` after the end of the stream.
     body: Option<Incoming>,
     parser: Parser,
     silence: Pin<Box<Sleep>>,

@@ -11,9 +11,9 @@ use crate::view::View;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum WatchEvent {
-    /// The current members. When you get this event, discard all earlier state, including
-    /// entries. The current entries follow one by one. This event comes first if you watch
-    /// members, the leader or shared entries. It comes again whenever the stream has a gap.
+    /// The current members. When you get this event, discard all earlier state, including entries.
+    /// The current entries follow one by one. This event comes first if you watch members, the
+    /// leader or shared entries. It is sent again whenever the stream has skipped events.
     Reset(MemberList),
     /// A member has appeared, has come back, or has refuted a suspicion.
     MemberAlive(Member),
@@ -25,16 +25,16 @@ pub enum WatchEvent {
     MemberLeft(Member),
     /// A member is no longer listed.
     MemberForgotten(Forgotten),
-    /// The leader has changed, or there is no leader now. After a reset, this event
-    /// reports the current leader. The value is boxed, because it is large and this
-    /// event is rare.
+    /// The cluster has a new leader, or has lost its leader. After a reset, this event reports the
+    /// current leader. The value is boxed, because it is large and this event is rare.
     LeaderChanged(Box<Leader>),
-    /// The managers have agreed on another view of the members.
+    /// The managers have agreed on a new view of the members.
     ViewChanged(View),
     /// A user event.
     UserEvent(UserEvent),
-    /// A shared entry has changed. Between a reset and [`Self::Complete`], this event also
-    /// reports each entry that already existed. An older state never follows a newer one.
+    /// A shared entry has changed. Between a reset and [`Self::Complete`], this event also reports
+    /// each entry that already existed. The stream never sends an older state of an entry after a
+    /// newer state.
     SharedChanged(SharedChange),
     /// The stream has sent all state that existed at the time of the last `Reset` event.
     Complete,

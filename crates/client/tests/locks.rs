@@ -15,15 +15,14 @@ const UNKNOWN_LEASE: &str = r#"{"type":"about:blank","title":"There is no such l
 const NOT_READY: &str = r#"{"type":"about:blank","title":"Not ready","status":503,
     "detail":"it starts","code":"not_ready"}"#;
 
-/// Starts a test server, and returns a client for it. The server grants a lease, but
-/// refuses to renew it. After that, it answers the client's lock requests with
-/// `answers`.
+/// Starts a test server, and returns a client for it. The server grants a lease, but refuses to
+/// renew it. The server then answers the client's lock requests with `answers`.
 async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32) -> Client {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    // Lock requests are answered only after `is_refused` becomes true. With a long lease, the test
-    // ends before the first renewal, and no renewal is ever refused. So in that case the flag is
-    // true from the start.
+    // Lock requests are answered only after `is_refused` becomes true. With a short lease, the flag
+    // becomes true when the server refuses a renewal. With a long lease, the test ends before the
+    // first renewal, so the flag is true from the start.
     let (is_refused, _) = watch::channel(ttl_ms > 1_000);
     tokio::spawn(async move {
         let mut answers = answers.iter();
@@ -50,7 +49,7 @@ async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32
     Client::new(&address.to_string()).unwrap()
 }
 
-/// Reads the head of a request without a body.
+/// Reads the head of an HTTP request. The request must not have a body.
 async fn request(stream: &mut TcpStream) -> String {
     let mut request = Vec::new();
     while !request.ends_with(b"\r\n\r\n")

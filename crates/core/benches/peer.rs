@@ -1,10 +1,10 @@
-//! Benchmark of the CPU time and memory that one peer needs in a cluster of thousands:
+//! Benchmark of the CPU time and memory that one peer needs in a cluster of thousands of nodes:
 //! `cargo bench -p dui-core`.
 //!
-//! Each of 32 peers receives packets that list 4,096 members, as after a welcome or a
-//! reconciliation. Then each peer runs probe rounds, and handles rumors and comparisons.
-//! All other members answer its probes. Memory is measured as the growth of the process's
-//! resident memory, because a counting allocator needs unsafe code.
+//! The benchmark creates 32 peers. Each peer first receives a list of 4,096 members, as if the peer
+//! had just joined. Then each peer probes members, handles gossip, and compares its member list
+//! with the lists of other members. Every probe is answered. Memory is measured as the growth of
+//! the process's resident memory, because a counting allocator needs unsafe code.
 
 #![allow(clippy::unwrap_used)]
 
@@ -291,9 +291,9 @@ impl Driven {
                 Output::WakeAt { at, .. } => self.wake = at,
                 Output::Send { to, bytes } => {
                     let plain = self.seal.open(Channel::Packet, &bytes).unwrap().plain;
-                    // Decode only short packets, because only pings are needed here.
-                    // Decoding the other packets is not work of the peer, and would distort
-                    // the measurement.
+                    // Decode only short packets, because only pings are needed here. Decoding the
+                    // other packets would add CPU time that does not belong to the peer, and would
+                    // distort the measurement.
                     if plain.len() < 40 {
                         let packet = Packet::decode(&plain, &"bench".parse().unwrap()).unwrap();
                         self.pings.extend(packet.probe.ping.map(|seq| (to, seq)));

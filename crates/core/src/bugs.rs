@@ -1,4 +1,4 @@
-//! Bugs: deliberate bugs, which show that the simulator can find such bugs.
+//! Bugs: deliberate bugs that test whether the simulator can find real bugs.
 //!
 //! The code of each bug is next to the correct code. Only the simulator's tests turn on
 //! the feature `bugs`. Without this feature, [`Bugs::has`] is `false` at compile time,
@@ -8,9 +8,10 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(feature = "bugs"), allow(unreachable_pub))]
 pub enum Bug {
-    /// A suspected node refutes without raising its incarnation.
+    /// A suspected node refutes the suspicion without raising its incarnation.
     FlatRefutation,
-    /// The window that detects duplicates ignores the run id of the sender.
+    /// The detection of duplicate messages ignores the sender's run id, which changes at each
+    /// restart.
     RunlessWindow,
     /// A suspicion expires although the member has refuted it.
     StaleSuspicion,
@@ -27,24 +28,25 @@ pub enum Bug {
     Hoard,
     /// A node acts on packets of another cluster.
     ClusterBlind,
-    /// After a suspension, a node continues as if no time had passed.
+    /// After its process or machine was suspended, a node continues as if no time had passed.
     HastyWaking,
     /// If a reconciliation delivers an event again, the node reports the event a second
     /// time.
     ToldTwice,
-    /// Nodes do not start a comparison when their digests differ.
+    /// Two nodes do not compare their data, even if the digests of their data differ.
     DeafDigest,
     /// An older announcement of a leader replaces a newer announcement.
     ForgetfulLeader,
-    /// A node accepts an impossible announcement of a leader without asking a manager.
+    /// A node accepts an implausible announcement of a new leader, and does not ask a manager to
+    /// confirm the announcement.
     GullibleNews,
     /// A node stops if a single packet claims that an operator has removed this node.
     GullibleEnd,
-    /// A node accepts an ICMP refusal even if the refusal quotes a packet that the node has
-    /// not sent.
+    /// A node accepts an ICMP *port unreachable* message even if the message refers to a packet
+    /// that the node has not sent.
     AnyRefusal,
-    /// A node accepts evidence that a member has crashed, even if that member has
-    /// disproved such evidence before.
+    /// A node accepts evidence that a member has crashed, even if earlier evidence about that
+    /// member turned out to be wrong.
     Undamped,
     /// On any network, a node accepts an ICMP refusal as proof of a crash, even if no other
     /// node confirms the crash. The correct code allows this only on loopback.
@@ -52,8 +54,8 @@ pub enum Bug {
     /// Without a cluster key, a node sends packets to any address that is given in a
     /// received packet.
     OpenHanded,
-    /// A node that has just joined compares its view at fixed intervals, without
-    /// back-off. It starts a reconciliation after every difference.
+    /// A node that has just joined compares its member list with a peer's list at fixed intervals,
+    /// without back-off. The node starts a reconciliation after every difference.
     Impatient,
 }
 
@@ -83,7 +85,7 @@ impl Bug {
         Bug::Impatient,
     ];
 
-    /// The name in messages, such as `flat-refutation`.
+    /// The name of the bug in printed messages, such as `flat-refutation`.
     #[cfg(feature = "bugs")]
     pub fn as_str(self) -> &'static str {
         match self {

@@ -1,16 +1,16 @@
-//! Clock: time in the core. The caller passes it in; the core reads no clock.
+//! Clock: time in the core. The core never reads a clock. The caller passes the current time as an
+//! argument.
 //!
-//! [`Mono`] drives timers. [`Timestamp`] orders events of different nodes. It
-//! comes from a hybrid logical clock: a Lamport clock that stays close to wall
-//! time.
+//! [`Mono`] drives timers. [`Timestamp`] defines the order of events on different nodes. A
+//! timestamp comes from a hybrid logical clock: a Lamport clock that stays close to wall time.
 //!
 //! Source: Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014).
 
 use std::time::Duration;
 
-/// Time since an arbitrary origin of this process. This clock never goes back.
-/// It also counts while the machine sleeps (`CLOCK_BOOTTIME`), so the core
-/// notices a sleep.
+/// The monotonic time since an arbitrary starting point, which is fixed for this process. This
+/// clock never goes back. It keeps running while the machine is suspended (`CLOCK_BOOTTIME`), so
+/// the core can detect that the machine was suspended.
 pub type Mono = Duration;
 
 /// One moment, read from the two clocks that the core needs.
@@ -23,8 +23,8 @@ pub struct Now {
     pub wall_ms: u64,
 }
 
-/// A reading of the hybrid clock. The upper 48 bits are milliseconds since the
-/// Unix epoch. The lower 16 bits count within one millisecond.
+/// A timestamp from the hybrid logical clock. The upper 48 bits are milliseconds since the Unix
+/// epoch. The lower 16 bits are a counter that distinguishes timestamps within one millisecond.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Timestamp(pub u64);
 
@@ -58,10 +58,10 @@ impl HybridClock {
         self.last
     }
 
-    /// Advances the clock to a timestamp from another node, or from an earlier run of
-    /// this node, even if the wall clock is behind. The caller must check first that the
-    /// timestamp is not too far ahead. Otherwise one node with a wrong clock could move
-    /// the hybrid clocks of all other nodes far ahead of their wall clocks.
+    /// Advances the clock to `last`, even if the wall clock is behind `last`. The timestamp comes
+    /// from another node, or from this node before a restart. The caller must check first that the
+    /// timestamp is not too far ahead. Otherwise one node with a wrong clock could move the hybrid
+    /// clocks of all other nodes far ahead of their wall clocks.
     pub fn resume(&mut self, now: Now, last: Timestamp) {
         if last > self.last {
             self.last = last;
@@ -83,9 +83,10 @@ impl HybridClock {
         self.since = now.mono;
     }
 
-    /// Reads the hybrid clock in ms, without a tick. The probe rounds are numbered by
-    /// this value. The value keeps advancing even if the hybrid clock is ahead of the
-    /// wall clock. Otherwise the rounds would stop until the wall clock has caught up.
+    /// Returns the time of the hybrid clock in milliseconds, without changing the clock. The
+    /// failure detector computes the number of its probe round from this value. If the hybrid clock
+    /// is ahead of the wall clock, the value advances with the monotonic clock, so probe rounds do
+    /// not stop.
     pub fn ms(&self, now: Now) -> u64 {
         let elapsed = now.mono.saturating_sub(self.since).as_millis() as u64;
         now.wall_ms.max(self.last.ms().saturating_add(elapsed))

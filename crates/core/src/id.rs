@@ -1,11 +1,9 @@
-//! Identity: the ids of a node and of its processes, and the numbers that order
-//! its states.
+//! Identity: the ids of a node and of its processes, and the version numbers of the node's state.
 //!
-//! A node is identified by its [`NodeId`], and not by its address. If there are two
-//! claims about the state of one node, only the [`Incarnation`] decides which claim is
-//! newer. [`RunId`] distinguishes two processes with the same node id. Such processes
-//! exist if somebody copied a data directory. The [`MessageCounter`] belongs to one run
-//! of a node, and restarts with each run.
+//! A node is identified by its [`NodeId`], and not by its address. If two reports about the state
+//! of one node differ, only the [`Incarnation`] decides which report is newer. [`RunId`]
+//! distinguishes two processes with the same node id. Such processes exist if somebody copied a
+//! data directory. The [`MessageCounter`] starts again whenever the node restarts.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -18,7 +16,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u128);
 
-/// 128 random bits that identify a process. They are new at each start.
+/// 128 random bits that identify a process. A node generates a new value at each start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RunId(pub u128);
 
@@ -30,7 +28,8 @@ pub struct RunId(pub u128);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Incarnation(pub u64);
 
-/// Counts the rumors that a node has made in this run, from 1.
+/// The sequence number of a rumor that a node has created. The numbering begins at 1 whenever the
+/// node starts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct MessageCounter(pub u64);
 
@@ -41,13 +40,13 @@ impl Incarnation {
         Self(wall_ms.max(after_last))
     }
 
-    /// Whether a node with this incarnation was started less than `time` ago. This
-    /// assumes that its clock agrees with ours.
+    /// Whether a node with this incarnation was started less than `time` ago. The result is correct
+    /// only if that node's clock agrees with ours.
     pub(crate) fn is_within(self, time: Duration, wall_ms: u64) -> bool {
         Duration::from_millis(wall_ms.abs_diff(self.0)) < time
     }
 
-    /// The next higher incarnation, for a refutation.
+    /// Returns the next higher incarnation. A node uses it to refute a suspicion.
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
@@ -62,7 +61,7 @@ impl NodeId {
         self.0.to_be_bytes()
     }
 
-    /// Reads an id from bytes. There must be exactly 16.
+    /// Reads an id from bytes. Returns `None` unless there are exactly 16 bytes.
     pub fn from_slice(bytes: &[u8]) -> Option<Self> {
         Some(Self(u128::from_be_bytes(bytes.try_into().ok()?)))
     }
@@ -79,7 +78,7 @@ impl RunId {
         self.0.to_be_bytes()
     }
 
-    /// Reads a run id from bytes. There must be exactly 16.
+    /// Reads a run id from bytes. Returns `None` unless there are exactly 16 bytes.
     pub fn from_slice(bytes: &[u8]) -> Option<Self> {
         Some(Self(u128::from_be_bytes(bytes.try_into().ok()?)))
     }
@@ -158,8 +157,7 @@ pub enum NameError {
     },
 }
 
-/// Maximum length of a cluster name or node name in bytes. It is the same as
-/// for a DNS label.
+/// Maximum length of a cluster name or node name in bytes. A DNS label has the same limit.
 pub const NAME_BYTES_MAX: usize = 63;
 
 fn check_name(what: &'static str, text: &str) -> Result<(), NameError> {

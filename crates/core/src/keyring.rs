@@ -104,7 +104,7 @@ impl Key {
         self.fingerprint
     }
 
-    /// The secret with which the shell encrypts streams.
+    /// The secret that is used to encrypt streams.
     pub fn stream_secret(&self) -> Zeroizing<[u8; 32]> {
         self.derive(b"dui v1 stream")
     }

@@ -1,11 +1,10 @@
 //! Rate: limits how often something may happen, for each address and for all
 //! addresses.
 //!
-//! This module uses token buckets. A full bucket has the same effect as no bucket, so
-//! full buckets are dropped. If packets come from more addresses than the table can hold,
-//! most of these addresses are forged. Then a per-address limit is useless, because the
-//! sender can always forge another address. So for new addresses, only the global limit
-//! applies.
+//! This module keeps a table with one token bucket per address. A full bucket has the same effect
+//! as no bucket, so full buckets are dropped. If the table overflows, most source addresses are
+//! forged. A per-address limit is then useless, because the sender can always forge another
+//! address. So while the table has no room, only the global limit applies to new addresses.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,7 +14,8 @@ use crate::clock::Mono;
 
 /// Maximum number of addresses with a bucket.
 const ADDRESSES_MAX: usize = 4_096;
-/// The smallest table size, in buckets, at which full buckets are dropped.
+/// The smallest number of token buckets that triggers a cleanup. A cleanup drops the buckets that
+/// are full.
 const ADDRESSES_FEW: usize = 64;
 /// The shortest time between two cleanups when the table has its maximum size. A cleanup drops the
 /// token buckets that are full.
@@ -107,7 +107,7 @@ impl PerAddress {
     }
 }
 
-/// A limit for each address, and one for all addresses together.
+/// Combines two rate limits: a limit per address, and a limit for all addresses together.
 #[derive(Debug)]
 pub(crate) struct Quota {
     each: PerAddress,

@@ -4,9 +4,10 @@
 //! each node   old ── add ─▶ old, new ── swap ─▶ new, old ── remove ─▶ new
 //! ```
 //!
-//! The first key encrypts, and every key decrypts. So two members can read each other's
-//! packets if each of them has the first key of the other. Two rules keep this true for
-//! all pairs of members, regardless of the order in which the nodes are updated:
+//! Each node has a list of keys. It encrypts with the first key, and can decrypt with any key in
+//! the list. So two members can read each other's packets if each of them has the first key of the
+//! other. Two rules keep this true for all pairs of members, regardless of the order in which the
+//! nodes are updated:
 //!
 //! - Move a key to the first place only if every member has it.
 //! - Remove a key only if it is not the first key of any member.
@@ -26,9 +27,9 @@ pub struct MemberKeys {
     pub keys: Option<Vec<KeyFingerprint>>,
 }
 
-/// Which members use a key. If the keys of a member are unknown, the member is in both
-/// `first_on` and `missing_on`, because any rotation step might disconnect it from the
-/// other members.
+/// Lists the members that encrypt with a key, and the members that lack the key. If a member's keys
+/// are unknown, the member is in both lists, because any rotation step might disconnect that
+/// member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyUse {
     /// The fingerprint of the key.
@@ -40,12 +41,12 @@ pub struct KeyUse {
 }
 
 impl KeyUse {
-    /// Whether a node may encrypt with this key.
+    /// Whether it is safe to encrypt with this key: every member has the key.
     pub fn may_be_first(&self) -> bool {
         self.missing_on.is_empty()
     }
 
-    /// Whether a node may remove this key.
+    /// Whether it is safe to remove this key: no member encrypts with the key.
     pub fn may_be_removed(&self) -> bool {
         self.first_on.is_empty()
     }

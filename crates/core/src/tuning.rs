@@ -8,14 +8,16 @@ use std::time::Duration;
 /// Constants of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Tuning {
-    /// Number of gossip rings on which a member sends the complete rumor to both of its
-    /// neighbours. The member skips the neighbour from which the rumor came.
+    /// Number of gossip rings that carry complete rumors. A ring is a circular order of all
+    /// members. On each ring, a member forwards a rumor to both neighbours, except to the neighbour
+    /// that sent the rumor.
     pub full_rings: usize,
-    /// Number of additional rings for repair. On these rings, a member sends only the id
-    /// of the rumor to its successor, which pulls the rumor if it lacks it.
+    /// Number of additional gossip rings that repair the loss of rumors. On these rings, a member
+    /// sends only the id of a rumor to the next member. If that member lacks the rumor, it requests
+    /// the rumor.
     pub repair_rings: usize,
-    /// Delay before the id of a rumor is sent on the first repair ring. The delays for
-    /// the further repair rings grow by doubling.
+    /// The time from the arrival of a rumor until its id is sent on the first repair ring. This
+    /// time doubles for each further repair ring.
     pub repair_first: Duration,
     /// The base delay for batching rumors. If many rumors arrive at once, a node collects
     /// them for this time (or a multiple of it), and then sends them together.
@@ -29,7 +31,8 @@ pub struct Tuning {
     /// The longest duration of a suspicion, as a multiple of `suspicion_min`. It applies if
     /// only one node accuses the member.
     pub suspicion_max_times: u32,
-    /// Number of further accusers that shorten a suspicion to the minimum.
+    /// The number of accusers, not counting the first, at which the suspicion timeout drops to
+    /// `suspicion_min`.
     pub accusers: usize,
     /// Highest value of the awareness score (Lifeguard's local health multiplier). 0
     /// turns awareness off.

@@ -30,7 +30,7 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// An error of the disk; `NotFound` if no file has this name.
     fn read(&self, name: &str) -> io::Result<Reader>;
-    /// Renames a file. If another file has the new name, it is replaced.
+    /// Renames a file. An existing file with the name `to` is replaced.
     ///
     /// # Errors
     /// An error of the disk.
@@ -46,10 +46,10 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// An error of the disk. It is then unknown which names are durable.
     fn sync_names(&self) -> io::Result<()>;
-    /// Checks that every file is still in place. This covers the files that were created or
-    /// read through this `Disk`, unless this `Disk` itself has removed them. If another
-    /// process removes a file, all later writes to the file are lost, but their syncs
-    /// succeed. So call this before you acknowledge a write.
+    /// Checks that no other process has removed, moved or replaced a file. The check covers the
+    /// files that were created or read through this `Disk`. If another process removes a file, all
+    /// later writes to the file are lost, but their syncs succeed. So call this before you
+    /// acknowledge a write.
     ///
     /// # Errors
     /// An error of the disk. It contains a [`Missing`](crate::Missing) if a file was
@@ -103,9 +103,9 @@ pub fn is_full(error: &io::Error) -> bool {
 /// The number of free bytes that [`leave_space`] reserves for the logs.
 pub const SPARE_BYTES: u64 = 8 << 20;
 
-/// Checks that there is still enough space for the logs. Call this repeatedly while you
-/// write a large file that is not urgent. If such a file filled the disk, no log could be
-/// written until the file is removed.
+/// Checks that the disk still has enough free space for the node's logs. Call this repeatedly while
+/// you write a large file that is not urgent. Otherwise that file could fill the disk, and writes
+/// to the logs would fail.
 ///
 /// # Errors
 /// If fewer than [`SPARE_BYTES`] are free.

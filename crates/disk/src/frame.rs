@@ -5,10 +5,10 @@
 //!   length 4 · check of this head 4 · check of the body 8 · body
 //! ```
 //!
-//! Both checksums are truncated BLAKE3 hashes. They include the file's salt and the
-//! frame's offset, so a frame that was moved to another offset is invalid. A client that
-//! chooses the stored data cannot forge a frame, because it does not know the salt.
-//! Numbers are little-endian.
+//! Both checksums are truncated BLAKE3 hashes. Their input includes the frame's offset, so a frame
+//! is invalid at any other offset. The input also includes the salt, a random number in the file's
+//! header. A client that chooses the stored data cannot forge a frame, because it does not know the
+//! salt. Numbers are little-endian.
 
 use crate::header::array;
 

@@ -34,12 +34,12 @@ pub struct Header {
     /// A copy of the number in the file's name. A mismatch shows that the file was
     /// renamed by mistake.
     pub number: u64,
-    /// An offset, in this file or in another file. All data before this offset was synced
-    /// before this file got its final name. So invalid data before this offset is damage,
-    /// and not the result of a crash.
+    /// The offset up to which the data is known to be synced. The offset refers to this file or to
+    /// another file of the log. The sync happened before this file got its final name. So a crash
+    /// cannot explain invalid data before this offset: such data is damaged.
     pub mark: u64,
-    /// A random number that is different for every file. It is part of each frame's
-    /// checksums.
+    /// A random number that is different for every file. It is an input to the checksums of each
+    /// frame.
     pub salt: u128,
 }
 

@@ -1,11 +1,11 @@
 //! Disk access for the two logs of a node, and validation of the data that they read
 //! back.
 //!
-//! There is one log for the shared entries, and one for the managers. Each log defines
-//! its files, their contents, and what a torn write at the end means. Both logs are built
-//! on the same parts. A [`Disk`] provides the file operations, and a test can replace it.
-//! A file gets its final name only when it is [complete](put). [Frames] have
-//! checksums, which detect damage from a crash or a bad disk.
+//! There is one log for the shared entries, and one for the managers. Each log defines its own
+//! files and their contents. It also decides how to handle an incomplete write at its end. Both
+//! logs are built on the same parts. A [`Disk`] provides the file operations, and a test can
+//! replace it. A file gets its final name only when it is [complete](put). [Frames] have checksums,
+//! which detect damage from a crash or a bad disk.
 //!
 //! The [`Directory`] of a real disk also detects when another process removes a file.
 //! This matters because later writes to the removed file would be lost.

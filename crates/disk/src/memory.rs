@@ -39,11 +39,11 @@ struct State {
     calls: usize,
     /// After this number of calls, all further calls fail, as after a crash.
     crash_at: Option<usize>,
-    /// The limit for the bytes of all files together.
+    /// The largest total size of all files, in bytes.
     room: Option<usize>,
     /// How many more files the process can open.
     files_left: Option<usize>,
-    /// If `true`, syncs fail and the unsynced data is lost, as on Linux.
+    /// If `true`, syncs fail. A failed sync loses the unsynced data, as on Linux.
     fail_syncs: bool,
     hold_syncs: bool,
     /// How long a sync takes.
@@ -206,7 +206,7 @@ impl Memory {
         self.state().names.keys().cloned().collect()
     }
 
-    /// The visible contents of the file.
+    /// The contents of the file as a reader sees them, including unsynced writes.
     ///
     /// # Panics
     /// If no file has this name.
@@ -225,8 +225,8 @@ impl Memory {
         rot(&mut state.files[index].seen);
     }
 
-    /// Simulates that another process removes all files. Files that are already open can
-    /// still be written.
+    /// Simulates the removal of all files by another process. Files that are already open can still
+    /// be written.
     pub fn take_away(&self) {
         let mut state = self.state();
         state.taken = state.names.keys().next().cloned();
@@ -240,7 +240,7 @@ impl Memory {
         self.state().used()
     }
 
-    /// Limits the bytes of all files together.
+    /// Limits the total size of all files, in bytes.
     pub fn room(&self, room: Option<usize>) {
         self.state().room = room;
     }

@@ -8,8 +8,8 @@ use std::{fmt, io};
 pub struct Missing {
     /// The path that the file had.
     pub file: PathBuf,
-    /// `true` if the file was in the directory that was checked. `false` if it was in the
-    /// outer directory.
+    /// `true` if the file was in the directory that was checked. `false` if the file was in a
+    /// parent of that directory.
     pub here: bool,
 }
 

@@ -1,9 +1,9 @@
 //! Reader: reads the frames of a file in order, and the bytes after the last valid
 //! frame.
 //!
-//! If a frame is unreadable, a crash may have torn it, or the disk may have damaged it. The
-//! frame itself does not show the cause. The caller determines the cause. It uses the bytes
-//! after the frame, and its own knowledge of the file.
+//! A frame can be invalid because a crash interrupted its write, or because the disk damaged it.
+//! The frame alone does not show the cause. The caller must decide, based on the bytes after the
+//! frame and on what it knows about the file.
 
 use std::io::{self, BufReader, Read};
 
@@ -32,7 +32,7 @@ impl From<Wrong> for ReadError {
     }
 }
 
-/// Reads the frames of a file one by one, so the file may have any size.
+/// Reads the frames of a file one by one, so the file does not have to fit into memory.
 pub struct Frames {
     reader: BufReader<Reader>,
     header: Header,
@@ -130,7 +130,7 @@ impl Frames {
         })
     }
 
-    /// Reports damage at the end of the last valid frame.
+    /// Creates an error that reports damage directly after the last valid frame.
     pub fn damaged(&self, what: &'static str) -> Wrong {
         Wrong::Damaged {
             offset: self.offset,

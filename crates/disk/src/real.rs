@@ -1,15 +1,14 @@
 //! Real: a directory on the real file system. It detects if one of its files is removed
 //! or replaced.
 //!
-//! A sync makes the contents of a file durable, but not its name. Suppose that another
-//! process removes, moves or replaces the log's directory. Then the log can still write
-//! its records, but no later process finds them. To detect this, `Directory` keeps each
-//! important file open. It compares the inode of the open file with the inode that the
-//! file's path refers to now. No other file can get the same inode number while the file
-//! is open.
+//! Suppose that another process removes, moves or replaces the directory of a log. Writes and syncs
+//! of the open files still succeed, but the data is missing after a restart. To detect this,
+//! `Directory` keeps each important file open. It compares the inode of the open file with the
+//! inode that is now at the file's path. The comparison is reliable, because no other file can get
+//! the inode number of an open file.
 //!
-//! Only the error *not found* means that a file is absent. Every other error of the
-//! system is returned: if a disk does not answer, its files may still exist.
+//! Only the error *not found* means that a file is absent. Every other error is returned to the
+//! caller, because the files of a failing disk might still exist.
 //!
 //! Inside a data directory, no symbolic link is followed. Otherwise, another user with
 //! write access to the directory could make the node overwrite any file that the node's
@@ -33,7 +32,7 @@ use crate::missing::Missing;
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
-    /// The directory that contains this one. Its files are checked as well.
+    /// The directory that contains this directory. `check` also checks the files of `outer`.
     outer: Option<Weak<Directory>>,
     /// Number of path components after the path of `outer`. It is 1 if there is no
     /// `outer`.
@@ -64,8 +63,8 @@ impl Directory {
         }
     }
 
-    /// A directory inside `outer`. Checks of this directory include the files of `outer`.
-    /// The checks fail if `outer` was dropped.
+    /// A directory inside `outer`. Its `check` method also checks the files of `outer`, and fails
+    /// if `outer` was dropped.
     pub fn inside(outer: &Arc<Self>, name: impl AsRef<Path>) -> Self {
         Self {
             outer: Some(Arc::downgrade(outer)),
@@ -106,8 +105,8 @@ impl Directory {
         &self.path
     }
 
-    /// Starts to watch this open file. From now on, checks fail if the file is removed,
-    /// moved or replaced.
+    /// Remembers that `name` refers to `file`. From now on, `check` and `check_file` fail if the
+    /// file is removed, moved or replaced.
     ///
     /// # Errors
     /// An error of the system.
@@ -121,8 +120,8 @@ impl Directory {
         Ok(())
     }
 
-    /// Checks that `name` still refers to the same file. The check always succeeds if the file was
-    /// not passed to `hold`.
+    /// Checks that `name` still refers to the file that was passed to `hold`. If `hold` was not
+    /// called for `name`, the check succeeds.
     ///
     /// # Errors
     /// An error of the system. It contains a [`Missing`] if the file was removed, moved
@@ -208,8 +207,8 @@ impl Disk for Directory {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        // Stop checking the file before you remove it. The file is no longer needed, even
-        // if its removal fails.
+        // First remove the file from the list of files that must exist. The file is no longer
+        // needed, even if its removal from the disk fails.
         self.held().remove(name);
         fs::remove_file(self.path.join(name))
     }
@@ -473,7 +472,7 @@ mod tests {
         assert_eq!(missing(&inner), ("log".into(), true));
         inner.renew().unwrap();
         inner.check().unwrap();
-        // After the outer directory is dropped, checks of the inner directory fail.
+        // After `outer` is dropped, `inner.check()` must fail.
         drop(outer);
         inner.check().unwrap_err();
     }
@@ -536,8 +535,8 @@ mod tests {
         assert!(is_directory(base.path()).unwrap());
         fs::write(path("file"), "12345").unwrap();
         is_directory(&path("file")).unwrap_err();
-        // The first path goes through a file, and the second through a link to
-        // itself. So it is unknown whether they exist.
+        // In `file/below`, `file` is not a directory. In `round/below`, `round` is a link to
+        // itself. Both lookups must return an error, and not "does not exist".
         symlink(path("round"), path("round")).unwrap();
         for unknown in ["file/below", "round/below"] {
             is_there(&path(unknown)).unwrap_err();

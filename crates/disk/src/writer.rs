@@ -81,17 +81,17 @@ impl Appender {
         Ok(())
     }
 
-    /// Removes the synced frames from the page cache. If the frames are not read until the
-    /// next start of the process, call this regularly. Later frames can then reuse the
-    /// freed memory. This matters in a virtual machine, where the first use of fresh memory
-    /// takes longer than a sync.
+    /// Removes the synced frames from the page cache. Call this regularly if the frames are read
+    /// only after a restart. The kernel can then reuse the freed memory for later frames. In a
+    /// virtual machine, this saves time: the first access to a new page of memory takes longer than
+    /// a sync.
     pub fn uncache(&mut self) {
         self.file.uncache(self.end);
     }
 
-    /// Preallocates space: appends `bytes` zeros if fewer than `bytes / 4` preallocated
-    /// bytes are left. Returns whether there are enough zeros. A full disk is not an error,
-    /// because writes also work without zeros.
+    /// Preallocates space: appends `bytes` zeros if fewer than `bytes / 4` preallocated bytes are
+    /// left. Returns `false` if the disk is too full for that. A full disk is not an error, because
+    /// writes also work without preallocated space.
     ///
     /// # Errors
     /// An error of the disk, other than a full disk.

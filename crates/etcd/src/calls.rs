@@ -7,9 +7,9 @@
 //!                └────────────┘ repeat for up to 5 s
 //! ```
 //!
-//! A failed request is retried if the failed attempt has changed nothing. It is also
-//! retried if a repetition is harmless. This is true for reads, lease renewals, and
-//! requests with an id that lets the managers detect duplicates. In all other cases, the
+//! A failed request is retried if the failed attempt has changed nothing. It is also retried if a
+//! repetition is harmless. Reads and lease renewals are harmless to repeat. A request with an id is
+//! also harmless, because the managers use the id to detect duplicates. In all other cases, the
 //! client gets an error that says that the result is unknown.
 
 use std::time::Duration;
@@ -31,15 +31,15 @@ use crate::service::{Etcd, TIME_MAX};
 /// The longest wait before a request is sent again. The wait ends early if a new leader
 /// becomes known.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The longest time that a node still waits for a response from the old leader after a new
-/// leader becomes known. This limit applies only to requests that can be retried.
+/// How long a node keeps waiting for the old leader's response after it has learned of a new
+/// leader. This limit applies only to requests that can be retried.
 const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
-/// The threshold for resetting the deadline of a long-running request. If an attempt fails after
-/// more than this time, the request gets the full [`TIME_MAX`] again for its retries.
+/// How long an attempt of a long-running request must last to reset the request's deadline. If an
+/// attempt fails after this time, the request gets the full [`TIME_MAX`] again for its retries.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// The largest number of requests of one stream that run concurrently. Concurrent requests
-/// let one log record renew many leases.
+/// The largest number of requests of one stream that run concurrently. Concurrency lets the leader
+/// combine many lease renewals into one log record.
 const TOGETHER_MAX: usize = 64;
 
 /// The sender of a request.
@@ -47,8 +47,8 @@ const TOGETHER_MAX: usize = 64;
 pub(crate) enum Origin {
     /// A client.
     Client,
-    /// Another node that forwards the request of its own client. This node must not forward
-    /// such a request to a third node.
+    /// Another node, which has forwarded a request from one of its clients. This node must not
+    /// forward such a request to a third node.
     Node,
 }
 
@@ -87,9 +87,9 @@ impl Etcd {
         }
     }
 
-    /// Waits before the next attempt. The failed attempt was sent to the node `asked`. `is_first`
-    /// is true unless the attempt before it was sent to the same node. If `is_first` is true, the
-    /// wait ends as soon as another node leads.
+    /// Waits before the next attempt. `asked` is the node that got the failed attempt. `is_first`
+    /// is true if this was the first of the consecutive attempts at that node. In that case, the
+    /// wait ends as soon as another node is the leader.
     async fn pause(&self, asked: Option<Place>, is_first: bool) {
         tokio::select! {
             () = sleep(PAUSE) => {}

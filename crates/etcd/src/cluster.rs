@@ -15,7 +15,7 @@ use tonic::Status;
 use crate::proto::etcdserverpb::{self, MemberListResponse};
 use crate::service::{Etcd, stopped};
 
-/// The name of the query that asks a node for the address of its client port.
+/// The name of a query. Each node answers this query with the address of its client port.
 const QUERY: &str = "dui/client-url";
 /// The longest time to wait for the members to report their client addresses. A member that
 /// does not answer in time is listed without its client address.

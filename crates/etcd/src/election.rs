@@ -77,7 +77,8 @@ pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 /// Notifies the client of each new leader, and of each value that a leader announces.
 pub(crate) async fn observe(etcd: &Etcd, request: Bytes) -> Result<Responses, Status> {
     let LeaderRequest { name } = decode(request)?;
-    // This read waits until this node's copy of the store has all earlier changes.
+    // Wait until this node's copy of the store contains all changes that were made before this
+    // request.
     etcd.consistent().read().await.map_err(status)?;
     let mut observer = Observer {
         feed: etcd.feeds().open(etcd.consumer())?,
@@ -146,8 +147,8 @@ impl Observer {
                     Answer::Events(_, events) => {
                         self.news.extend(self.candidates.follow(&events.events));
                     }
-                    // The client was too slow, and its next events were compacted. So restart from
-                    // the current state.
+                    // The client was too slow: a compaction has deleted events that it had not
+                    // received yet. So restart from the current state.
                     Answer::Notice(_) => self.begin()?,
                 }
             }
@@ -186,7 +187,7 @@ fn changes_after(revision: i64, name: &[u8]) -> WatchCreateRequest {
 struct Candidates {
     /// The candidates in the order of their arrival. The first candidate is the leader.
     order: Order,
-    /// The last announcement that the client has received.
+    /// The leader's key and value that were last sent to the client.
     heard: Option<Record>,
 }
 
@@ -307,7 +308,8 @@ mod tests {
                 .map(|(at, value)| (*at, &value[..]))
                 .eq(expected)
         );
-        // This deletes `e/2` and `e/3` in the same revision. So `e/3` never becomes the leader.
+        // The end of the range is exclusive. This deletes `e/2` and `e/3` in the same revision. So
+        // `e/3` never becomes the leader.
         election.delete("e/2", "e/4");
         assert_eq!(election.heard(), []);
         election.put("e/4", "di");

@@ -111,7 +111,7 @@ async fn store_to_read(etcd: &Etcd, is_serializable: bool) -> Result<Store, Stat
     }
 }
 
-/// Waits until the memory of all compacted revisions is free.
+/// Waits until the store has freed the memory of all compacted revisions.
 async fn swept(etcd: &Etcd) {
     let Some(mut changes) = etcd.consistent().changes() else {
         return;

@@ -1,6 +1,7 @@
 //! Leaderless: closes a client's stream if the client requires a leader and there is no leader.
 //!
-//! Such a client then connects to another node. That node may still reach a majority.
+//! Such a client then connects to another node. That node might still be connected to a majority of
+//! the voters.
 
 use std::task::Poll;
 use std::time::Duration;

@@ -1,9 +1,8 @@
 //! The API of etcd on a dui node: gRPC, and JSON as in etcd's gateway.
 //!
-//! Every node serves this API, so a client can use any node. [`Etcd`] finds the
-//! node that can carry out a request. This is the node itself or the leader.
-//! The crate `dui-api` has the client port. It checks the client's [`Access`],
-//! and passes the request on:
+//! Every node serves this API, so a client can use any node. [`Etcd`] finds the node that can carry
+//! out a request. That is either the local node or the leader. The crate `dui-api` implements the
+//! client port. The port checks the client's [`Access`], and then passes the request to this crate:
 //!
 //! ```text
 //!   client port ─ /etcdserverpb.KV/Put ─▶ Etcd::grpc ─┐

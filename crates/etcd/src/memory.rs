@@ -1,8 +1,8 @@
 //! Memory: counts large messages in the node's memory budget.
 //!
-//! The client port counts the requests of its own clients. This module counts
-//! the requests that other nodes forward to the leader. It also counts large
-//! responses, because a read can return all entries.
+//! Requests that come directly from clients are counted by the client port. This module counts the
+//! requests that other nodes forward to the leader. It also counts large responses, because a read
+//! can return all entries.
 
 use bytes::Bytes;
 use dui_kv::{Body, Header, Response};
@@ -49,8 +49,8 @@ pub(crate) fn until_sent(bytes: Bytes, budget: &Budget) -> Bytes {
     held(bytes, place.unwrap_or_default())
 }
 
-/// Whether this is the response to a transaction, and is larger than the whole budget. That
-/// can happen because a transaction can read the same keys a hundred times.
+/// Whether `response` belongs to a transaction and is larger than the whole memory budget. Such a
+/// size is possible because a transaction can read the same keys a hundred times.
 pub(crate) fn is_excessive(response: &Response, budget: &Budget) -> bool {
     matches!(response.body, Body::Txn { .. }) && response.size() > budget.bytes_max()
 }
@@ -77,9 +77,9 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-/// Creates the error for a client if the node has no memory for the client's request. The
-/// error code normally tells the client to retry. If the request can never fit, the code
-/// tells the client to give up.
+/// Creates the error for a request that does not fit into the memory budget. Normally the code is
+/// `Unavailable`, so the client retries. If the request can never fit, the code is
+/// `ResourceExhausted`.
 pub fn overloaded(full: BudgetFull) -> Status {
     let why = format!("dui: {full}: read and write less at once, or raise --request-memory");
     match full {

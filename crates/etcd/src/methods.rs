@@ -57,8 +57,8 @@ pub(crate) enum Needs {
     Copy,
     /// The leader.
     Leader,
-    /// Normally only the leader. If this function returns `true` for the request, any
-    /// manager can carry it out.
+    /// The leader. But if this function returns `true` for a request, any manager can carry out
+    /// that request.
     LeaderUnless(fn(&Bytes) -> bool),
 }
 
@@ -69,9 +69,9 @@ pub(crate) enum Handler {
     /// There is one request. The response can be delayed for as long as the client is
     /// willing to wait.
     Long(Unary),
-    /// Client and node send streams. There is one response for each request.
+    /// The client sends a stream of requests. The node sends one response for each request.
     Each(Unary),
-    /// Client and node send streams. There can be any number of responses.
+    /// The client sends a stream of requests. The node sends any number of responses.
     Stream(fn(&Etcd, Requests) -> Answer<'_, Responses>),
 }
 

@@ -1,8 +1,8 @@
 //! Once: writes that are safe to retry, because the managers detect duplicates by a request id.
 //!
-//! If the leader is lost before its response arrives, it is unknown whether the write was applied.
-//! If the write has a request id, the node sends the write again, to the next leader. If the write
-//! was already applied, the next leader returns the stored response of the first attempt.
+//! A node forwards a write to the leader. If the leader fails before it responds, the node does not
+//! know whether the write was applied. A write with a request id can safely be sent again, to the
+//! next leader. If the first attempt was applied, that leader only returns the stored response.
 
 use bytes::Bytes;
 use dui_kv::{Change, Once, RequestId};

@@ -42,7 +42,7 @@ type CheckLogin = Box<dyn Fn(&str, &str, Option<IpAddr>) -> Login + Send + Sync>
 
 /// What the API needs to know about the client port.
 pub struct Settings {
-    /// Returns the current number and TLS setting of the client port.
+    /// Returns the current port number of the client port, and whether the port uses TLS.
     pub client_port: Box<dyn Fn() -> ClientPort + Send + Sync>,
     /// Checks the name and the token of a client.
     pub login: CheckLogin,
@@ -62,9 +62,9 @@ pub struct ClientPort {
 pub enum Login {
     /// The port requires no tokens.
     NotNeeded,
-    /// The token exists and has this name.
+    /// The token exists, and its name equals the user name.
     Accepted,
-    /// The token does not exist, or has another name.
+    /// The token does not exist, or its name differs from the user name.
     Refused,
 }
 
@@ -86,8 +86,7 @@ impl Etcd {
     /// Returns a handle to this API for one client. The client's watches count towards the
     /// memory limit of that client, and failed logins are logged with its address.
     ///
-    /// A short call that requires a token does not need such a handle, because it can
-    /// neither create a watch nor log in.
+    /// A call needs such a handle only if it can create a watch or log in.
     #[must_use]
     pub fn for_caller(&self, caller: Caller) -> Self {
         Self(self.0.clone(), Some(Arc::new(caller)))
@@ -144,8 +143,8 @@ impl Etcd {
         header.ok_or_else(|| Problem::NoLeader.status())
     }
 
-    /// Writes a change, with a timeout. The timeout is needed because the write might never
-    /// complete if this node leads but has lost its majority.
+    /// Writes a change, with a timeout. Without the timeout, the write could wait for ever on a
+    /// leader that has lost contact with the majority.
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Status> {
         let written = timeout(TIME_MAX, self.consistent().write(change)).await;
         let written = written.map_err(|_| Problem::TimedOut.status())?;

@@ -1,12 +1,13 @@
-//! Tunnels: sends requests to other nodes, by HTTP/2 over the streams between nodes.
+//! Tunnels: HTTP/2 connections over which this node sends requests to other nodes.
 //!
-//! A node has at most two connections to each node that it calls: one for unary requests,
-//! and one for streams. The called node trusts the caller because the caller is a cluster
-//! member. So a request needs no token.
+//! A node has at most two connections to each node that it calls: one for unary requests, and one
+//! for streaming calls. The called node trusts the caller because the caller is a cluster member.
+//! So a request needs no token.
 //!
-//! This node reads a forwarded stream only as fast as the client reads it. A small flow-control
-//! window limits the unread data of each stream. The connection as a whole has no such limit. If it
-//! had one, a few slow clients could block all other clients (RFC 9113, section 5.2.2).
+//! This node reads the responses of a streaming call only as fast as its client reads them. A small
+//! flow-control window limits the unread data of each call. The connection as a whole has no such
+//! limit, because a few slow clients could otherwise block all other clients (RFC 9113, section
+//! 5.2.2).
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -36,9 +37,9 @@ use crate::error::Problem;
 
 /// How often a node pings the other node while it waits for a response.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// The longest time to wait for the answer to a ping. After this time, the connection is
-/// closed. The time is short, so that a pending request can still reach the next leader if
-/// the host of the old leader vanishes.
+/// The longest time to wait for the answer to a ping. After this time, the connection is closed.
+/// The time is short, so that this node quickly notices if the leader's host is down. A pending
+/// request then still has time to reach the next leader.
 const PING_TIME: Duration = Duration::from_secs(2);
 /// The largest flow-control window that HTTP/2 allows, in bytes.
 pub(crate) const WINDOW_MAX: u32 = (1 << 31) - 1;
@@ -49,7 +50,7 @@ const STREAM_WINDOW: u32 = 64 << 10;
 /// What a connection carries.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
-    /// Single requests. Their responses are read at once.
+    /// Calls with one request and one response. The response is read as soon as it arrives.
     Calls,
     Streams,
 }
@@ -57,8 +58,8 @@ enum Kind {
 /// The connections from this node to other nodes.
 pub(crate) struct Tunnels {
     consistent: Consistent,
-    /// The runtime that drives the connections. The connections cannot use the runtime of each
-    /// caller, because that runtime may shut down before the node stops.
+    /// The runtime that drives the connections. A caller's own runtime is not used, because it
+    /// might shut down before the node stops.
     runtime: OnceLock<Handle>,
     all: Mutex<BTreeMap<(NodeId, Kind), Slot>>,
 }
@@ -93,9 +94,8 @@ impl Tunnels {
     /// Sends one request to another node, and returns its response.
     ///
     /// # Errors
-    /// The errors of the other node. [`Problem::NotLeader`] can also mean that the request
-    /// did not reach that node. [`Problem::ConnectionLost`] means that the response did not
-    /// arrive.
+    /// Any error that the other node returns. If the request could not be sent, the error is
+    /// [`Problem::NotLeader`]. [`Problem::ConnectionLost`] means that the response did not arrive.
     pub(crate) async fn call(
         &self,
         to: NodeId,
@@ -122,8 +122,7 @@ impl Tunnels {
     ) -> Result<Responses, Status> {
         let path = PathAndQuery::from_static(path);
         let mut node = self.node(to, Kind::Streams).await?;
-        // If the client's stream of requests yields an error, end the forwarded stream at
-        // that error.
+        // If the client's stream of requests yields an error, forward no further requests.
         let requests = requests.scan((), |_, request| std::future::ready(request.ok()));
         let requests = request_for(client, requests);
         let responses = node.streaming(requests, path, Raw).await?;

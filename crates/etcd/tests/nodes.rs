@@ -239,8 +239,8 @@ async fn each_request_to_renew_a_lease_has_a_response() {
     let lines: Vec<_> = renewed.lines().collect();
     assert_eq!(lines.len(), 2, "{renewed}");
     assert_has(lines[0], r#""ID":"7","TTL":"60""#);
-    // Lease 8 does not exist, so its time to live is 0. The response has no `TTL`, because
-    // the JSON omits fields that are 0.
+    // Lease 8 does not exist, so its time to live is 0. The response has no field `TTL`, because
+    // the gateway omits fields that are 0.
     assert_has(lines[1], r#""ID":"8"}"#);
 }
 

@@ -1,5 +1,5 @@
-//! Lessee: a client with leases. It renews a lease a few times, and then checks
-//! when the lease expires.
+//! Lessee: a simulated client that uses leases. It renews a lease a few times, and then checks that
+//! the lease expires at the right time.
 //!
 //! A lease must not expire too early, even if the leader changes. A lease must not
 //! be extended unless a client has renewed it.
@@ -19,9 +19,8 @@ const TTL: Duration = Duration::from_secs(TTL_S);
 const RENEWALS: u64 = 3;
 /// The longest time between two checks of a lease, in ms.
 const LOOK_MS: u64 = 500;
-/// The longest time by which a lease is allowed to expire too early. This tolerance is
-/// needed because a replaced leader might still believe that it leads, and its clock can be
-/// ahead.
+/// How much too early a lease is allowed to expire. An old leader might not know yet that it was
+/// replaced. If its clock is ahead, it reports the lease as expired too early.
 const EARLY_MAX: Duration = Duration::from_millis(500);
 
 /// Takes one lease after another, until the trial is over. The lease ids start at
@@ -29,8 +28,8 @@ const EARLY_MAX: Duration = Duration::from_millis(500);
 pub(crate) async fn work(world: Arc<World>, first_id: i64) {
     let mut id = first_id;
     while !world.is_over() {
-        // If the result of a request is unknown, the client does not know when the
-        // lease must expire. Then it does not check this lease.
+        // Check the expiry only if `rent` knows the time of the last renewal. Without that time,
+        // the correct expiry time is unknown.
         if let Some(renewed) = rent(&world, id).await {
             watch(&world, id, renewed).await;
         }
@@ -62,8 +61,9 @@ async fn rent(world: &World, id: i64) -> Option<Instant> {
     Some(renewed)
 }
 
-/// Sends a change repeatedly, until a leader has written it. Returns the time of
-/// the successful request, and the result.
+/// Sends a change repeatedly, until a leader has written it. Returns the time of the successful
+/// request, and the result. Returns `None` if the store refuses the change, if the outcome is
+/// unknown, or if the trial ends.
 async fn write(world: &World, change: Change) -> Option<(Instant, Body)> {
     while !world.is_over() {
         if let Some(leader) = world.leader() {
@@ -79,7 +79,7 @@ async fn write(world: &World, change: Change) -> Option<(Instant, Body)> {
     None
 }
 
-/// Checks a lease that is no longer renewed, until it expires.
+/// Checks a lease repeatedly until it expires. The client no longer renews this lease.
 async fn watch(world: &World, id: i64, renewed: Instant) {
     let mut first_end_ms = None;
     while !world.is_over() {

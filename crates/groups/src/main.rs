@@ -1,9 +1,8 @@
 //! dui-groups: runs trials of real Raft groups in virtual time, from the command line.
 //!
-//! The program prints a line to stdout after every thousand seeds, and a line at
-//! the end. If a rule is broken, it prints the rule and the command that repeats
-//! the trial. Exit code 1 means that a rule was broken. Exit code 2 means that the
-//! arguments are wrong.
+//! The program prints a line to stdout after every thousand seeds, and a line at the end. If a
+//! trial violates a correctness rule, the program prints the rule and the command that repeats the
+//! trial. Exit code 1 means that a rule was broken. Exit code 2 means that the arguments are wrong.
 
 mod client;
 mod faults;

@@ -32,7 +32,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// How often a leader checks whether a lease has expired.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// The reasons why a change has no response.
+/// The ways in which a write can fail.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// The change was not made.
@@ -79,7 +79,8 @@ impl Process {
 
     // --- getters ---
 
-    /// Whether this manager considers itself the leader, and has applied all earlier commands.
+    /// Whether this manager considers itself the leader, and has applied all commands of earlier
+    /// leaders.
     pub(crate) fn leads(&self) -> bool {
         self.time.leads()
     }
@@ -166,8 +167,8 @@ impl Process {
         self.life.end();
     }
 
-    /// Expires leases while this manager leads. Returns when the group stops.
-    /// `renews_leases` is a deliberate mistake: each new leader renews all leases.
+    /// Expires leases while this manager leads. Returns when the group stops. If `renews_leases` is
+    /// true, a bug is injected: each new leader renews all leases.
     pub(crate) async fn lead(self: Arc<Self>, renews_leases: bool) {
         let mut watch = self.group.watch_status();
         let mut led = None;
@@ -190,9 +191,9 @@ impl Process {
                 // The write has a timeout, so that the loop regularly checks whether this
                 // manager still leads.
                 if let Ok(Err(_)) = timeout(LOOK_EVERY, self.write(change)).await {
-                    // Pause after a failed write. A refused write returns at once and wakes
-                    // `watch`. So without the pause, this loop would spin, and the virtual
-                    // time would never advance.
+                    // Pause after a failed write. A refused write returns at once, and also wakes
+                    // the status receiver `watch`. Without the pause, this loop would never wait,
+                    // so the virtual time would never advance.
                     sleep(LOOK_EVERY).await;
                 }
             }

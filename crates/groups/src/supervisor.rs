@@ -18,8 +18,8 @@ const SOON_MS: u64 = 150;
 const LATER_MS: u64 = 3_000;
 /// On average, one in this many processes gets a disk that will fail.
 const ONE_FAILS_OF: u64 = 4;
-/// The upper limit for the number of operations that a faulty disk completes before it fails. The
-/// count includes the operations during the start of the process.
+/// A faulty disk fails after a random number of operations below this limit. The operations that a
+/// process needs to start are counted, too.
 const CALLS: u64 = 300;
 
 /// Runs the manager until the end of the simulation.

@@ -1,8 +1,8 @@
-//! Tests: runs groups with faults. No rule may be broken, and each deliberate
-//! mistake must be found.
+//! Tests: runs Raft groups under simulated faults. Correct code must pass all checks. Each
+//! deliberately injected bug (`Mistake`) must fail a check.
 //!
-//! `DUI_SEEDS=A..B` selects other seeds than the default. `dui-groups` can run
-//! any number of seeds.
+//! Set `DUI_SEEDS=A..B` to use a different range of seeds. The program `dui-groups` can run any
+//! number of seeds.
 
 use super::range;
 use super::trial::{Mistake, play};
@@ -43,8 +43,8 @@ fn two_runs_with_one_seed_are_the_same() {
     assert!(first.story != play(2, None).story);
 }
 
-/// Checks that this mistake breaks one of these rules. Without the mistake, the
-/// same seed must break no rule.
+/// Checks that the injected bug `name` violates one of `rules` for some seed. Without the bug, the
+/// same seed must violate no rule.
 fn is_found(name: &str, rules: &[&str]) {
     let mistake = Mistake::ALL.into_iter().find(|one| one.name() == name);
     assert!(mistake.is_some(), "{name}");

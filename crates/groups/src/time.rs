@@ -1,8 +1,9 @@
-//! Time: the agreed time on one manager. Leases expire according to this time.
+//! Time: one manager's estimate of the time that all managers agree on. Leases expire according to
+//! this time.
 //!
-//! A follower measures the time from the timestamp of the last applied command. The leader
-//! keeps using its own clock instead, because the timestamp of a command is already old
-//! when the leader applies this command.
+//! A follower sets its clock to the timestamp of each command that it applies. The leader does not
+//! do this. A timestamp is already old when its command is applied, so the leader's clock would
+//! lose time with each command.
 
 use std::sync::{Mutex, MutexGuard};
 
@@ -38,7 +39,7 @@ impl AgreedTime {
         clock.now_ms(self.started.elapsed())
     }
 
-    /// Whether this manager leads, and has applied all earlier commands.
+    /// Whether this manager leads, and has applied all commands of earlier leaders.
     pub(crate) fn leads(&self) -> bool {
         self.clocks().leading.is_some()
     }

@@ -1,7 +1,8 @@
 //! Trial: creates a group, causes faults, and waits until the group works again.
 //!
-//! At the end, there must be an order of all operations that explains every answer.
-//! All leases must have expired, and all managers must have the same entries.
+//! At the end, the operations of the clients must be linearizable: some sequential order of the
+//! operations must give the same answers. All leases must have expired, and all managers must have
+//! the same entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The time between two checks while a trial waits for a condition.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// A deliberate mistake of the managers, with its name on the command line.
+/// A bug that can be injected into the managers on purpose. The command line selects it by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
     /// A mistake in the crate `dui-raft`.
@@ -171,8 +172,8 @@ async fn recover(world: &World) -> bool {
         return false;
     };
     if leader.status().is_changing() {
-        // Use a timeout, because a leader that is removed by the change may never get the
-        // result.
+        // Use a timeout. If the change removes this leader from the voters, `finish_change` might
+        // never return.
         let finished = timeout(CHANGE_MAX, leader.group.finish_change()).await;
         if !matches!(finished, Ok(Ok(()))) {
             return false;
@@ -213,7 +214,7 @@ fn compare(world: &World) {
     }
 }
 
-/// The index of the last applied record, and the entries that result from applying it.
+/// The index of the last applied record, and the store after that record.
 fn copy_of(process: &Process) -> (u64, Store) {
     let agreed = process.group.agreed();
     let agreed = agreed.borrow();

@@ -13,8 +13,8 @@ use crate::life::Life;
 use crate::world::World;
 
 /// The longest normal delay of a heartbeat, in ms. Heartbeats are deliberately faster than requests
-/// with records. So a majority can acknowledge a leader's heartbeat before it acknowledges the
-/// leader's records.
+/// with records. So the trials include the case that a majority has acknowledged a leader's
+/// heartbeat, but not yet its log records.
 const HEARTBEAT_MS: u64 = 3;
 /// The longest normal delay of a request with log records, in ms.
 const RECORDS_MS: u64 = 25;
@@ -36,8 +36,8 @@ impl Transport for Wire {
             Lane::Heartbeat => HEARTBEAT_MS,
             Lane::Log | Lane::Bulk | Lane::Program => RECORDS_MS,
         };
-        // The request is carried out even if the caller no longer waits. A real
-        // connection does the same.
+        // The request is carried out even if the caller no longer waits. The same happens on a real
+        // connection.
         let asking = spawn(self.clone().ask(to, request, usual_ms));
         Box::pin(async move {
             let answered = timeout(limit, asking).await;

@@ -16,11 +16,11 @@ use crate::record::Record;
 /// All managers.
 pub(crate) const MANAGERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
 
-/// The longest delay of a late message.
+/// The longest delay of a late message, in ms.
 const LATE_MS: u64 = 300;
-/// The longest duration of a sync on a normal disk, in ms. A sync often takes longer than a
-/// message. So if a manager answers before its sync has finished, a power failure exposes
-/// this mistake.
+/// The longest duration of a sync on a normal disk, in ms. A sync is often slower than the delivery
+/// of a message. So if a manager wrongly answers before its sync has finished, a power failure can
+/// lose the acknowledged data, and the trial detects the bug.
 const SYNC_MS: u64 = 40;
 /// The longest duration of a sync on a slow disk, in ms.
 const SLOW_SYNC_MS: u64 = 300;
@@ -170,7 +170,8 @@ impl World {
         *self.trouble() = Trouble::default();
         for process in self.processes() {
             process.disk.room(None);
-            // If the disk has already failed, leave it failed, because the process must die.
+            // Cancel the planned failure of the disk. Do not repair a disk that has already failed,
+            // because its process must still die.
             if !process.disk.has_crashed() {
                 process.disk.crash_after(None);
             }

@@ -4,9 +4,10 @@
 //! client sends the request again, with the same id. The store then finds the old response,
 //! and changes nothing.
 //!
-//! Each id has a *series* and a number. Within a series, a client sends the next request
-//! only after it has received the previous response. So the store needs only the last
-//! response of each series. The total size of the stored responses is limited, too.
+//! Each request id consists of a *series* and a number within that series. Within a series, a
+//! client sends the next request only after it has received the previous response. So the store
+//! needs only the last response of each series. The total size of the stored responses is limited,
+//! too.
 //!
 //! Source: the slots of NFS 4.1 (RFC 8881, section 2.10.6).
 
@@ -36,7 +37,7 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 pub(crate) struct Answer {
     #[prost(message, required, tag = "1")]
     pub(crate) id: RequestId,
-    /// The cluster time (see `Clock`) at which the response was created.
+    /// The agreed time (see `Clock`) at which the response was created.
     #[prost(uint64, tag = "2")]
     pub(crate) at_ms: u64,
     /// The revision of the store when the response was created.
@@ -50,10 +51,10 @@ pub(crate) struct Answer {
 /// The last response of each series.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Answers {
-    /// The responses, sorted by series. They are in an `Arc`, so a copy of this list does
-    /// not copy the responses.
+    /// The responses, sorted by the series of their request id. Each response is in an `Arc`, so a
+    /// copy of this list does not copy the responses.
     all: Sequence<Arc<Answer>>,
-    /// The timestamp and the series of each response, sorted by time.
+    /// For each response: its creation time, and the series of its request id. Sorted by time.
     ages: Sequence<(u64, u64)>,
     bytes: usize,
 }
@@ -76,8 +77,8 @@ impl Answers {
     /// The response to a request that was already applied. `None` if the request is new.
     ///
     /// # Errors
-    /// [`Error::DoneBefore`]: the response was too large, or the client has
-    /// already sent a later request of this series.
+    /// [`Error::DoneBefore`]: the response was too large to store, or a later request of the same
+    /// series has replaced it.
     pub(crate) fn get(&self, id: RequestId) -> Option<Result<Response, Error>> {
         let answer = self.last_of(id.series)?;
         if answer.id.number < id.number {

@@ -1,10 +1,9 @@
 //! Clock: the time that all managers agree on. Lease expiry is based on this time.
 //!
-//! Each command contains a timestamp from the leader, but the local clocks of the managers
-//! differ. So a new leader does not use its local time directly. The new leader starts with
-//! the timestamp of the last command that it has applied. It then adds the time that has
-//! passed on its local clock since that command. The local clock also runs while the
-//! machine sleeps.
+//! Each command in the Raft log contains a timestamp from the leader. The local clocks of the
+//! managers differ, so a new leader cannot use its local time as the timestamp. It takes the
+//! timestamp of the last command that it has applied, and adds the local time that has passed since
+//! then. This includes any time during which the machine was suspended.
 
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
     agreed_ms: u64,
-    /// The reading of this manager's own clock at the agreed time `agreed_ms`.
+    /// The time on this manager's local clock that corresponds to `agreed_ms`.
     at: Duration,
 }
 
@@ -31,9 +30,9 @@ impl Clock {
         *self = Self { agreed_ms, at: now };
     }
 
-    /// Excludes the period without a leader from the agreed time, because no client could
-    /// renew a lease in that period. Call this when this manager becomes the leader. The
-    /// period began at the local time `lost`, and ends at `now`.
+    /// Call this when this manager becomes the leader. The cluster had no leader between the local
+    /// times `lost` and `now`. The agreed time does not advance for this period, because clients
+    /// could not renew their leases.
     pub fn lead(&mut self, lost: Duration, now: Duration) {
         self.applied(self.now_ms(lost.min(now)), now);
     }

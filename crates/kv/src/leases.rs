@@ -106,9 +106,9 @@ impl Leases {
         self.ends.insert(self.place_of_end(end), end);
     }
 
-    /// Resets a lease to its full time to live. This also works for an expired lease that
-    /// was not removed yet. Such a lease still has its keys. Its client may have sent the
-    /// renewal in time, and slow disks may have delayed the renewal.
+    /// Resets a lease to its full time to live. This also works for an expired lease that was not
+    /// removed yet. Such a lease still has its keys. Renewing it is fair, because the client might
+    /// have sent the renewal in time, and only a slow disk delayed it.
     pub(crate) fn keep_alive(&mut self, id: i64, now_ms: u64) -> LeaseTtl {
         let Some(lease) = self.get(id) else {
             return LeaseTtl { id, ttl: 0 };

@@ -119,7 +119,8 @@ mod tests {
                 number: 1,
             };
             let change = Change::Txn(txn(operations, None)).once(id);
-            // Nest one `Once` in another. A client could send such a request, too.
+            // Nest one `Once` in another, because a client could try to bypass the limit in this
+            // way.
             let change = Some(change);
             let once = Once { id, change }.encode_to_vec();
             assert_eq!(Once::check_bytes(&once), expected);

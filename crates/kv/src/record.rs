@@ -248,8 +248,8 @@ mod tests {
         }
     }
 
-    /// A record is a single allocation, which holds the bytes and the two reference counts
-    /// of an `Arc`. Each index stores only a pointer and a length for each record.
+    /// A record needs one allocation, for its bytes and for the two reference counts of its `Arc`.
+    /// Each index stores only a pointer and a length for each record.
     #[test]
     fn a_version_takes_little_more_than_its_key_and_value() {
         let (key, value) = ([b'k'; 39], [b'v'; 256]);

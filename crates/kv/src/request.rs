@@ -105,8 +105,8 @@ pub struct RequestId {
 /// Settings that all managers share.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Settings {
-    /// The limit for the size of all keys and values with their history, in
-    /// bytes. The default 0 means 2 GiB.
+    /// The limit for the size of all keys and values with their history, in bytes. 0 selects the
+    /// default, which is 2 GiB.
     #[prost(uint64, tag = "1")]
     pub quota_bytes: u64,
     /// If this is true, only a client can clear the quota alarm. By default, the store
@@ -332,7 +332,8 @@ pub enum Operand {
     Lease(i64),
 }
 
-/// Several operations in one revision. The conditions decide which operations run.
+/// A transaction: several operations that are applied atomically, in one revision. The conditions
+/// decide which operations run.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct TxnRequest {
     /// The conditions. They are always evaluated on the state before the outermost

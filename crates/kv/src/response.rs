@@ -1,7 +1,7 @@
 //! Response: the results of requests, and their encoding for clients.
 //!
-//! Responses are encoded as etcd's Protobuf messages. A record is already stored in this
-//! encoding, so a response only copies its bytes.
+//! Responses are encoded as etcd's Protobuf messages. The store already keeps each `Record` in this
+//! encoding, so the encoder only has to copy the record's bytes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,8 +51,8 @@ pub enum Body {
     },
     /// A lease was granted or kept alive.
     Lease(LeaseTtl),
-    /// Several leases were renewed. The results are in the same order as in the request.
-    /// Each waiting client then gets the result for its own lease as a [`Body::Lease`].
+    /// Several leases were renewed. The results are in the same order as in the request. The leader
+    /// splits this list, and gives each client the result for its own lease as a [`Body::Lease`].
     Leases(Vec<LeaseTtl>),
     /// The alarms that are set. If the request has set or cleared an alarm, the result
     /// contains only that alarm.

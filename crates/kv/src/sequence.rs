@@ -1,9 +1,9 @@
-//! Sequence: a list that can be copied at no cost, and that finds an item by its index (*place*).
+//! Sequence: a list that is very cheap to copy. Items are accessed by their index (*place*).
 //!
-//! The list is a B+ tree. Each node stores the number of items in its subtree. Copies of
-//! the list share all nodes. A change copies only the nodes on the path to one item, and
-//! only if another copy still uses these nodes. So a snapshot of a million keys costs only
-//! one pointer, and writes can continue while the snapshot exists.
+//! The list is a B+ tree. Each node stores the number of items in its subtree. Copies of the list
+//! share all nodes. When an item is modified, only the shared nodes on the path to this item are
+//! cloned. So a snapshot of a million keys costs only one pointer, and writes can continue while
+//! the snapshot exists.
 //!
 //! The list does not sort its items. If the caller keeps them sorted, `partition_point`
 //! finds the index of an item. Then the list works as a sorted map. The caller can also
@@ -12,8 +12,8 @@
 use std::slice;
 use std::sync::Arc;
 
-/// The largest number of items in a node. A change copies at most this many
-/// items on each level of the tree.
+/// The largest number of items in a node. So when the list is modified, at most this many items are
+/// cloned on each level of the tree.
 const WIDTH: usize = 32;
 /// The threshold for merging tree nodes. If a node has at most this many items, it is merged with a
 /// neighbour that has enough room.
@@ -229,8 +229,8 @@ impl<T: Clone> Node<T> {
     }
 }
 
-/// Allocates the vector of the cloned node with its full capacity. A vector that grows step
-/// by step would fragment the heap.
+/// Clones a node. The clone's vector gets its full capacity at once, because repeated growth would
+/// fragment the heap.
 impl<T: Clone> Clone for Node<T> {
     fn clone(&self) -> Self {
         match self {
@@ -290,8 +290,8 @@ fn add<U>(list: &mut Vec<U>, place: usize, item: U) -> Option<Vec<U>> {
     Some(right)
 }
 
-/// Merges the child at index `at` with a neighbour, if this child has few items and the
-/// items of both nodes fit into one node.
+/// Merges the child at index `at` with a neighbour. Does nothing if the child has more than `FEW`
+/// items, or if the merged node would be too large.
 fn join<T: Clone>(children: &mut Vec<Child<T>>, at: usize) {
     if children[at].node.width() > FEW {
         return;
@@ -356,7 +356,8 @@ impl<T: Clone + Eq> Eq for Sequence<T> {}
 #[derive(Debug)]
 pub(crate) struct Iter<'a, T> {
     leaf: slice::Iter<'a, T>,
-    /// For each level, the siblings after the current node. The lowest level comes last.
+    /// For each level of the tree, the siblings that the iterator has not visited yet. The lowest
+    /// level comes last.
     above: Vec<slice::Iter<'a, Child<T>>>,
 }
 

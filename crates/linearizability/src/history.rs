@@ -1,8 +1,8 @@
 //! History: reads the operations on each key from lines of text.
 //!
-//! A line has a key, the time of the call, the time of the answer, an action
-//! and its values. A dash as the time of the answer means that no answer came.
-//! A dash as a value means that the key did not exist.
+//! A line has a key, the time of the call, the time of the answer, an action, and the action's
+//! values. If no answer came, a dash replaces the time of the answer. If the key did not exist, a
+//! dash replaces the value.
 //!
 //! ```text
 //! a 1200 1350 write 7
@@ -41,7 +41,7 @@ impl fmt::Display for BadLine {
 impl std::error::Error for BadLine {}
 
 impl History {
-    /// Adds the operation in a line.
+    /// Parses one line, and adds its operation to the history.
     ///
     /// # Errors
     /// If the line does not describe an operation. Then the history stays the same.

@@ -1,13 +1,14 @@
-//! Search: looks for an order of the operations on one key that explains all answers.
+//! Search: looks for a sequential order of the operations on one key. In this order, a single
+//! register must give the same answers that the clients received.
 //!
-//! The search adds one operation after another to the order. An operation can be next only
-//! if it was called no later than the earliest answer of the remaining operations. If an
-//! answer cannot be explained, the search removes the last operation from the order and
-//! tries another one. The search caches each combination of a set of operations and a
-//! register value. So it never tries the same combination twice.
+//! The search builds the order one operation at a time. An operation cannot be next if another
+//! remaining operation was answered before this operation was called. If no operation fits, the
+//! search backtracks: it removes the last operation from the order, and tries another operation.
+//! The search remembers each state that it has tried, and never tries a state twice. A state is the
+//! set of operations in the order, together with the register's value.
 //!
-//! Source: Wing and Gong, "Testing and Verifying Concurrent Objects" (1993).
-//! The cache of combinations is from Lowe, "Testing for Linearizability" (2017).
+//! Source: Wing and Gong, "Testing and Verifying Concurrent Objects" (1993). The cache of states is
+//! from Lowe, "Testing for Linearizability" (2017).
 
 use std::collections::HashSet;
 
@@ -21,10 +22,10 @@ const STEPS_MAX: usize = 1_000_000;
 /// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order that explains all answers.
+    /// Some sequential order of the operations gives the recorded answers.
     Linearizable,
-    /// No order explains all answers. The value is the index of the first operation
-    /// that the search could not add to its longest order.
+    /// No sequential order gives the recorded answers. The value is the index of the operation at
+    /// which the longest attempt failed.
     Violated(usize),
     /// Too many operations overlap. The search has stopped without a result.
     Undecided,
@@ -38,7 +39,7 @@ pub fn check(operations: &[Operation]) -> Verdict {
 
 struct Search<'a> {
     operations: &'a [Operation],
-    /// Calls and answers of the operations that are not in the order yet.
+    /// The calls and answers of the operations that the search has not yet added to `order`.
     events: Events,
     value: Value,
     taken: Places,
@@ -64,8 +65,8 @@ impl<'a> Search<'a> {
         let (mut most, mut unexplained) = (0, 0);
         for _ in 0..STEPS_MAX {
             if event == END {
-                // All answered operations are in the order. The remaining operations have
-                // no answer, so they may never take effect, and can be left out.
+                // `order` contains all answered operations. The remaining operations have no
+                // answer. It is possible that they never took effect, so they can be left out.
                 return Verdict::Linearizable;
             }
             let place = place(event);
@@ -85,9 +86,9 @@ impl<'a> Search<'a> {
         Verdict::Undecided
     }
 
-    /// Adds an operation to the order. Returns `false` if the register could not have given
-    /// the answer of this operation now, or if the search has tried the resulting
-    /// combination before.
+    /// Adds an operation to the order. Returns `false` if the operation's answer does not match the
+    /// register's current value. Also returns `false` if the search has already tried the same set
+    /// of operations with the same resulting value.
     fn take(&mut self, place: usize) -> bool {
         let Some(value) = self.operations[place].action.apply(self.value) else {
             return false;

@@ -1,16 +1,16 @@
-//! Backup: a file that contains the agreed state of the managers.
+//! Backup: a file that contains the replicated state of the managers.
 //!
 //! ```text
 //!   magic 8 · version 4 · zeros 4 · length 8 · check 32 (BLAKE3 of all else) · body
 //! ```
 //!
-//! The file contains only the agreed state. A restore creates a new group, which
-//! has its own voters and its own log.
+//! The file contains neither the Raft log nor the list of voters. A restore creates a new Raft
+//! group, which has its own log and its own voters.
 //!
 //! A state can be gigabytes in size. So the file is written and read in pieces, and is never in
-//! memory as a whole. The header is written first, but its length and checksum depend on the whole
-//! state. So the state is encoded in two extra passes before the header is written. One pass
-//! computes the length, and the other pass computes the checksum.
+//! memory as a whole. The header comes first, but it contains the length and the checksum of the
+//! file. So the state is encoded three times: to compute the length, to compute the checksum, and
+//! to write the file.
 
 use std::iter;
 
@@ -37,7 +37,7 @@ const NO_VOTERS: &[u8] = &[0x12, 6, 0x12, 4, 0x12, 0, 0x1a, 0];
 /// The largest offset, in bytes, at which the state can begin in a backup file.
 const HEAD_BYTES_MAX: usize = 4 << 10;
 
-/// A copy of what the managers of a cluster agreed on.
+/// A copy of the replicated state of a cluster's managers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
     /// The name of the cluster.
@@ -87,15 +87,16 @@ struct Proto {
     cluster: Vec<u8>,
     #[prost(uint64, tag = "3")]
     made_ms: u64,
-    /// The revision, for tools that do not decode the state.
+    /// The revision of the state. It is repeated here, so that a tool can read it without decoding
+    /// the state.
     #[prost(uint64, tag = "4")]
     revision: u64,
 }
 
 impl Backup {
     /// Returns the bytes of the backup file, in pieces. Each piece is encoded only when the
-    /// iterator returns it. With a million entries, this takes seconds, and the first piece
-    /// takes most of that time. So run the iterator on another thread.
+    /// iterator returns it. For a million entries, the iteration takes seconds. Most of this time
+    /// passes before the first piece is returned. So run the iterator on another thread.
     pub fn pieces(self) -> impl Iterator<Item = Vec<u8>> + Send {
         let state = self.encoded_state();
         iter::once_with(move || self.head()).chain(state)
@@ -117,7 +118,7 @@ impl Backup {
         file.finish()
     }
 
-    /// Everything in the file before the state.
+    /// Encodes the part of the file that comes before the replicated state.
     fn head(&self) -> Vec<u8> {
         let state_bytes: usize = self.encoded_state().map(|piece| piece.len()).sum();
         let mut fields = Proto {
@@ -153,7 +154,7 @@ impl Backup {
 /// the error is reported only by [`Self::finish`].
 #[derive(Debug, Default)]
 pub struct Loading {
-    /// The bytes that were read so far and that come before the state field.
+    /// The first bytes of the file, up to the Protobuf field that holds the state.
     head: Vec<u8>,
     /// The number of bytes that were read.
     length: u64,
@@ -180,7 +181,7 @@ impl Body {
 }
 
 impl Loading {
-    /// Reads the next piece. A piece can begin and end anywhere.
+    /// Reads the next piece of the file. The caller can split the file at any offsets.
     pub fn read(&mut self, piece: &[u8]) {
         self.length += piece.len() as u64;
         if let Some(body) = &mut self.body {
@@ -205,8 +206,8 @@ impl Loading {
         self.body = Some(body);
     }
 
-    /// Returns the cluster name and the revision that the backup contains. Returns `None`
-    /// until the start of the state has been read.
+    /// Returns the cluster name and the revision of the backup. Returns `None` if `read` has not
+    /// yet received these fields and the start of the state.
     pub fn title(&self) -> Option<(String, u64)> {
         self.body.as_ref()?;
         let fields = Proto::decode(self.head.get(CHECK.end..)?).ok()?;
@@ -327,7 +328,7 @@ mod tests {
         }
     }
 
-    /// A backup whose entries are in several pieces.
+    /// A backup that is so large that its entries are encoded in several pieces.
     fn large() -> Backup {
         let mut backup = backup();
         for number in 0..5 {

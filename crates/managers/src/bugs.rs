@@ -1,4 +1,5 @@
-//! Bugs: deliberate mistakes that tests switch on, to show that the tests would find them.
+//! Bugs: deliberate mistakes in the code. A test switches a mistake on to prove that the checks
+//! detect it.
 //!
 //! The code of each mistake is next to the correct code. Outside of tests,
 //! [`Bugs::has`] is always `false`, and the compiler removes the mistakes.
@@ -8,7 +9,8 @@
 pub(crate) enum Bug {
     /// A manager does not veto a proposal that it can never accept.
     NobodyVetoes,
-    /// The proposer accepts when most of the others have accepted, instead of all.
+    /// The proposer accepts its own proposal when a majority has accepted it, and does not wait for
+    /// all managers.
     MajorityBootstraps,
     /// A manager that holds a proposal joins another cluster.
     JoinsWhileHolding,

@@ -1,23 +1,21 @@
-//! Claims: which managers a node asks to confirm news of a leader, and which
-//! answers confirm the news.
+//! Claims: how a node verifies leader news, which is the gossip that announces a leader.
 //!
-//! Any node with the cluster key can send news of a leader. So if the news differs too
-//! much from a node's current news, the node first asks managers to confirm it
-//! ([`Request::News`](crate::rpc::Request::News)). Each manager answers with its own
-//! confirmed news.
+//! Any node with the cluster key can send leader news, so the news can be forged. If received news
+//! differs too much from the news that a node already has, the node first asks managers to confirm
+//! the received news ([`Request::News`](crate::rpc::Request::News)). Each manager answers with its
+//! own confirmed news.
 //!
-//! A claim is leader news that is not confirmed yet. If a claim is about the cluster that
-//! the node knows, the list of managers in the claim may be forged. So the node asks only
-//! the voters that it already knows. If none of these voters is alive, it asks the
-//! managers in the claim. If the claim is about another cluster, the node can only ask
-//! the managers that the claim lists.
+//! A *claim* is leader news that is not confirmed yet. A claim lists voters, but this list can be
+//! forged too. So for a claim about its own cluster, a node asks the voters that it already knows.
+//! The node asks the voters in the claim only if no known voter is alive, or if the claim is about
+//! another cluster.
 
 use dui_core::{LeaderNews, NodeId};
 
 use crate::backup::Backup;
 
-/// Returns the managers to ask about a claim, in the order in which they should be asked.
-/// `here` lists the managers that are alive. The result contains only managers from `here`,
+/// Returns the managers to ask about `claim` (unconfirmed leader news). Ask them in the returned
+/// order. `here` lists the managers that are alive. The result contains only managers from `here`,
 /// and never `me`. `held` is the news that this node has already confirmed.
 pub fn witnesses(
     claim: &LeaderNews,
@@ -41,9 +39,9 @@ pub fn witnesses(
     }
 }
 
-/// Whether the answer of another manager confirms the claim. `reported` is the confirmed
-/// news in this answer. The claim is confirmed if it is not newer than `reported`, or if it
-/// is a plausible successor of `reported` (`LeaderNews::follows`).
+/// Whether `reported` confirms `claim`. `claim` is unconfirmed leader news, and `reported` is the
+/// news that a manager knows to be true. Both must be about the same cluster. In addition, `claim`
+/// must either be no newer than `reported`, or be a plausible successor (`LeaderNews::follows`).
 pub fn confirms(reported: &LeaderNews, claim: &LeaderNews, me: NodeId) -> bool {
     let same = reported.cluster_id == claim.cluster_id;
     reported.is_decodable()
@@ -51,8 +49,9 @@ pub fn confirms(reported: &LeaderNews, claim: &LeaderNews, me: NodeId) -> bool {
         && (!claim.is_newer_than(reported) || claim.follows(reported, me))
 }
 
-/// Whether a backup from the claimed leader confirms the claim. This is needed only for managers of
-/// older versions, which do not know [`Request::News`](crate::rpc::Request::News).
+/// Whether `copy` confirms `claim`. `claim` is unconfirmed leader news, and `copy` is a backup from
+/// the leader in that news. This check is needed only for managers that run an older version of dui
+/// and do not support [`Request::News`](crate::rpc::Request::News).
 pub fn copy_confirms(copy: &Backup, claim: &LeaderNews) -> bool {
     let election = copy.state.election();
     let elected = election.is_some_and(|election| {

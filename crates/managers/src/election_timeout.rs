@@ -1,11 +1,11 @@
-//! Election timeout: how long an election waits for the disks of the voters.
+//! Election timeout: chooses a timeout that is long enough for the disks of the voters.
 //!
-//! A candidate writes its own vote to disk before it asks for other votes. A voter
-//! writes its vote to disk before it answers. The candidate waits for answers until
-//! its election timeout ends. Then it begins a new term, and every manager has to
-//! write its vote again. If the two syncs take longer than the timeout, every
-//! answer arrives too late, and no manager is ever elected. So each manager
-//! measures its disk when its group starts, and makes its timeout long enough.
+//! A candidate writes its own vote to disk before it asks for other votes. A voter writes its vote
+//! to disk before it answers. The candidate waits for answers until its election timeout ends. Then
+//! it begins a new term, and every manager has to write its vote again. If the disk syncs of the
+//! candidate and of a voter together take longer than the timeout, every answer arrives too late,
+//! and no manager is ever elected. So each manager measures its disk when its group starts, and
+//! chooses a timeout that is long enough for this disk.
 //!
 //! ```text
 //!   candidate   vote synced ─ asks ────────────── leads, synced ─ sends ─┐
@@ -18,14 +18,13 @@
 //! Each new campaign of the fast voter also restarts the timeout of the slow voter. So no manager
 //! would be elected. To prevent this, each voter includes its own election timeout in its answers.
 //! While there is no leader, [`TimeoutFloor`] raises a manager's timeout to the longest timeout
-//! that another voter has reported. If there is still no leader, or if no answer has arrived, the
-//! timeout doubles.
+//! that another voter has reported. If no voter has reported a longer timeout, the manager doubles
+//! its own timeout.
 //!
-//! A voter's election timeout starts when the voter votes. The new leader sends nothing
-//! until it has saved its leadership to disk. So the voter must wait for two more syncs, or
-//! for three syncs if it was a candidate too. The timeout is long enough for four syncs,
-//! because the network adds a delay, and because some syncs are slower than the measured
-//! sync.
+//! A voter's election timeout starts when the voter votes. The new leader sends nothing until it
+//! has saved its leadership to disk. So the voter must wait for two more syncs. If the voter was
+//! also a candidate, it must wait for three. The timeout is long enough for four syncs, because the
+//! network adds a delay, and because some syncs are slower than the measured sync.
 //!
 //! A slow disk may become fast again. Suppose that another manager leads, and that this
 //! manager's disk has needed at most half of the timeout for five minutes. Then this
@@ -37,16 +36,18 @@ use std::time::Duration;
 
 /// The shortest election timeout. Managers with fast disks use it.
 const MIN: Duration = Duration::from_millis(600);
-/// The longest election timeout. A silent leader is replaced after about twice this
-/// time. If a disk needs a longer timeout, its manager is rarely elected.
+/// The longest election timeout. With this timeout, replacing an unresponsive leader takes about
+/// twice as long as the timeout. If a manager's disk needs a longer timeout, that manager is rarely
+/// elected.
 const MAX: Duration = Duration::from_secs(20);
-/// The number of syncs that fit into the election timeout of a manager with a slow disk.
+/// If a disk is slow, the election timeout is this many times the duration of one disk sync.
 const SYNCS: u32 = 4;
 /// The smallest number of syncs that must fit into the timeout. With a shorter timeout, no
 /// election can succeed.
 const SYNCS_MIN: u32 = 2;
 
-/// The shortest time that a manager waits for an election. See the [module](self).
+/// The shortest time that a manager without a leader waits before it starts an election. See the
+/// [module](self).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ElectionTimeout(Duration);
 
@@ -147,14 +148,14 @@ const CAMPAIGNS: u32 = 3;
 /// How long a disk must stay fast before a raised election timeout is lowered again.
 const EASED_AFTER: Duration = Duration::from_secs(300);
 
-/// The lower limit of a manager's own election timeout. It rises while there is no
-/// leader. The caller passes the time, so this type reads no clock.
+/// The lower limit of a manager's own election timeout. The limit rises while there is no leader.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TimeoutFloor {
     floor: Duration,
     leaderless: Option<Duration>,
-    /// The time since which the election timeout could be lowered. This is the case while
-    /// another manager leads and this manager's disk needs at most half of the timeout.
+    /// The start of the current period in which the election timeout is longer than necessary. In
+    /// such a period, another manager leads, and this manager's disk needs at most half of the
+    /// timeout.
     eased: Option<Duration>,
 }
 
@@ -290,8 +291,8 @@ mod tests {
             needed: MIN,
         };
         for now in 0..60 {
-            // In every third second, no majority is alive. This restarts the wait, so the
-            // timeout is never raised.
+            // In every third second, no majority is alive. So the group is never able to hold
+            // elections for long enough to raise the timeout.
             let lead = [Lead::Other, Lead::Wanted, Lead::Wanted][now as usize % 3];
             assert!(!floor.update(secs(now), lead, running), "{now}");
         }
@@ -334,7 +335,8 @@ mod tests {
             );
             assert!(!update(now, Lead::Other, fast), "this manager leads");
         }
-        // One slow sync restarts the five minutes for which the disk must be fast.
+        // The timeout is lowered only after the disk has been fast for five minutes. One slow sync
+        // restarts this period.
         assert!(!update(1_000, Lead::Another, fast));
         assert!(!update(1_299, Lead::Another, fast));
         assert!(!update(1_300, Lead::Another, slow));

@@ -1,10 +1,10 @@
-//! What the managers of a cluster decide, as one state machine without I/O.
+//! The logic of a cluster's managers, written as a state machine without I/O.
 //!
-//! [`manager::Manager`] is the state machine of one node. It combines the other
-//! modules. [`bootstrap`] defines which managers may create a cluster. [`join`]
-//! decides which cluster a manager joins. [`leadership`] is what a leader does.
-//! [`state`] is what the managers agree on. [`rpc`] defines the requests between
-//! them. This crate uses no clock, socket, file or thread.
+//! [`manager::Manager`] is the state machine of one node. It combines the other modules.
+//! [`bootstrap`] defines which managers may create a cluster. [`join`] decides which cluster a
+//! manager joins. [`leadership`] decides what a leader does. [`state`] defines the data that the
+//! managers replicate. [`rpc`] defines the requests between managers. This crate uses no clock,
+//! socket, file or thread.
 
 pub mod backup;
 pub mod bootstrap;

@@ -1,16 +1,16 @@
 //! Polling: how often a manager asks others for their status.
 //!
-//! A manager may have to wait for another manager, for example until an expected manager
-//! has started. The wait can be very short, or endless. So the manager asks often at
-//! first, and then less and less often: the wait between two requests is a quarter of the
-//! time since the last change, within limits. In a minute without a change, the manager
-//! sends about 80 requests.
+//! A manager may have to wait for another manager, for example until an expected manager has
+//! started. The manager cannot know how long this will take. So it asks often at first, and then
+//! less and less often. The interval between two requests is a quarter of the time since the last
+//! change in the cluster, but at least 10 ms and at most 1 s. In a minute without a change, the
+//! manager sends about 80 requests.
 //!
 //! ```text
 //!   change · 10 · 20 · 30 · 40 · 50 · 62 · 78 · … · 4,000 · 5,000 · 6,000 ms
 //! ```
 //!
-//! The caller passes the time.
+//! This module reads no clock: the caller passes the current time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,10 +26,10 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// The divisor for the polling interval. The interval is the time since the last change,
 /// divided by this number.
 const PART: u32 = 4;
-/// How long the answer of a manager is stored after the last request to that manager.
+/// How long a manager's answer is kept. The time starts at the last request to that manager.
 const KEPT: Duration = Duration::from_secs(60);
 
-/// The requests of one manager to others, and their answers.
+/// The latest status requests that this manager has sent to other managers, and the answers.
 #[derive(Debug, Default)]
 pub struct Polling {
     /// The time of the last change.
@@ -146,7 +146,7 @@ mod tests {
         polling.note_change(minute);
         let again = ask_for(&mut polling, minute, minute, &status(true));
         assert!(again[1] - again[0] <= WAIT_MIN, "{again:?}");
-        // If an answer differs from the one before, that is also a change.
+        // An answer that differs from the previous answer also counts as a change.
         let other = ask_for(&mut polling, 2 * minute, minute, &status(false));
         assert!(other[1] - other[0] <= WAIT_MIN, "{other:?}");
         // A manager that was never asked before may be asked at once.

@@ -35,14 +35,14 @@ pub struct Readiness {
     me: NodeId,
     expect: u32,
     kind: ManagerKind,
-    /// The managers that would bootstrap, and the time since which this set has not
-    /// changed.
+    /// The set of managers that would bootstrap the cluster, and the time of the last change to
+    /// this set.
     steady: Option<(BTreeSet<NodeId>, Duration)>,
 }
 
 impl Readiness {
-    /// Creates the rules for a manager of this kind. `expect` managers bootstrap
-    /// together, including this manager.
+    /// Creates the state for the manager `me`. `expect` is the number of managers that bootstrap
+    /// together, including `me`.
     pub fn new(me: NodeId, expect: u32, kind: ManagerKind) -> Self {
         Self {
             me,
@@ -127,8 +127,8 @@ impl Readiness {
         if fresh.len() < wanted {
             return Advice::Wait(format!("{} of {wanted} managers are here", fresh.len()));
         }
-        // Wait for all managers with a lower id to answer. If such a manager is fresh, it
-        // must make the proposal.
+        // Wait for all managers with a lower id to answer. If such a manager has no cluster and no
+        // proposal yet, that manager must be the proposer.
         if let Some(silent) = answers
             .iter()
             .find(|(id, answer)| **id < self.me && answer.is_none())
@@ -205,13 +205,12 @@ mod tests {
             assert!(why.contains("--data-dir, or all without"), "{why}");
             assert!(why.contains(&CY.to_string()), "{why}");
         }
-        // In the opposite case, Ann has no data directory and the other managers have one.
-        // Then Ann makes no proposal either.
+        // Ann also makes no proposal if Ann has no data directory and the other managers have one.
         let why =
             reason(Readiness::new(ANN, 3, ManagerKind { ephemeral: true }).advise(at(300), &all()));
         assert!(why.contains("this manager has none"), "{why}");
-        // The kinds must be equal only for a bootstrap. A fresh manager can join a formed
-        // cluster of either kind.
+        // Data directories matter only for a bootstrap. A new manager can join an existing cluster
+        // whether or not the other managers have data directories.
         for status in mixed.get_mut(&CY).into_iter().flatten() {
             status.member = Some(ClusterId(7));
         }

@@ -33,8 +33,8 @@ pub struct RaftStatus {
     pub term: u64,
     /// The voters. During a change, these are the old and the new voters.
     pub voters: BTreeSet<NodeId>,
-    /// The sets of voters that each need a majority. Normally there is one set.
-    /// During a change, there are the old and the new voters.
+    /// The sets of voters. A decision needs a majority in each set. Normally there is one set.
+    /// While the voters change, there are two sets: the old voters and the new voters.
     pub configs: Vec<BTreeSet<NodeId>>,
     /// The managers that get all records, but do not vote yet.
     pub learners: BTreeSet<NodeId>,
@@ -46,8 +46,8 @@ pub struct RaftStatus {
     pub committed: u64,
     /// The index of the last record that this manager has applied.
     pub applied: u64,
-    /// On a leader: for each other manager, the index up to which it has all
-    /// records.
+    /// Only on a leader: for each other manager, the highest log index that is replicated to that
+    /// manager.
     pub matched: BTreeMap<NodeId, u64>,
     /// On a leader: the time since a majority last answered.
     pub quorum_heard: Option<Duration>,
@@ -70,9 +70,8 @@ impl RaftStatus {
         })
     }
 
-    /// Whether this status is so similar to `before` that the manager does not have to
-    /// react. New records are ignored, unless a learner has caught up or fallen behind
-    /// because of them.
+    /// Whether this status is so similar to `before` that the manager does not have to react. New
+    /// log records count as a difference only if a learner has caught up or fallen behind.
     pub fn is_like(&self, before: &Option<RaftStatus>) -> bool {
         let what = |raft: &RaftStatus| {
             let lead = (raft.leader, raft.leads, raft.term, raft.stopped.clone());
@@ -87,7 +86,7 @@ impl RaftStatus {
 /// All data that one manager has of a cluster.
 #[derive(Clone, Debug)]
 pub struct FullCopy {
-    /// The state after all of the manager's records.
+    /// The state after applying every record in the manager's log, including uncommitted records.
     pub state: State,
     /// The number of records that might not be committed. This manager does not know
     /// whether a majority has stored them.
@@ -108,8 +107,8 @@ pub struct StoreMetrics {
     /// How long the latest sync took. Initially, this is the sync that was made
     /// when the log was opened.
     pub fsync_time_last: Duration,
-    /// The longest duration among the last 16 syncs. This includes the sync that
-    /// was made when the log was opened.
+    /// The longest duration among the last 16 syncs. The sync during the opening of the log counts
+    /// as one of them.
     pub fsync_time_max: Duration,
     /// The reason why the store has failed; `None` while it works.
     pub failed: Option<String>,

@@ -9,8 +9,9 @@
 //! change can replace several voters. But the voters that stay must be a majority, so
 //! that they can commit the change alone.
 //!
-//! When a leader without a data directory leaves, it first makes another manager a voter, and keeps
-//! its own vote. So for a moment there is one extra voter. The next leader removes the old leader.
+//! Before a leader without a data directory leaves, it adds another manager as a voter. The leader
+//! keeps its own vote, so for a moment there is one extra voter. The next leader removes the old
+//! leader from the voters.
 //!
 //! The leader asks for the next [`Step`], carries it out, and asks again.
 
@@ -78,9 +79,9 @@ pub struct Situation<'a> {
     pub learners: &'a BTreeSet<NodeId>,
     /// The index of the last record.
     pub last: u64,
-    /// For each other manager, the index up to which it has all records.
+    /// For each other manager, the highest log index that is replicated to that manager.
     pub matched: &'a BTreeMap<NodeId, u64>,
-    /// What the leader knows about all managers that are members or voters.
+    /// What the leader knows about each manager that is in the member list or in the Raft group.
     pub managers: &'a BTreeMap<NodeId, Candidate>,
     /// Whether the leader is leaving and will give up its own vote.
     pub leaving: bool,
@@ -155,10 +156,9 @@ impl Situation<'_> {
         Step::Rest
     }
 
-    /// The desired number of voters. It is odd, and at most the number of available
-    /// managers. If lost voters cannot be replaced, they are removed two at a time.
-    /// Removing only one of three voters would not help, because the remaining two would
-    /// both have to agree.
+    /// The desired number of voters. It is odd, and at most the number of available managers. If
+    /// lost voters cannot be replaced, they are removed two at a time. Removing just one would not
+    /// help. For example, groups of three voters and of two voters both need two votes.
     fn target(&self) -> usize {
         let stays = |id: NodeId| !(self.leaving && id == self.me);
         let voters = self.voters.iter().filter(|id| stays(**id));
@@ -216,15 +216,15 @@ impl Situation<'_> {
                 next.remove(id);
             }
         }
-        // A leaving leader removes no voters that are alive, because their votes
-        // are needed after it has left.
+        // A leaving leader removes no voters that are alive, because the group needs their votes
+        // after the leader has left.
         while next.len() > target && !self.leaving {
             let others = next.iter().copied().filter(|id| *id != self.me);
             let last = others.max_by_key(|id| (!here(id), *id))?;
             next.remove(&last);
         }
-        // An even number of voters tolerates no more failures than the next lower
-        // odd number. So wait until another manager can vote.
+        // An even number of voters tolerates no more failures than the next lower odd number. So if
+        // the result is even, delay one promotion until a further manager can become a voter.
         let stay = next.len().saturating_sub(self.leaver());
         if stay.is_multiple_of(2) && next.len() > voters.len() {
             let new = promoted.iter().copied().next_back()?;
@@ -310,7 +310,8 @@ mod tests {
             self.change(id, |manager| manager.gone = Some(Duration::from_secs(secs)));
         }
 
-        /// Marks a manager's process as proven dead, starting now.
+        /// Simulates that the process of the manager `id` has just exited, and that the leader has
+        /// proof of the exit.
         fn ended(&mut self, id: u128) {
             self.gone(id, 0);
             self.change(id, |manager| manager.ended = true);
@@ -412,8 +413,8 @@ mod tests {
         assert_eq!(*group.settle(), ids([1, 2, 3]));
     }
 
-    /// Returns the voters after the leader `leaver` has handed over, and the next leader
-    /// has taken its first step.
+    /// Simulates that the leader `leaver` hands over leadership. Returns the voters after the first
+    /// step of the next leader.
     fn successor(mut group: Group, leaver: u128) -> BTreeSet<NodeId> {
         group.leaving = false;
         group.change(leaver, |manager| manager.demoted = true);

@@ -11,7 +11,7 @@ use dui_node::{EventStream, Node, NodeEvent, Options};
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
 
-/// The longest wait for an event. Normally this takes milliseconds.
+/// The timeout for each expected event. An event normally arrives within milliseconds.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 #[tokio::main(flavor = "current_thread")]
@@ -24,8 +24,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         bo.peer_address()
     );
 
-    // Subscribe from the first event on, so that the streams also have the events that happened
-    // before this call.
+    // Start each subscription at the first event, so that it also delivers the events from before
+    // this call.
     let mut news_of_ann = ann.handle().subscribe(Some(0)).await?;
     let mut news_of_bo = bo.handle().subscribe(Some(0)).await?;
     timeout(PATIENCE, hear(&mut news_of_ann, "bo is alive")).await?;
@@ -38,7 +38,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     );
     timeout(PATIENCE, hear(&mut news_of_ann, "bo left")).await?;
 
-    // A node that has left still runs, until its owner stops it.
+    // After a node has left the cluster, it keeps running until the program stops it.
     bo.stop().await;
     ann.handle().leave().await?;
     ann.stop().await;

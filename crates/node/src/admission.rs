@@ -1,21 +1,22 @@
-//! Admission: limits the connections of a port, and decides which one to close at a limit.
+//! Admission: limits the connections of a port, and selects a connection to close when a limit is
+//! reached.
 //!
-//! A port has a limit for all connections together, and one for each host. At a limit, a new
-//! connection replaces the connection that has waited longest for its client. A connection waits
-//! for its client if it is idle, if its request is incomplete, or if the client has not read an
-//! answer. A connection is never replaced while the node processes its request. So a slow or idle
-//! client cannot block the connections that other clients need.
+//! A port has a total limit and a limit per host. When a limit is reached, a new connection
+//! *replaces* an old one: the node closes the connection that has waited longest for its client. A
+//! connection waits for its client if it is idle, if its request is incomplete, or if the client
+//! has not read an answer. A connection is never replaced while the node processes its request. So
+//! a slow or idle client cannot block the connections that other clients need.
 //!
 //! A new connection from host A can replace a connection of host B only if B has more connections
 //! than A. So the host with the most connections replaces only its own connections.
 //!
-//! After a client has authenticated, its connections count towards the limit for its name, and no
-//! longer towards the limit for its host. The limit for a name depends on the number of free
-//! connections, as in [`shares`](crate::shares): a single client gets three quarters of the port's
-//! connections. A client above its limit can still replace idle connections of a client that has
-//! more connections. So the client that connected first has no advantage. A small reserve of
-//! connections is kept for new clients that still have to authenticate. An unauthenticated
-//! connection can replace an authenticated one only to fill this reserve.
+//! After a client has authenticated, its connections count towards a limit per client name instead
+//! of the limit per host. This limit depends on the number of free connections, as in
+//! [`shares`](crate::shares): a single client gets three quarters of the port's connections. A
+//! client above its limit can still replace idle connections of a client that has more connections.
+//! So the client that connected first has no advantage. A small reserve of connections is kept for
+//! new clients that still have to authenticate. An unauthenticated connection can replace an
+//! authenticated one only to fill this reserve.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -106,9 +107,9 @@ impl Admission {
         self.lock().total
     }
 
-    /// Accepts a connection from `ip`. The connection starts as waiting for its client. Returns
-    /// `None` if the connection must be closed: a limit is reached, and all connections that the
-    /// new connection could replace are busy.
+    /// Accepts a connection from `ip`. The new connection is marked as waiting for its client. If a
+    /// limit is reached, the new connection replaces a waiting one. Returns `None` if no connection
+    /// can be replaced. The caller must then close the new connection.
     pub fn admit(&self, ip: IpAddr) -> Option<Admitted> {
         let bounds = self.0.bounds;
         let own_max = if ip.to_canonical().is_loopback() {
@@ -396,9 +397,9 @@ mod tests {
         assert_eq!(admission.count(), 8);
         assert!(!known.iter().any(is_evicted));
         assert_eq!(strangers.iter().filter(|one| is_evicted(one)).count(), 28);
-        // A new client can still authenticate. After that, unauthenticated clients have fewer
-        // connections than are reserved for them. So the next new connection replaces an
-        // authenticated one.
+        // A new client can still authenticate. Its connection then leaves the reserve for
+        // unauthenticated clients. To refill this reserve, the next new connection replaces an
+        // authenticated connection.
         let newcomer = strangers.last().unwrap();
         assert!(newcomer.belongs_to(&names[1]));
         let next = admission.admit(host(50)).unwrap();
@@ -417,8 +418,8 @@ mod tests {
             assert!(all[usize::from(last)].belongs_to(&name));
             later().await;
         }
-        // The last two connection slots are reserved for other clients. So a seventh connection of
-        // this client replaces its own oldest connection.
+        // The last two connection slots are reserved for other clients. So when this client opens a
+        // seventh connection, the client's oldest connection is closed.
         all.push(admission.admit(host(7)).unwrap());
         assert!(all[6].belongs_to(&name));
         let gone: Vec<_> = all.iter().map(is_evicted).collect();

@@ -1,10 +1,10 @@
 //! Alarm: the timer that wakes the driver at the core's next deadline, with a single
 //! wake-up.
 //!
-//! A tokio timer often wakes the thread twice: first at the beginning of its slot of 64 ms in the
-//! timer wheel, and then at its deadline. A node has little work after most wake-ups, so the
-//! wake-up itself takes most of the CPU time. So this module uses a kernel timer
-//! (`timerfd_create(2)`) with the same clock as the core.
+//! A tokio timer often wakes the thread twice, because tokio groups timers into slots of 64 ms. The
+//! first wake-up is at the start of the slot, and the second is at the deadline. Wake-ups cause
+//! most of the CPU time of an idle node. To avoid the extra wake-up, this module uses a kernel
+//! timer (`timerfd_create(2)`) with the same clock as the core.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
@@ -55,8 +55,9 @@ impl Alarm {
         let ms = u64::try_from(at.as_nanos().div_ceil(1_000_000));
         let at = Duration::from_millis(ms.unwrap_or(u64::MAX));
         if self.set_for.replace(at) != Some(at) {
-            // Use a relative time, because libfaketime would shift an absolute one. Wait at
-            // least 1 ns, because zero would disarm the timer.
+            // Use a relative time, because libfaketime (a library that fakes the clock in tests)
+            // would shift an absolute time. Wait at least 1 ns, because zero would disarm the
+            // timer.
             let wait = at
                 .saturating_sub(clock::mono())
                 .max(Duration::from_nanos(1));

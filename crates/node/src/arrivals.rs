@@ -2,12 +2,12 @@
 //!
 //! The driver is the task that owns the core. Waking a task on another thread takes a system call,
 //! and often two thread switches. A thread that serves many connections usually has several tasks
-//! that are ready to run. So the first request does not wake the driver at once. The thread first
-//! runs all tasks that are ready now. Then the thread polls for new I/O events, and runs the tasks
-//! that have become ready. It repeats this step as long as these tasks send further requests. After
-//! that, the thread wakes the driver, which handles all these requests together. Meanwhile another
-//! event may have woken the driver. In that case, the driver handles all waiting requests, and
-//! needs no further wake-up.
+//! that are ready to run. Each of these tasks might send a request to the driver. So the thread
+//! does not wake the driver for the first request. The thread first runs all tasks that are ready
+//! now. Then the thread polls for new I/O events, and runs the tasks that have become ready. It
+//! repeats this step as long as these tasks send further requests. After that, the thread wakes the
+//! driver, which handles all these requests together. Meanwhile another event may have woken the
+//! driver. In that case, the driver handles all waiting requests, and needs no further wake-up.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -16,8 +16,8 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::coop::cooperative;
 use tokio::task::yield_now;
 
-/// The number of waiting requests at which the driver is woken at once. So the driver can handle
-/// these requests while further requests arrive.
+/// The number of waiting requests at which the driver is woken at once. The driver then handles
+/// these requests in parallel with the arrival of further requests.
 const TOGETHER_MAX: usize = 32;
 
 /// Decides when to wake the driver after requests have arrived.
@@ -27,7 +27,7 @@ pub(crate) struct Arrivals {
     /// a system call.
     driver: Option<Id>,
     arrived: Notify,
-    /// The tokio runtimes that already have a task for waking the driver.
+    /// The ids of the tokio runtimes on which a task is already scheduled to wake the driver.
     planned: Mutex<Vec<Id>>,
 }
 
@@ -104,7 +104,8 @@ fn waiting<T>(requests: &mpsc::Sender<T>) -> usize {
     requests.max_capacity() - requests.capacity()
 }
 
-/// Wakes the driver when this value is dropped, if requests are waiting then.
+/// A guard for a delayed wake-up. When the guard is dropped, it wakes the driver if any requests
+/// are waiting.
 struct Plan<T> {
     arrivals: Arc<Arrivals>,
     requests: mpsc::Sender<T>,
@@ -161,7 +162,8 @@ mod tests {
                     send(&arrivals, &requests);
                     assert!(!is_woken(&arrivals), "{round}: {waiting}");
                 }
-                // First the newly ready tasks run. Only then is the driver woken.
+                // The driver is not woken after the first yield, because other tasks get one more
+                // turn to send requests.
                 yield_now().await;
                 assert!(!is_woken(&arrivals), "{round}");
                 yield_now().await;

@@ -1,12 +1,12 @@
 //! Binding: checks whether a node can use an address.
 //!
 //! Some addresses can never work, so they are refused before any socket is opened. Wildcard,
-//! multicast and broadcast addresses do not identify a single host. If another host sends a packet
-//! to a loopback address, the packet stays on that host. A node that advertised one of these
-//! addresses would be in all member lists, but no node could reach it.
+//! multicast and broadcast addresses do not identify a single host. A loopback address cannot be
+//! reached from other hosts. A node that advertised one of these addresses would be in all member
+//! lists, but no node could reach it.
 //!
-//! A node that can be reached at a non-loopback address needs a cluster key. An option allows the
-//! node to run without a key.
+//! A node that can be reached at a non-loopback address needs a cluster key. An operator can switch
+//! off this requirement.
 
 use std::net::IpAddr;
 
@@ -14,10 +14,10 @@ use crate::error::StartError;
 
 /// Checks whether a node can listen on the address `bind`, and advertise the address `advertise`.
 ///
-/// - `for_all`: whether an address is the broadcast address of a network of this
-///   machine.
-/// - `beyond_loopback`: whether the node has a key, or an operator allows it to run
-///   without one.
+/// - `for_all`: returns whether an address is a broadcast address in one of this machine's
+///   networks.
+/// - `beyond_loopback`: whether the node may use non-loopback addresses. This requires a cluster
+///   key, or an operator's permission to run without a key.
 ///
 /// # Errors
 /// [`StartError::BindUnusable`], [`StartError::AdvertiseUnusable`],

@@ -6,8 +6,8 @@
 //! the budget as data arrives or is produced. It returns the bytes after the answer was written.
 //! When the budget is used up, a client's request is refused, but a call waits.
 //!
-//! If only one account holds bytes, it may exceed the budget. So a node that does nothing else can
-//! serve the largest request of any route, even if this request is larger than the budget.
+//! If only one account holds bytes, it may exceed the budget. So an otherwise idle node can serve
+//! any valid request, even a request that is larger than the budget.
 //!
 //! Clients can use only a part of the budget, and a single client cannot use all of this
 //! part: see [`shares`](crate::shares).
@@ -38,13 +38,13 @@ pub struct Account(Arc<Holding>);
 #[derive(Debug)]
 struct Holding {
     budget: Arc<Shared>,
-    /// The limit for this account, in bytes. The account gets more bytes only if the total of all
-    /// accounts stays within this limit, or if no other account holds bytes.
+    /// This account gets more bytes only if the total of all accounts stays within this number of
+    /// bytes. The limit does not apply while all other accounts are empty.
     limit: usize,
     /// The client that this account belongs to. The account's bytes count towards the limit of this
     /// client.
     consumer: Option<Consumer>,
-    /// The bytes of this account. Changed only under the lock of the budget.
+    /// The number of bytes that this account has taken. It changes only while the budget is locked.
     held: AtomicUsize,
 }
 
@@ -97,7 +97,7 @@ impl Budget {
         self.account(self.0.bytes_max / 4 * 3, consumer)
     }
 
-    /// An account for another node's call and its answer.
+    /// Creates an account for a request from another node, and for the answer.
     pub(crate) fn call(&self) -> Account {
         self.account(self.0.bytes_max, None)
     }

@@ -1,11 +1,11 @@
 //! Buffer: a byte buffer for a request or an answer. When a large buffer is dropped, its
 //! memory returns to the operating system at once.
 //!
-//! An allocator keeps freed memory until the same thread allocates again. An idle node rarely
-//! allocates. So with the allocator, a node could keep ten times its usual memory after many large
-//! requests. To avoid this, each large buffer has its own memory mapping. The mapping is larger
-//! than almost all messages, so data can grow without being copied. The unused part of a mapping
-//! costs nothing, because only written pages take memory.
+//! The allocator keeps freed memory until the same thread allocates again, and an idle node rarely
+//! allocates. So if large buffers used the allocator, a node could keep ten times its usual memory
+//! after many large requests. To avoid this, each large buffer has its own memory mapping. The
+//! mapping is larger than almost all messages, so data can grow without being copied. The unused
+//! part of a mapping costs nothing, because only written pages take memory.
 
 use std::io;
 use std::ops::Deref;
@@ -52,7 +52,8 @@ impl Buffer {
         let length = self.len() + bytes.len();
         let room = self.mapping.as_ref().map_or(0, |it| it.memory.len());
         if length > HEAP_BYTES_MAX.max(room) {
-            // If the system gives us no mapping, use the allocator.
+            // Move the bytes to a larger memory mapping. If the mapping cannot be created, use the
+            // heap.
             if let Some(larger) = Mapping::of(self, length.max(2 * room)) {
                 *self = Self {
                     heap: Vec::new(),

@@ -1,16 +1,16 @@
-//! Descriptors: limits the open files and connections of a process, and divides
-//! them among the ports.
+//! Descriptors: divides the file descriptors of the process among the node's ports, to limit the
+//! connections of each port.
 //!
-//! A quarter of the file descriptors is reserved for the node itself: for its data directory, its
-//! sockets, and the connections that it opens. So clients, health checks and other nodes cannot
+//! Up to a quarter of the file descriptors is reserved for the node itself: for its data directory,
+//! its sockets, and the connections that it opens. So clients, health checks and other nodes cannot
 //! prevent the node from using its disk.
 
 use std::io;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// The largest number of file descriptors that are reserved for the node itself. A node always
-/// needs fewer.
+/// The largest number of file descriptors that are reserved for the node itself. No node needs this
+/// many for its own files and sockets.
 const OWN_MAX: usize = 1_024;
 const PEERS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 256;
@@ -24,7 +24,7 @@ pub struct Descriptors {
     pub clients: usize,
     /// The largest number of connections at the health port.
     pub probes: usize,
-    /// The largest number of accepted streams at the peer port.
+    /// The largest number of incoming TCP connections at the peer port.
     pub peers: usize,
 }
 

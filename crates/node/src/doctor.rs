@@ -1,10 +1,11 @@
 //! Doctor: finds out why nodes do not find one another.
 //!
-//! The core examines the connections and explains the results. This module adds the facts that need
-//! I/O: ports, interfaces and DNS names. The examination needs a node. If no node runs on this
-//! host, this module starts an *examiner*: a node that joins nothing. If a peer refuses this node
-//! only because of the cluster name, a second examiner repeats the examination with the peer's
-//! cluster name. If no peer is known, this module searches the network.
+//! The crate `dui-core` tests the connections to other nodes, and explains the results. This module
+//! adds the facts that need I/O: ports, interfaces and DNS names. The examination needs a node. If
+//! no node runs on this host, this module starts an *examiner*: a node that joins nothing. If a
+//! peer refuses this node only because of the cluster name, a second examiner repeats the
+//! examination with the peer's cluster name. If no peer is known, this module scans the local
+//! network for peers.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
@@ -33,7 +34,7 @@ use crate::place::Place;
 use crate::ports;
 use crate::resolve::look_up;
 
-/// Time between two checks whether an examination has ended.
+/// The polling interval while this module waits for an examination or a lookup to finish.
 const LOOK: Duration = Duration::from_millis(50);
 /// How long a new node waits for beacons before it examines its connections.
 const LISTEN: Duration = Duration::from_millis(1_200);
@@ -42,11 +43,11 @@ const LISTEN: Duration = Duration::from_millis(1_200);
 const NAMES: Duration = Duration::from_millis(4_500);
 /// How long to wait for a host to accept a connection at the peer port.
 const KNOCK: Duration = Duration::from_millis(400);
-/// The shortest prefix length of a network that is searched for peers. Such a network has at most
-/// 254 hosts.
+/// The doctor scans a network for peers only if its prefix has at least this many bits. Such a
+/// network has at most 254 hosts.
 const PREFIX_MIN: u32 = 24;
-/// The largest number of other cluster names with which the examination is repeated. These names
-/// come from peers whose cluster name differs from ours.
+/// The largest number of other cluster names that the doctor tries. If peers use another cluster
+/// name than this node, the doctor repeats the examination with their name.
 const CLUSTERS_MAX: usize = 4;
 
 impl Handle {
@@ -70,9 +71,9 @@ impl Handle {
     }
 }
 
-/// Examines the connections that a node with these options would have on this host. No node
-/// adds the examiner to its member list. `tcp` lists the other ports that the program
-/// opens, each with its name.
+/// Examines the connections that a node with these options would have on this host. The examination
+/// uses a temporary node, which does not join the cluster. `tcp` lists the other ports that the
+/// program opens, each with its name.
 pub async fn examine_here(options: Options, tcp: &[(&'static str, Port)]) -> Diagnosis {
     let mut local = Local::default();
     let mut options = options;
@@ -180,9 +181,9 @@ fn note(local: &mut Local, what: &'static str, error: StartError) {
     }
 }
 
-/// Waits for beacons, and for the lookup of names. The examiner sends only one beacon. Other nodes
-/// answer it with a *hello* message. The other nodes would not answer if the examiner sent more
-/// beacons.
+/// Sends one beacon, and then waits for answers and for DNS lookups. Other nodes answer the beacon
+/// with a *hello* message. Only one beacon is sent, because other nodes would not answer if there
+/// were more.
 async fn listen(handle: &Handle) -> Result<(), HandleError> {
     handle.core.ask(|peer, now| peer.call_out(now)).await?;
     sleep(LISTEN).await;
@@ -220,8 +221,8 @@ async fn look_closely(
     let mut seen = examine(handle, also.clone()).await?;
     seen.drop_explained();
     if seen.has_late_stranger() {
-        // During the examination, a packet has arrived from an unknown node with another cluster
-        // key. Repeat the examination, so that it includes that node.
+        // An unknown node that uses another cluster key has sent a packet during the examination.
+        // Repeat the examination, so that it includes that node.
         seen = examine(handle, also).await?;
         seen.drop_explained();
     }
@@ -233,8 +234,8 @@ async fn look_closely(
         options.cluster = cluster;
         options.keys = handle.security.keys();
         options.peer_port = any_port();
-        // Keep only multicast and broadcast discovery. The second examiner must not join the peers
-        // that the other providers find.
+        // Keep only multicast and broadcast discovery. This temporary node uses another cluster
+        // name, and must not join the peers that the other providers would find.
         options
             .discovery
             .retain(|provider| matches!(provider, Provider::Multicast | Provider::Broadcast));
@@ -267,8 +268,8 @@ async fn examine(handle: &Handle, also: ExamineAlso) -> Result<Examination, Hand
     Err(HandleError::Stopped)
 }
 
-/// Finds the peers that have a different cluster name but may belong to this cluster.
-/// Groups them by that name.
+/// Finds the peers that use another cluster name, but are probably meant to be in this node's
+/// cluster. Groups these peers by their cluster name.
 fn other_clusters(seen: &Examination) -> Vec<(String, Vec<SocketAddr>)> {
     let mut clusters: BTreeMap<String, Vec<SocketAddr>> = BTreeMap::new();
     for peer in seen.peers.iter().filter(|peer| !seen.is_foreign(peer)) {
@@ -394,7 +395,7 @@ async fn takes_connections(own: IpAddr, to: SocketAddr) -> Option<SocketAddr> {
     matches!(connected, Ok(Ok(_))).then_some(to)
 }
 
-/// The MTU of the interface of this network, according to its route.
+/// The MTU that the kernel reports for the route to `network`. `None` for loopback and for IPv6.
 fn mtu(network: Network) -> Option<u32> {
     let IpAddr::V4(own) = network.address else {
         return None;

@@ -31,9 +31,9 @@ use crate::udp::{self, Look, PeerSocket};
 /// batch.
 const BATCH_MAX: usize = 64;
 
-/// The number of client writes after which the driver ends a batch and handles other inputs. This
-/// number of writes takes only a few hundred microseconds, so a busy client cannot make this node
-/// miss a probe.
+/// The number of client writes after which the driver ends a batch and handles other inputs. Such a
+/// batch takes only a few hundred microseconds. So even with a busy client, this node answers
+/// probes in time.
 const WRITES_MAX: usize = 128;
 
 /// A running node, with everything that its driver needs.
@@ -157,7 +157,7 @@ impl Driver {
                     if let Some(location) = news.location {
                         moving.want(location);
                     }
-                    // If the node moves to a new address, `go` passes this address to the
+                    // If the node moves to a new address, `go` passes this address to the discovery
                     // providers. In that case, the providers need no separate notice of the network
                     // change.
                     let moved = moving.go(&mut home, &mut shell, &mut buffer).await;
@@ -196,7 +196,8 @@ async fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-/// Waits for the result of the next disk write. Without a data directory, this waits for ever.
+/// Waits for the result of the next disk write. Without a data directory, this function never
+/// returns.
 async fn next_outcome(data_dir: &mut Option<DataDir>) -> Outcome {
     if let Some(dir) = data_dir
         && let Some(outcome) = dir.entries.outcome().await
@@ -248,8 +249,7 @@ async fn take_requests(shell: &mut Shell, requests: &mut Requests) {
     yield_now().await;
 }
 
-/// Waits for the next change of the network. Without a follower, this waits for
-/// ever.
+/// Waits for the next change of the network. If `follower` is `None`, this function never returns.
 async fn news_of(follower: &mut Option<Follower>) -> News {
     match follower {
         Some(follower) => follower.next().await,

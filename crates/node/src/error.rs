@@ -28,8 +28,8 @@ pub enum StartError {
         /// The non-loopback address that the node binds or advertises.
         address: IpAddr,
     },
-    /// Several managers would create a cluster without data directories. The
-    /// cluster would be lost when their processes end.
+    /// Several managers are configured to create a cluster, but this manager has no data directory.
+    /// Without data directories, the cluster would be lost when the managers stop.
     #[error(
         "{expect} managers create this cluster together, and each needs a disk for its votes: pass \
          --data-dir with a directory of its own; or pass --ephemeral to all of them (then the \
@@ -57,16 +57,16 @@ pub enum StartError {
     AddressUnsettled {
         /// The configured value.
         bind: Place,
-        /// What is missing or not clear, and which addresses are available.
+        /// Explains why no address could be selected, and lists the available addresses.
         why: String,
     },
-    /// Other nodes cannot send to the advertised address.
+    /// Other nodes cannot reach this node at the advertised address.
     #[error(
         "others cannot reach this node at {advertise} while it is bound to {bind}: {why}; pass \
          --advertise with an address of this host, or one that is translated to it, or leave it out"
     )]
     AdvertiseUnusable {
-        /// The address that other nodes would get.
+        /// The address that would be advertised to other nodes.
         advertise: IpAddr,
         /// The address to which the sockets are bound.
         bind: IpAddr,
@@ -154,8 +154,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// The exit code for a program that could not start for this reason: 78,
-    /// `EX_CONFIG`.
+    /// The exit code that a program should use after this error. It is always 78 (`EX_CONFIG`).
     pub fn exit_code(&self) -> u8 {
         78
     }

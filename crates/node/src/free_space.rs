@@ -1,7 +1,7 @@
 //! Free space: how many bytes are free on the disk of the data directory.
 //!
 //! A disk can hang. So the `statvfs` call runs in another thread. Only one call runs at a time.
-//! Otherwise, each request to a hanging disk would block one more thread.
+//! Otherwise, each call would block one more thread while the disk hangs.
 
 use std::io;
 use std::path::Path;
@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// How long to wait for the disk.
+/// The timeout for a query of the free disk space.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Queries the free space of a disk. Only one query runs at a time.

@@ -1,4 +1,4 @@
-//! Handle: reads the data of a running node, and controls it.
+//! Handle: lets a program control a running node and read the node's data.
 
 use std::io;
 use std::path::Path;
@@ -40,8 +40,8 @@ pub struct Status {
 pub struct SharedEntry {
     /// The entry.
     pub entry: Entry,
-    /// The time at which the entry was read, in ms of the hybrid clock. The expiry time of the
-    /// entry refers to the same clock.
+    /// The time at which the entry was read, in ms. The time comes from the node's hybrid logical
+    /// clock. The expiry time of the entry refers to the same clock.
     pub at_ms: u64,
 }
 
@@ -58,15 +58,15 @@ impl SharedEntry {
 pub struct SharedPage {
     /// The entries.
     pub entries: Vec<Entry>,
-    /// When the entries were read, in ms of the hybrid clock.
+    /// The time at which the entries were read, in ms. The time comes from the node's hybrid
+    /// logical clock.
     pub at_ms: u64,
     /// The sequence number of the newest event that these entries reflect. See
     /// [`Sequenced::sequence`](crate::Sequenced::sequence).
     pub sequence: u64,
 }
 
-/// Access to a running node. Clones are cheap. The node continues when a handle is
-/// dropped.
+/// Access to a running node. Clones are cheap. Dropping a handle does not stop the node.
 ///
 /// All methods return [`HandleError::Stopped`] after the node has stopped.
 #[derive(Clone, Debug)]
@@ -75,7 +75,7 @@ pub struct Handle {
     pub(crate) history: Arc<History>,
     pub(crate) providers: Board,
     pub(crate) kit: Arc<Kit>,
-    /// Lets only one examination run at a time.
+    /// Ensures that only one network diagnosis runs at a time.
     pub(crate) examining: Arc<Mutex<()>>,
     pub(crate) managers: Arc<ManagersState>,
     /// The RPC client for calls to other nodes. The value is `None` if the node only diagnoses the
@@ -123,8 +123,8 @@ impl Handle {
         self.core.ask(move |peer, _| peer.why(id)).await
     }
 
-    /// Returns the results of each provider, and the known peer addresses that do not belong to a
-    /// live member now.
+    /// Returns the results of each discovery provider. Also returns the known peer addresses at
+    /// which there is currently no live member.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -146,7 +146,7 @@ impl Handle {
         self.core.ask(|peer, _| peer.events()).await
     }
 
-    /// The counters since the start.
+    /// The node's statistics counters. They count from the start of the node.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -184,8 +184,8 @@ impl Handle {
         self.shared_syncs.as_ref().map(Timings::read)
     }
 
-    /// Publishes a user event. On return, the node has begun to send it to all
-    /// members. `name` has 1 to 128 bytes, `payload` at most 8 KiB.
+    /// Publishes a user event. When this function returns, the node has begun to send the event to
+    /// all members. `name` must be 1 to 128 bytes long. `payload` must not exceed 8 KiB.
     ///
     /// # Errors
     /// [`HandleError::Publish`], [`HandleError::Stopped`].
@@ -222,8 +222,8 @@ impl Handle {
             .await
     }
 
-    /// A page of shared entries, sorted by key. Their keys begin with `prefix` and
-    /// come after `after`. There are at most `limit` entries.
+    /// Returns at most `limit` shared entries, sorted by key. Only keys that begin with `prefix`
+    /// and are greater than `after` are included.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -251,9 +251,9 @@ impl Handle {
         self.core.ask(|peer, now| peer.shared(now)).await
     }
 
-    /// Writes shared entries in their order. The accepted writes become durable together. Returns a
-    /// result for each write. The call returns when enough members have stored the entries, or
-    /// after `timeout`. `acks` sets how many members are needed.
+    /// Writes shared entries in the given order. The accepted writes become durable together.
+    /// Returns a result for each write. The call returns when enough members have stored the
+    /// entries, or after `timeout`. `acks` sets how many members are needed.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -276,11 +276,12 @@ impl Handle {
         Ok(results)
     }
 
-    /// Removes a member permanently. Returns its last known state, or `None` if the member
-    /// is not in the list. With a data directory, the removal is durable on return.
+    /// Removes a member permanently. Returns its last known state, or `None` if the member is not
+    /// in the list. If the node has a data directory, the removal is durable when this function
+    /// returns.
     ///
-    /// `force` is needed if the member is alive. `force` is also needed for an id that belongs
-    /// neither to a listed member nor to a voter.
+    /// `force` is needed if the member is alive. `force` is also needed if `id` is unknown, that
+    /// is, not a listed member and not a voter.
     ///
     /// # Errors
     /// [`HandleError::Forget`], [`HandleError::NotKept`], [`HandleError::Stopped`].
@@ -292,9 +293,9 @@ impl Handle {
         forgotten.await.map_err(|_| HandleError::Stopped)?
     }
 
-    /// Decides which shared entries stay, after a partition that lasted longer than the
-    /// lifetime of tombstones. Returns how many entries this node has kept or discarded.
-    /// [`Peer::recover_shared`] describes the choice for each side.
+    /// Decides which shared entries to keep after a partition that lasted longer than the lifetime
+    /// of tombstones. Returns how many entries this node has kept or discarded.
+    /// [`Peer::recover_shared`] explains which `choice` to use on each side of the partition.
     ///
     /// # Errors
     /// [`HandleError::NotParted`], [`HandleError::NotKept`], [`HandleError::NotDurable`],

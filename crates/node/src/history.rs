@@ -1,11 +1,11 @@
 //! History: stores the events since the node started, so that readers can begin late or
 //! resume after an interruption.
 //!
-//! All readers share one buffer, which is limited both in events and in bytes. A reader stores only
-//! the sequence number of the last event that it has read. A reader may ask for events that are no
-//! longer kept, or that never existed. Then the reader gets a `Reset` event: it must read the
-//! current state again, and then continues with the newer events. If a reader needs only some kinds
-//! of events, other events do not wake it.
+//! All readers share one buffer, which is limited both in the number of events and in bytes. A
+//! reader stores only the sequence number of the last event that it has read. A reader may ask for
+//! events that are no longer kept, or that never existed. In that case, the reader gets a `Reset`
+//! event. The reader must then fetch the current state again, and continue with the newer events.
+//! If a reader needs only some kinds of events, other events do not wake it.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{pending, poll_fn};
@@ -26,7 +26,8 @@ use crate::clock;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sequenced {
     /// The sequence number of the event. After each start of the node, the numbers begin at 1 and
-    /// have no gaps. A [`NodeEvent::Reset`] repeats the sequence number of the node's newest event.
+    /// have no gaps. A [`NodeEvent::Reset`] has no number of its own, and carries the sequence
+    /// number of the node's newest event.
     pub sequence: u64,
     /// When the event happened, by this node's wall clock, in ms since the Unix
     /// epoch.
@@ -45,7 +46,7 @@ pub enum NodeEvent {
     View(ClusterId, View),
     /// This node begins to leave. This is the last event of every stream.
     Leaving,
-    /// Some events were lost, so read the current state again. The reader was too
+    /// Some events were lost, so the reader must fetch the current state again. The reader was too
     /// slow, or has asked for events that are no longer kept.
     Reset,
 }
@@ -99,7 +100,7 @@ impl History {
         self.push(NodeEvent::View(cluster, view));
     }
 
-    /// Adds the last event, which says that this node begins to leave.
+    /// Adds the final event, which reports that this node has begun to leave.
     pub(crate) fn leaving(&self) {
         self.push(NodeEvent::Leaving);
         self.close();
@@ -208,18 +209,17 @@ fn payload_bytes(event: &NodeEvent) -> usize {
     }
 }
 
-/// The events of a node in their order. See
-/// [`Handle::subscribe`](crate::Handle::subscribe). A slow reader gets
-/// [`NodeEvent::Reset`] in place of the events that it has missed. So a slow reader
-/// cannot use up the memory. The stream ends after [`NodeEvent::Leaving`], or when
-/// the node stops.
+/// An ordered stream of a node's events. See [`Handle::subscribe`](crate::Handle::subscribe). A
+/// slow reader gets [`NodeEvent::Reset`] in place of the events that it has missed. So a slow
+/// reader cannot make the node run out of memory. The stream ends after [`NodeEvent::Leaving`], or
+/// when the node stops.
 #[derive(Debug)]
 pub struct EventStream {
     history: Arc<History>,
     reader: u64,
     wants: Wants,
-    /// The sequence number of the last event that was read. It changes only while the history is
-    /// locked.
+    /// The sequence number of the last event that was read. This number changes only while the
+    /// history is locked.
     position: Arc<AtomicU64>,
 }
 
@@ -230,8 +230,7 @@ impl EventStream {
         self.position.load(Relaxed)
     }
 
-    /// The next event. Waits for ever after the node has begun to leave, because there
-    /// are no more events.
+    /// Returns the next event. After the stream has ended, this function never returns.
     pub(crate) async fn next_event(&mut self) -> Sequenced {
         match poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await {
             Some(event) => event,

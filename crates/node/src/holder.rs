@@ -1,8 +1,8 @@
 //! Holder: finds the process that uses a port.
 //!
-//! `/proc/net` lists the sockets of our network namespace with their inodes. The directory
-//! `fd` of each process lists the inodes that the process uses. Without permission to read
-//! these lists, the process is not found.
+//! `/proc/net` lists the sockets of this network namespace with their inodes. `/proc/PID/fd` lists
+//! the inodes that each process uses. The search fails if this node has no permission to read these
+//! lists.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -89,8 +89,8 @@ fn inode(line: &str, table: &str, address: SocketAddr) -> Option<String> {
     let (ip, port) = local.split_once(':')?;
     let listens = table.starts_with("udp") || *state == LISTENS;
     let everywhere = ip.bytes().all(|digit| digit == b'0');
-    // A socket blocks the port, unless it is bound to a different IPv4 address of this
-    // host.
+    // A socket on the same port causes a conflict, unless the socket is bound to a different IPv4
+    // address of this host.
     let here = everywhere || table.ends_with('6') || Some(ip) == hex(address).as_deref();
     let same_port = u16::from_str_radix(port, 16) == Ok(address.port());
     (listens && here && same_port).then(|| format!("socket:[{inode}]"))

@@ -1,11 +1,11 @@
 //! Host IP: an address of this machine, with its interface.
 //!
-//! A link-local address such as `fe80::1` can exist on each interface of a host. So a
-//! socket with such an address also needs the index of the interface (the zone of RFC
-//! 4007). This index has no meaning on other hosts, so packets and member lists do not
-//! contain it. A node uses only one interface, and reaches all link-local peers through it.
-//! So the index is added when an address is passed to a socket, and removed when a socket
-//! returns an address.
+//! A link-local address such as `fe80::1` can exist on each interface of a host. So a socket with
+//! such an address also needs the index of the interface (the zone of RFC 4007). This index has no
+//! meaning on other hosts, so packets and member lists do not contain it. A node uses only one
+//! interface, and reaches all link-local peers through that interface. So the index of that
+//! interface is added when an address is passed to a socket, and removed when a socket returns an
+//! address.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
@@ -32,7 +32,7 @@ impl HostIp {
         self.interface
     }
 
-    /// The address to which a socket is bound.
+    /// Combines this IP address with `port`, in the form needed to bind a socket.
     pub(crate) fn at(self, port: u16) -> SocketAddr {
         self.toward(SocketAddr::new(self.ip, port))
     }
@@ -79,7 +79,7 @@ impl From<SocketAddr> for HostIp {
     }
 }
 
-/// Writes `10.0.0.7`, or `fe80::1%2` with the index of the interface.
+/// Formats the address as `10.0.0.7` or `fe80::1%2`. The number after `%` is the interface index.
 impl fmt::Display for HostIp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.at(0) {

@@ -76,7 +76,7 @@ impl Interface {
     }
 }
 
-/// All addresses of this machine, also those of interfaces that are down.
+/// All addresses of this machine, including the addresses of interfaces that are down.
 pub(crate) fn own_addresses() -> BTreeSet<IpAddr> {
     let entries = getifaddrs().into_iter().flatten();
     let address = |entry: InterfaceAddress| {
@@ -107,7 +107,7 @@ impl Watch {
     /// Begins to listen for notifications from the kernel.
     ///
     /// # Errors
-    /// If the kernel provides no such socket.
+    /// If the netlink socket cannot be opened.
     pub(crate) fn new() -> io::Result<Self> {
         let netlink = socket(
             AddressFamily::Netlink,
@@ -121,8 +121,8 @@ impl Watch {
         })
     }
 
-    /// Resolves when an interface or an address has changed since the last call. The result does
-    /// not say what has changed. Safe to cancel.
+    /// Waits until an interface or an address has changed since the last call. The result does not
+    /// say what has changed. Safe to cancel.
     pub(crate) async fn changed(&self) {
         loop {
             let Ok(mut ready) = self.netlink.readable().await else {

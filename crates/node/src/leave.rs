@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 pub struct LeaveOutcome {
     /// How many peers have confirmed that the node left. 0 if the timeout expired first.
     pub acked: usize,
-    /// How many peers the node has asked to confirm.
+    /// The number of peers that were asked to confirm that this node is leaving.
     pub wanted: usize,
 }
 
@@ -20,7 +20,7 @@ pub(crate) enum Leave {
     No,
     /// The node is leaving.
     Going {
-        /// When the node stops waiting for its peers.
+        /// The time at which the leaving node stops waiting for its peers.
         give_up_at: Mono,
         /// The callers that wait for the result.
         waiting: Vec<oneshot::Sender<LeaveOutcome>>,
@@ -30,8 +30,8 @@ pub(crate) enum Leave {
 }
 
 impl Leave {
-    /// Registers a caller that waits for the result. Returns `true` for the first caller. Then the
-    /// node must begin to leave.
+    /// Registers a caller that waits for the result. Returns `true` for the first caller, which
+    /// means that the node must now begin to leave.
     pub(crate) fn ask(&mut self, reply: oneshot::Sender<LeaveOutcome>, give_up_at: Mono) -> bool {
         match self {
             Leave::No => {
@@ -66,7 +66,8 @@ impl Leave {
         }
     }
 
-    /// When the node stops waiting for its peers. Returns `None` if it does not wait.
+    /// The time at which the leaving node stops waiting for its peers. Returns `None` if the node
+    /// is not waiting.
     pub(crate) fn give_up_at(&self) -> Option<Mono> {
         match self {
             Leave::Going { give_up_at, .. } => Some(*give_up_at),

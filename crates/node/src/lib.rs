@@ -1,10 +1,9 @@
 //! A dui node for use in other programs: the I/O around [`dui_core::Peer`].
 //!
-//! The core makes all decisions. This crate adds the sockets, the discovery
-//! providers, the timers and the data directory. Each node has one task that owns
-//! all of them. A [`Handle`] sends requests to this task. Nothing is global, so a
-//! process can run any number of nodes. This crate handles no signals: the program
-//! decides what they do.
+//! The core makes all decisions. This crate adds the sockets, the discovery providers, the timers
+//! and the data directory. In each node, one task owns all these resources. A [`Handle`] sends
+//! requests to this task. Nothing is global, so a process can run any number of nodes. This crate
+//! installs no signal handlers. The embedding program handles signals itself.
 //!
 //! ```
 //! use dui_node::{Node, Options};

@@ -1,7 +1,7 @@
 //! Links: what the kernel knows about each network interface.
 //!
-//! The request RTM_GETLINK of rtnetlink(7) returns the interfaces in the network
-//! namespace of this process. `/sys/class/net` may show those of another namespace.
+//! The request RTM_GETLINK of rtnetlink(7) returns the interfaces in the network namespace of this
+//! process. `/sys/class/net` is not used, because it can show the interfaces of another namespace.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -66,8 +66,8 @@ pub(crate) fn empty_bridges(links: &[Link]) -> BTreeSet<u32> {
     indices.filter(|index| !masters.contains(index)).collect()
 }
 
-/// The size of the receive buffer. The kernel sends its answer in parts that are never larger than
-/// this.
+/// The size of the receive buffer. The kernel splits its response into parts, and each part fits
+/// into this buffer.
 const BUFFER_BYTES: usize = 1 << 16;
 
 // Constants from `linux/netlink.h`, `linux/rtnetlink.h` and `linux/if_link.h`.
@@ -82,7 +82,8 @@ const LINKINFO: u16 = 18;
 const INFO_KIND: u16 = 1;
 const PROP_LIST: u16 = 52;
 const ALT_IFNAME: u16 = 53;
-/// Selects the type of an attribute. The upper bits are flags.
+/// The bit mask for the type field of a netlink attribute. The upper two bits of the field are
+/// flags.
 const TYPE_MASK: u16 = 0x3fff;
 
 /// The request RTM_GETLINK for all interfaces: a header, and an `ifinfomsg` of
@@ -95,7 +96,8 @@ fn question() -> [u8; HEADER_BYTES + LINK_BYTES] {
     message
 }
 
-/// Reads one part of the answer. Returns `false` after the last part.
+/// Parses one part of the kernel's netlink response into `links`. Returns `false` after the last
+/// part.
 fn read_answer(mut bytes: &[u8], links: &mut Vec<Link>) -> bool {
     while let Some((length, rest)) = u32_at(bytes, 0).zip(bytes.get(HEADER_BYTES..)) {
         let length = length as usize;
@@ -140,7 +142,7 @@ fn link(body: &[u8]) -> Option<Link> {
     Some(link)
 }
 
-/// Reads attributes. Each has its length and its type, with two bytes each, and then its
+/// Parses netlink attributes. Each attribute consists of a 2-byte length, a 2-byte type and a
 /// value. The value is padded to a multiple of four bytes.
 fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {

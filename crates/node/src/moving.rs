@@ -1,10 +1,9 @@
 //! Moving: opens the peer sockets again at the node's new address.
 //!
-//! First, the new sockets are opened. Then all packets in the old sockets are read, and the
-//! old sockets are closed. Then the core gets the new address, and announces it to the
-//! other nodes. Packets that are sent before the node has its new address are lost. If
-//! another program uses the port at the new address, the node keeps its old sockets and
-//! tries again.
+//! First, the new sockets are opened. Then all packets in the old sockets are read, and the old
+//! sockets are closed. Then the core gets the new address, and announces it to the other nodes.
+//! Packets can be lost until the move is complete. If another program uses the port at the new
+//! address, the node keeps its old sockets and tries again.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -23,7 +22,8 @@ use crate::shell::Shell;
 use crate::streams::Listener;
 use crate::udp::{Look, PeerSocket};
 
-/// The first delay before a failed move is retried. The delay doubles up to `RETRY_MAX`.
+/// The delay before the first retry of a failed move to a new address. The delay doubles with each
+/// retry, up to `RETRY_MAX`.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
@@ -31,7 +31,7 @@ const RETRY_MAX: Duration = Duration::from_secs(5);
 /// socket.
 const LAST_PACKETS_MAX: usize = 1_024;
 
-/// The address of a node, and its sockets there.
+/// The address of a node, and the sockets that are bound to that address.
 #[derive(Debug)]
 pub(crate) struct Home {
     pub(crate) udp: Readiness,
@@ -56,8 +56,8 @@ impl Home {
         })
     }
 
-    /// The address to which the sockets are bound. The receiver is notified after
-    /// each move.
+    /// The address to which the sockets are bound. The returned channel reports each change of this
+    /// address.
     pub(crate) fn bound(&self) -> watch::Receiver<SocketAddr> {
         self.bound.subscribe()
     }
@@ -147,7 +147,7 @@ impl Moving {
         });
     }
 
-    /// Resolves when the node has to move. Safe to cancel.
+    /// Waits until it is time to move the node to its new address. Safe to cancel.
     pub(crate) async fn due(&self) {
         match &self.open {
             Some(open) => sleep_until(open.due).await,

@@ -38,8 +38,8 @@ use crate::streams::{Security, Streams};
 use crate::tags::check_tags;
 use crate::{clock, entries, names, own_keys, own_tags};
 
-/// A node that runs. If this value is dropped, the node stops at once and does not
-/// leave the cluster. [`Node::stop`] does the same.
+/// A running node. If this value is dropped, the node stops at once, without telling the cluster
+/// that it leaves. [`Node::stop`] does the same.
 #[derive(Debug)]
 pub struct Node {
     member: Member,
@@ -49,17 +49,18 @@ pub struct Node {
     driver: JoinHandle<Option<Fatal>>,
     /// The task of the manager. The data directory stays locked until this task has ended.
     managers: Option<JoinHandle<()>>,
-    /// The result of the driver; `None` while it runs.
+    /// The result of the driver task; `None` while the task is running.
     outcome: Option<Option<Fatal>>,
 }
 
 impl Node {
-    /// Binds the sockets, loads the data directory, and starts the driver. The
-    /// current tokio runtime must have time and I/O enabled. On return, the node's
-    /// sockets accept connections, but the node might not have found other nodes yet.
+    /// Binds the sockets, loads the data directory, and starts the driver. The current tokio
+    /// runtime must have time and I/O enabled. When this function returns, the node's sockets
+    /// accept connections, but the node might not have found other nodes yet.
     ///
     /// # Errors
-    /// [`StartError`]. Then nothing runs. Every message contains a remedy.
+    /// [`StartError`]. After an error, no part of the node is running. Every error message suggests
+    /// a remedy.
     pub async fn start(options: Options) -> Result<Node, StartError> {
         if tokio::runtime::Handle::try_current().is_err() {
             return Err(StartError::NoRuntime);
@@ -266,7 +267,7 @@ impl Node {
         })
     }
 
-    /// The data of this node when it started. [`Handle::this`] returns its current
+    /// This node's member record at the time of the start. [`Handle::this`] returns the current
     /// data.
     pub fn member(&self) -> &Member {
         &self.member
@@ -283,17 +284,16 @@ impl Node {
         without_zone(*self.bound.borrow())
     }
 
-    /// Returns a receiver with the same address as [`Node::peer_address`]. The receiver is notified
-    /// after each change. The address can change if the node is bound to an interface, or with
+    /// Returns a channel that contains the current [`Node::peer_address`] and reports each change.
+    /// The address can change if the node is bound to an interface, or if it uses
     /// [`Place::Auto`](crate::Place::Auto). After a change, the program may have to bind its own
     /// sockets to the new address as well.
     pub fn bound(&self) -> watch::Receiver<SocketAddr> {
         self.bound.clone()
     }
 
-    /// Waits until the driver has stopped by itself. Returns `Some` if the core has reported an
-    /// error after which the node cannot continue (exit code 78). Safe to cancel. Further calls
-    /// return the same result.
+    /// Waits until the node stops by itself. Returns `Some` if the cause was a fatal error. A
+    /// program should then exit with code 78. Safe to cancel. Further calls return the same result.
     pub async fn stopped(&mut self) -> Option<Fatal> {
         if self.outcome.is_none() {
             let joined = (&mut self.driver).await;
@@ -338,8 +338,9 @@ fn watch_network() -> Option<Watch> {
     watch.ok()
 }
 
-/// Reads the id of this node from the data directory, or creates a new id. Each start gets a higher
-/// incarnation. The incarnation is written to disk before it is sent to any other node.
+/// Reads the id of this node from the data directory, or creates a new id. The node's incarnation
+/// number increases at each start. The incarnation is written to disk before it is sent to any
+/// other node.
 fn remember(
     dir: Option<&Path>,
     manager: bool,
@@ -404,9 +405,9 @@ fn fresh_id() -> Result<NodeId, StartError> {
     Ok(NodeId(clock::fresh_u128().map_err(StartError::Entropy)?))
 }
 
-/// Reads the promises that this manager has made to other managers during the bootstrap. If a part
-/// of the directory is missing or belongs to another node, the promises are unknown. Then the node
-/// gets a new id.
+/// Reads the promises that this manager has made to other managers during the bootstrap. If a file
+/// in the data directory is missing or belongs to another node, the promises are unknown. In that
+/// case, the node gets a new id.
 fn promises(store: &Store, state: &mut State) -> Result<Written, StartError> {
     let dir = store.dir();
     let failed = |source| StorageError::of(dir, source);

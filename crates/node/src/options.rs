@@ -11,18 +11,18 @@ use dui_core::{ClusterName, Keyring, NodeName, Role};
 use crate::place::{self, Place};
 use crate::tags::Tags;
 
-/// A port, and whether an operator has set it. If a default port is in use on
-/// loopback, the node takes the next free one.
+/// A port, and whether an operator has set it. If the node runs on loopback and its default port is
+/// in use, the node takes the next free port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Port {
     /// The number of the port. With 0, the kernel chooses one.
     pub number: u16,
-    /// `true` if a flag, a variable or a file has set the port.
+    /// `true` if the port was set by a flag, an environment variable or a configuration file.
     pub asked: bool,
 }
 
-/// A discovery method, which finds the addresses of other nodes. All chosen providers work
-/// at the same time, as long as the node runs.
+/// A discovery method, which finds the addresses of other nodes. All selected methods run in
+/// parallel until the node stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Provider {
     /// Sends beacons to the group 239.255.77.91. If the node has an IPv6 address, the group
@@ -38,8 +38,8 @@ pub enum Provider {
     /// node knows no other nodes, and every ten seconds otherwise. The time to live of the answers
     /// is ignored.
     Dns(PeerPlace),
-    /// Reads addresses from a file, one in each line. A `#` starts a comment. The file is
-    /// read again when it changes. It may have at most 1 MiB and 1,024 addresses.
+    /// Reads addresses from a file, one per line. A `#` starts a comment. The file is read again
+    /// when it changes. The limits for the file are 1 MiB and 1,024 addresses.
     File(PathBuf),
 }
 
@@ -177,18 +177,18 @@ pub struct Options {
     pub name: Option<NodeName>,
     /// The role of the node. Default manager.
     pub role: Role,
-    /// Further data about the node. There may be at most 64 tags. A key has 1 to 128 bytes, and a
-    /// value has at most 1 KiB. Control characters are not allowed. Default: no tags.
+    /// Key-value labels of the node, at most 64. A key must be 1 to 128 bytes long. A value must
+    /// not exceed 1 KiB. Control characters are not allowed. Default: no tags.
     pub tags: Tags,
-    /// The address of all sockets. Default 127.0.0.1. With an interface or `Auto`, the node follows
-    /// changes of the address. With a fixed address, the node never changes its address.
+    /// The address of all sockets. Default 127.0.0.1. With an interface or `Auto`, the node
+    /// switches to a new address when the host's addresses change. A fixed address never changes.
     pub bind: Place,
-    /// The address that is advertised to other nodes, in place of the bound one. The node
-    /// follows changes of this address in the same way as for `bind`.
+    /// The address that is advertised to other nodes, instead of the bound address. As with `bind`,
+    /// the node switches to the new address if this address changes.
     pub advertise: Option<Place>,
     /// The address of this node according to an orchestrator. In Kubernetes, this is status.podIP.
-    /// The node uses this address if `bind` and `advertise` do not specify one, and if this machine
-    /// has the address.
+    /// The value is used only if `bind` and `advertise` specify no address. It is ignored if this
+    /// machine does not have the address.
     pub pod_ip: Option<IpAddr>,
     /// The peer port, for UDP and TCP. Default 7781.
     pub peer_port: Port,
@@ -201,49 +201,52 @@ pub struct Options {
     pub data_dir: Option<PathBuf>,
     /// The cluster keys. By default there are no keys, so the node can only use loopback.
     pub keys: Keyring,
-    /// Allows a non-loopback address without a key.
+    /// Allows the node to use a non-loopback address without a cluster key.
     pub insecure: bool,
     /// The longest time for leaving the cluster. Default 8 s, because Docker kills
     /// a container after 10 s.
     pub leave_timeout: Duration,
-    /// The memory limit for shared entries, in bytes. It includes overhead, and
-    /// does not include tombstones. Default 256 MiB. Writes above this limit are
-    /// refused, but no entry is ever removed because of it. Every node has all
-    /// entries, so use the same value on all nodes.
+    /// The memory limit for shared entries, in bytes. It includes overhead, and does not include
+    /// tombstones. Default 256 MiB. A write that would exceed the limit is refused. Existing
+    /// entries are never evicted. Every node stores all entries, so use the same value on all
+    /// nodes.
     pub shared_bytes_max: u64,
-    /// The memory limit for tombstones, in bytes. It includes overhead. Default 128
-    /// MiB. Deleted and expired entries leave tombstones of about 100 bytes each,
-    /// which are kept for `tombstone_life`. Writes above this limit are refused.
-    /// Use the same value on all nodes.
+    /// The memory limit for tombstones, in bytes. It includes overhead. Default 128 MiB. Each
+    /// deleted or expired entry leaves a tombstone of about 100 bytes, which is kept for
+    /// `tombstone_life`. If the limit is exceeded, writes are refused. Use the same value on all
+    /// nodes.
     pub tombstone_bytes_max: u64,
     /// How long tombstones are kept. Default 30 days. If two nodes are separated for longer than
     /// this, they exchange no entries until an operator decides which entries to keep.
     pub tombstone_life: Duration,
-    /// How far this node's clock may be ahead of the median of its peers' clocks. Above
-    /// this limit, the node refuses to write shared entries and to publish events. A wrong
-    /// clock can also make an entry expire too early, by up to this duration. Default 60 s,
+    /// The largest allowed time by which this node's clock is ahead of the median of its peers'
+    /// clocks. Above this limit, the node refuses to write shared entries and to publish events. A
+    /// wrong clock can also make an entry expire too early, by up to this duration. Default 60 s,
     /// at least 1 s.
     pub clock_ahead_max: Duration,
     /// The memory limit for requests from clients and other nodes, in bytes. It covers the request
     /// bodies, and the answers that have not been read yet. Default 64 MiB. Above this limit,
-    /// requests are refused, and calls between nodes wait. A single request is always accepted.
+    /// requests are refused, and calls between nodes wait. A request is always accepted if no other
+    /// request is in progress.
     pub request_bytes_max: u64,
     /// How many managers create the cluster together, including this manager: 1 to 15, preferably
-    /// an odd number. The default is `None`. With `None`, the first manager on loopback creates the
-    /// cluster alone, and a manager on any other address never creates a cluster.
+    /// an odd number. Default `None`. If this is `None`, the first manager on loopback creates the
+    /// cluster alone. A manager on a non-loopback address then never creates a cluster, and can
+    /// only join one.
     pub expect: Option<u32>,
     /// Allows managers without a data directory to create a cluster together on non-loopback
-    /// addresses. If all these managers fail at once, everything that they have agreed on is lost.
+    /// addresses. If all these managers fail at once, their replicated state is lost.
     pub ephemeral: bool,
     /// The highest number of managers that vote. The other managers are stand-bys: they can replace
     /// a voter. Default 5.
     pub voters_max: usize,
-    /// The memory limit for the consistent entries with their history, in bytes. Default 2
-    /// GiB. Above this limit, only deletions and compactions are accepted. For this option
-    /// and the next two, the leader's values apply. So use the same values on all managers.
+    /// The memory limit for the consistent entries with their history, in bytes. Default 2 GiB.
+    /// Above this limit, only deletions and compactions are accepted. For this option and the next
+    /// two options, only the values on the current leader take effect. So use the same values on
+    /// all managers.
     pub quota_bytes: u64,
-    /// Whether the alarm for a full quota stays until a client clears it. Default `false`:
-    /// the alarm is cleared when there is space again.
+    /// Whether the alarm for an exceeded quota stays active until a client clears it. Default
+    /// `false`: the alarm is cleared when there is space again.
     pub manual_alarm: bool,
     /// Whether the leader removes old history of the consistent entries by itself.
     /// Default `true`.
@@ -252,8 +255,8 @@ pub struct Options {
     pub probe_interval: Duration,
 }
 
-/// The lowest allowed value of `clock_ahead_max`. Even correct clocks may differ by almost
-/// this much.
+/// The lowest allowed value of `clock_ahead_max`. Even correctly synchronized clocks can differ by
+/// almost this much.
 pub(crate) const CLOCK_AHEAD_MAX_MIN: Duration = Duration::from_secs(1);
 
 impl Default for Options {

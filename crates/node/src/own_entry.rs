@@ -1,9 +1,9 @@
 //! Own entry: a shared entry in which a node publishes data about itself.
 //!
 //! The key of the entry ends with the node's id. Like every shared entry, this entry spreads to all
-//! nodes, is durable, and may be larger than a packet. The entry expires after a day, and the node
-//! renews it while it runs. So if a node never comes back with the same id, its entry disappears by
-//! itself.
+//! nodes, is durable, and may be larger than a packet. The entry expires after a day, but a running
+//! node renews the entry before that. So if a node never comes back with the same id, its entry
+//! disappears by itself.
 
 use std::time::Duration;
 
@@ -15,17 +15,18 @@ use crate::handle::Handle;
 use crate::shared::{SharedWrite, WriteFailure};
 
 const LIFE: Duration = Duration::from_secs(24 * 3_600);
-/// The remaining lifetime below which the node renews its entry. If the entry has expired while the
-/// machine was suspended, the node writes the entry again soon after the machine wakes up.
+/// The node renews its own shared entry when less than this time remains before the entry expires.
+/// If the entry has expired while the machine was suspended, the node writes the entry again soon
+/// after the machine wakes up.
 const RENEW_BELOW: Duration = Duration::from_secs(16 * 3_600);
 /// Time between two checks whether the entry must be renewed.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(60);
-/// Time until a refused write is repeated.
+/// The delay before a refused write is retried.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// A kind of data that each node publishes about itself in a shared entry, such as its tags.
 pub(crate) struct Kind {
-    /// The beginning of the key. The node's id follows.
+    /// The prefix of the entry's key. The rest of the key is the node's id.
     pub(crate) prefix: &'static str,
     /// The name of the event that is logged if the entry cannot be written.
     pub(crate) not_stored: &'static str,

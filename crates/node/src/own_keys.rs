@@ -1,14 +1,14 @@
 //! Own keys: replaces the cluster keys of a running node, and publishes their
 //! fingerprints.
 //!
-//! If every member has only one key, this key is the same on all members. So nothing is published
-//! at first. As soon as one node has several keys or gets a new key, every node publishes the
-//! fingerprints of its keys.
+//! If every member has only one key, this key is the same on all members. So no fingerprints are
+//! published at first. As soon as one node has several keys or gets a new key, every node publishes
+//! the fingerprints of its keys.
 //!
 //! Each node writes its fingerprints to its [own entry](crate::own_entry) `dui/keys/ID`, as a JSON
 //! object such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is the one that encrypts. The
-//! fingerprints show which step of a key rotation is safe: see [`dui_core::rotation`]. The keys
-//! themselves are never sent.
+//! fingerprints show whether the next step of a key rotation is safe: see [`dui_core::rotation`].
+//! The keys themselves are never sent.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ const KEYS: Kind = Kind {
 };
 
 /// The time between two checks whether this node must publish the fingerprints of its keys. A node
-/// publishes its fingerprints as soon as it sees those of another node.
+/// publishes its fingerprints as soon as it sees that another node has published fingerprints.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// The value of the entry.
@@ -46,12 +46,13 @@ impl Handle {
 
     /// Replaces the cluster keys. The first key encrypts, and all keys decrypt. If a key is
     /// removed, the streams that were opened with it are closed. Returns the live members that lose
-    /// contact with this node. Members with unknown keys are not returned. Two nodes lose contact
-    /// if one node does not have the key with which the other node encrypts.
+    /// contact with this node because of the change. A member is not returned if its keys are
+    /// unknown. Two nodes lose contact if one node does not have the key with which the other node
+    /// encrypts.
     ///
     /// # Errors
-    /// [`HandleError::Keys`] if the node would get its first key, or lose its last
-    /// one. Then nothing was changed. [`HandleError::Stopped`].
+    /// [`HandleError::Keys`] if the change would turn encryption on or off. In that case, the keys
+    /// stay unchanged. [`HandleError::Stopped`].
     pub async fn replace_keys(&self, keys: Keyring) -> Result<Vec<Member>, HandleError> {
         let live =
             |member: &Member| matches!(member.state, MemberState::Alive | MemberState::Suspect);
@@ -86,9 +87,9 @@ impl Handle {
     pub async fn member_keys(&self, ids: &[NodeId]) -> Result<Vec<MemberKeys>, HandleError> {
         let ours = self.security.keys().fingerprints();
         let me = self.this().await?.member.id;
-        // In two cases, all members have the same keys as this node. (1) This node has no key, so
-        // it has contact only with nodes that have no key either. (2) This node has one key, and no
-        // member has published fingerprints.
+        // All members are known to have the same keys as this node in two cases. (1) This node has
+        // no key, so it can communicate only with other nodes without a key. (2) This node has one
+        // key, and no member has published the fingerprints of its keys.
         let all_alike = ours.is_empty() || ours.len() == 1 && !self.keys_are_told().await?;
         let entries = self.entries(ids.iter().map(|id| KEYS.key_of(*id)).collect());
         let told = ids.iter().zip(entries.await?).map(|(id, entry)| {

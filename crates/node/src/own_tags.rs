@@ -1,8 +1,8 @@
 //! Own tags: publishes the tags of a node in a shared entry.
 //!
-//! Each node with tags has an [own entry](crate::own_entry) with the key `dui/tags/ID`. Its
-//! value is a JSON object with string values. Any client can change the tags by writing
-//! this entry. When the node starts again, it writes its own tags.
+//! Each node with tags has an [own entry](crate::own_entry) with the key `dui/tags/ID`. Its value
+//! is a JSON object with string values. Any client can change the tags by writing this entry. When
+//! the node restarts, it overwrites the entry with its configured tags.
 
 use dui_core::NodeId;
 use tokio::time::sleep;
@@ -44,8 +44,8 @@ pub(crate) async fn keep(handle: Handle, tags: Tags) {
 async fn tend(handle: &Handle, tags: Tags) -> Result<(), HandleError> {
     let entry = OwnEntry::of(handle, &TAGS).await?;
     if tags.is_empty() {
-        // This node has no tags now. If an entry exists, it is left from an earlier run of this
-        // node, so delete it.
+        // This node has no tags now. If an entry with tags exists, this node wrote it before a
+        // restart. Delete the entry.
         if entry.read().await?.is_some() {
             entry.delete().await?;
         }

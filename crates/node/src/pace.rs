@@ -1,9 +1,9 @@
 //! Pace: enforces a minimum speed for a transfer.
 //!
-//! A time limit for a whole transfer would stop large transfers. A time limit for each byte would
-//! be useless: with one byte a minute, a client could use memory for days. So at least 1 MiB must
-//! be transferred within each interval. If less than 1 MiB remains, the transfer must finish within
-//! the interval.
+//! A time limit for the whole transfer would abort large transfers. A time limit per byte would be
+//! useless: a client could send one byte per minute, and occupy memory for days. So at least 1 MiB
+//! must be transferred within each interval. If less than 1 MiB remains, the transfer must finish
+//! within the interval.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// Starts to watch a transfer that begins now.
+    /// Starts measuring the speed of a transfer that begins now.
     pub fn new(interval: Duration) -> Self {
         Self {
             interval,

@@ -11,8 +11,8 @@ use crate::host_ip::HostIp;
 /// The longest allowed name (RFC 1035, section 2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 
-/// The longest name of an interface: ALTIFNAMSIZ of `linux/if.h` without the terminating
-/// NUL.
+/// The maximum length of an interface name in bytes: `ALTIFNAMSIZ` from `linux/if.h` without the
+/// terminating NUL.
 const INTERFACE_BYTES_MAX: usize = 127;
 
 /// An address, or something from which the node can find its address.
@@ -28,14 +28,15 @@ pub enum Place {
         /// A name of the interface, or its index.
         interface: String,
     },
-    /// The address that this machine has in this network, such as `10.77.0.0/24`.
-    /// The node follows changes of the address.
+    /// The address that this machine has in this network, such as `10.77.0.0/24`. If that address
+    /// changes, the node switches to the new address.
     Subnet(Network),
-    /// The address of the interface with this name. The node follows changes of the address. For
-    /// `--advertise`, the string can also be a host name, which the node resolves periodically.
+    /// The address of the interface with this name. If that address changes, the node switches to
+    /// the new address. For `--advertise`, the string can also be a host name, which the node
+    /// resolves periodically.
     Named(String),
-    /// The address that the rules of [`Options::locate`](crate::Options::locate)
-    /// select. The node follows changes of the result.
+    /// The address that the rules of [`Options::locate`](crate::Options::locate) select. If the
+    /// rules later select another address, the node switches to that address.
     Auto,
 }
 

@@ -3,7 +3,7 @@
 //! The node changes a port only on loopback, and only if no operator has set the port. In that
 //! case, the node takes the next free port, so several nodes can run on one host without flags. In
 //! all other cases, a port that is in use is an error, because other nodes and clients expect the
-//! node at its port.
+//! node at the configured port.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -17,20 +17,20 @@ use crate::options::Port;
 /// How many ports are tried before the node gives up.
 const MOVES_MAX: u16 = 2_000;
 
-/// The largest number of attempts to get a port from the kernel that is free for both UDP and TCP.
-/// This limit applies if the configured port is 0.
+/// If the configured port is 0, the kernel chooses a port. This is the largest number of attempts
+/// to get a port that is free for both UDP and TCP.
 const DRAWS_MAX: usize = 64;
 
 /// The largest number of new connections that can wait to be accepted. Many nodes may start at once
 /// and connect to the same address.
 const BACKLOG: i32 = 1_024;
 
-/// The size of the receive buffer, for packets that arrive while the node is busy:
-/// 1 MiB. `net.core.rmem_max` may limit it.
+/// The requested size of the socket's receive buffer: 1 MiB. The buffer stores packets that arrive
+/// while the node is busy. `net.core.rmem_max` can reduce the actual size.
 const RECEIVE_BUFFER_BYTES: usize = 1 << 20;
 
-/// Binds a non-blocking TCP listener at an address of this machine. If the port is
-/// in use on loopback and no operator has set it, the next free port is taken.
+/// Binds a non-blocking TCP listener at an address of this machine. On loopback, if a default port
+/// is in use, the next free port is taken. A port that the operator has set is never replaced.
 ///
 /// # Errors
 /// [`StartError::PortTaken`], [`StartError::PortsExhausted`],
@@ -64,8 +64,8 @@ fn bind_moving<T>(
     let taken = |error: &io::Error| error.kind() == io::ErrorKind::AddrInUse;
     let first = port.number;
     if first == 0 {
-        // The kernel chooses a free UDP port, but the same port number may be in use for
-        // TCP. Then try again.
+        // The kernel chooses a free UDP port, but the same port number may be in use for TCP. In
+        // that case, try again.
         let address = ip.at(0);
         for _ in 1..DRAWS_MAX {
             match bind(address) {
@@ -107,17 +107,17 @@ fn listen(address: SocketAddr, spare: &mut Option<Socket>) -> io::Result<TcpList
 fn bind_udp(address: SocketAddr, spare: &mut Option<Socket>) -> io::Result<UdpSocket> {
     let socket = bound(address, spare, || {
         let socket = socket(address, Type::DGRAM, Protocol::UDP)?;
-        // Ignore errors. The kernel can also choose a smaller buffer without an error. The node
-        // works with a smaller buffer as well.
+        // Ignore errors, because the node also works with a smaller buffer. Even without an error,
+        // the kernel can choose a smaller size.
         let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
         Ok(socket)
     })?;
     Ok(socket.into())
 }
 
-/// Returns a socket that is bound to this address. If `bind` fails, the socket is stored in
-/// `spare`, and the next attempt uses it again. This saves time on a host with hundreds of nodes,
-/// where there can be hundreds of attempts.
+/// Returns a socket that is bound to `address`. If `bind` fails, the socket is stored in `spare`
+/// and reused in the next attempt. This saves time on a host with hundreds of nodes, where hundreds
+/// of ports might have to be tried.
 fn bound(
     address: SocketAddr,
     spare: &mut Option<Socket>,

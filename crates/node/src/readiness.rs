@@ -1,8 +1,8 @@
 //! Readiness: waits until the node has to read its peer socket.
 //!
-//! Normally, each packet wakes the node. While many nodes start, the core allows
-//! [pauses](dui_core::Peer::pause). During a pause, the runtime does not watch the socket, and the
-//! node reads the socket at the end of each pause.
+//! Normally, each packet wakes the node. When many nodes start at once, the core allows
+//! [pauses](dui_core::Peer::pause). During a pause, packets do not wake the node. The node reads
+//! them together at the end of the pause.
 
 use std::future::pending;
 use std::io;
@@ -17,8 +17,7 @@ use crate::clock;
 use crate::udp::{self, PeerSocket};
 
 const QUEUES: Interest = Interest::READABLE.add(Interest::ERROR);
-/// The delay until the node reads the socket again, if the socket could not be registered with the
-/// tokio runtime.
+/// The polling interval for a socket that could not be registered with the tokio runtime.
 const RETRY: Duration = Duration::from_millis(10);
 
 /// The peer socket, and the event that the node waits for before it reads the socket again.
@@ -56,8 +55,8 @@ impl Readiness {
         &self.socket
     }
 
-    /// The end of the present pause. Until then, packets do not wake the node. The caller
-    /// must call [`Self::wait`] again at this time.
+    /// The end of the current pause in reading the socket. Until then, packets do not wake the
+    /// node. The caller must call [`Self::wait`] again at this time.
     pub(crate) fn pause_end(&self) -> Option<Mono> {
         match self.wakes {
             Wakes::Packet(_) => None,

@@ -1,12 +1,12 @@
 //! Replies: sends results to the tasks that wait for them.
 //!
 //! Waking a task on another thread takes a system call. Often, many results are ready at the same
-//! time. So all results for one runtime are sent to a single task on that runtime. This task
-//! delivers the results to the waiting tasks without further system calls.
+//! time. So the results are grouped by tokio runtime, and each group is passed to one helper task
+//! on its runtime. The helper task then wakes the waiting tasks without further system calls.
 //!
 //! It is slow to free memory that another thread has allocated, or to update a reference count that
-//! another thread also updates. So the slot for a result is both allocated and freed on the thread
-//! of the waiting task.
+//! another thread also updates. So the memory that holds a result is both allocated and freed on
+//! the thread of the waiting task.
 
 use std::fmt;
 

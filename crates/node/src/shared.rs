@@ -1,5 +1,5 @@
-//! Shared: tracks pending writes of shared entries, and splits the entries into parts for a
-//! checkpoint.
+//! Shared: tracks pending writes of shared entries. Also splits the list of all entries into parts
+//! when a checkpoint is written.
 //!
 //! When the core accepts a write, it returns a ticket. The result comes later, when
 //! the write is durable on this node and on as many other members as requested. All
@@ -24,7 +24,7 @@ pub enum SharedWrite {
         key: EntryKey,
         /// Any data of up to 1 MiB.
         value: Vec<u8>,
-        /// The content type. It has up to 254 bytes, and is returned unchanged.
+        /// The content type, at most 254 bytes long. Readers get it back unchanged.
         content_type: Option<Vec<u8>>,
         /// How long the entry exists. If this is `None`, the entry exists until it is deleted.
         ttl: Option<Duration>,
@@ -58,13 +58,13 @@ impl SharedWrite {
 /// Why a write has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteFailure {
-    /// The key to delete has no value. Nothing was changed.
+    /// The key that should be deleted does not exist. Nothing was changed.
     #[error("there is no entry under this key")]
     Unknown,
     /// The core has refused the write: see [`WriteError`]. Nothing was changed.
     #[error(transparent)]
     Refused(#[from] WriteError),
-    /// The write is lost: see [`Lost`]. Nothing was changed.
+    /// The write could not be made durable: see [`Lost`]. Nothing was changed.
     #[error(transparent)]
     Lost(#[from] Lost),
     /// Not enough members have stored the write in time. The write is not undone, and may still
@@ -89,12 +89,12 @@ pub(crate) struct WriteRequest {
 }
 
 /// The results of a request, and its original writes. The writes are returned so that the caller
-/// frees them. Freeing memory is faster on the thread that has allocated it. If the request waits
-/// for other members, the list of writes is empty.
+/// frees them. Freeing memory is faster on the thread that has allocated the memory. If the request
+/// waits for other members, the list of writes is empty.
 type Answer = (Vec<WriteResult>, Vec<SharedWrite>);
 
-/// Requests that wait for results of the core. The key is the ticket of a request's
-/// first write.
+/// Write requests that wait for their results from the core. The map key is the ticket of a
+/// request's first write.
 #[derive(Debug, Default)]
 pub(crate) struct Writes {
     requests: BTreeMap<Ticket, Waiting>,
@@ -106,7 +106,7 @@ pub(crate) struct Writes {
 #[derive(Debug)]
 struct Waiting {
     writes: Vec<SharedWrite>,
-    /// The results of all writes. The value is `None` if a write has no result yet.
+    /// The result of each write. An element is `None` while its write has no result.
     results: Vec<Option<WriteResult>>,
     /// The indices in `results` of the writes that the core has accepted. The tickets of these
     /// writes are consecutive.
@@ -116,9 +116,9 @@ struct Waiting {
 }
 
 impl Writes {
-    /// Passes the writes of several requests to the core together, in their order. This is almost
-    /// as fast as passing a single request. Returns the replies that are ready at once. A reply is
-    /// ready at once if the core has accepted none of the request's writes.
+    /// Passes the writes of several requests to the core in one call, and keeps their order. This
+    /// is almost as fast as passing a single request. Returns the replies to those requests in
+    /// which the core accepted no write. The other requests are answered later.
     pub(crate) fn begin(
         &mut self,
         peer: &mut Peer,
@@ -154,10 +154,10 @@ impl Writes {
                 });
             }
             if acks != Acks::Here {
-                // Free the writes now, and do not keep them for the reply. The acks of other
-                // members may take a minute, and the caller may stop waiting before that. After the
-                // caller has stopped waiting, the memory of the writes would no longer count
-                // towards the node's memory limit for requests.
+                // Free the writes now instead of keeping them until the reply. Acks from other
+                // members can take a minute, and the caller might give up earlier. The writes would
+                // then still use memory, but would no longer count towards the node's memory limit
+                // for requests.
                 writes = Vec::new();
             }
             let waiting = Waiting {

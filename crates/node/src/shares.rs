@@ -1,9 +1,9 @@
 //! Shares: limits how much of a resource one client can use.
 //!
-//! A fixed limit would be too low for a single client, and too high if there are many. So the limit
-//! depends on what is still free: the amount that a client uses can be at most 15 times the amount
-//! that remains free. A single client gets 15/16 of the resource. Two clients get 15/31 each. So
-//! there is always something left for another client.
+//! A fixed limit per client would be too low if there is only one client, and too high if there are
+//! many clients. So the limit depends on what is still free: the amount that a client uses can be
+//! at most 15 times the amount that remains free. A single client gets 15/16 of the resource. Two
+//! clients get 15/31 each. So there is always something left for another client.
 //!
 //! Source: Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory
 //! Packet Switches", IEEE/ACM Transactions on Networking 6(2), 1998.
@@ -12,7 +12,8 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
-/// The largest ratio of the amount that one client uses to the amount that remains free.
+/// Limits how much of a resource one client can use: at most `SHARE` times the amount that remains
+/// free.
 const SHARE: usize = 15;
 
 /// A client or a host whose use of a resource is limited separately.
@@ -38,8 +39,8 @@ impl Consumer {
 }
 
 /// Whether a client can take `more` units. The client already has `own` units, and `free` units are
-/// unused. After taking them, the client can have at most `share` times the amount that remains
-/// free. A client that has nothing yet can take any amount that is free.
+/// unused. The client's new total must not exceed `share` times the number of units that remain
+/// free. As an exception, a client with no units can take all free units.
 pub(crate) fn may_take(own: usize, more: usize, free: usize, share: usize) -> bool {
     let rest = free.checked_sub(more);
     rest.is_some_and(|rest| own == 0 || own + more <= rest.saturating_mul(share))
@@ -52,12 +53,12 @@ pub struct Shares {
     by_consumer: HashMap<Consumer, usize>,
 }
 
-/// A limit is reached, so nothing was taken.
+/// The reason why a client could not reserve more of a resource. Nothing was reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Full {
     /// Too little of the resource is free. The value is the amount that all clients use together.
     ForAll(usize),
-    /// This client has reached its own limit. The value is the amount that it uses.
+    /// This client has reached its own limit. The value is the amount that the client uses.
     ForOne(usize),
 }
 
@@ -71,7 +72,7 @@ impl Shares {
     /// If `consumer` is `None`, only this total limit applies.
     ///
     /// # Errors
-    /// [`Full`]. Then nothing has changed.
+    /// [`Full`]. In that case, nothing is reserved.
     pub fn take(
         &mut self,
         consumer: Option<&Consumer>,
@@ -91,7 +92,7 @@ impl Shares {
         Ok(())
     }
 
-    /// Takes `more` for this client without checking limits.
+    /// Adds `more` to the amount that this client uses, without checking the limits.
     pub(crate) fn take_anyway(&mut self, consumer: Option<&Consumer>, more: usize) {
         self.used += more;
         let Some(consumer) = consumer.filter(|_| more > 0) else {

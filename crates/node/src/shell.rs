@@ -56,8 +56,8 @@ pub(crate) struct Shell {
     /// The replies to requests from a `Handle`. They are sent at the end of [`Self::carry_out`].
     replies: Replies,
     history: Arc<History>,
-    /// The last addresses of peers, latest first. When the network changes, they
-    /// help to find the node's new address.
+    /// The last known addresses of peers, most recent first. When the network changes, these
+    /// addresses are used to select the node's new address.
     known: watch::Sender<Vec<SocketAddr>>,
     leave_timeout: Duration,
     leave: Leave,
@@ -66,15 +66,15 @@ pub(crate) struct Shell {
     wake_at: Option<Mono>,
     /// The error after which the node cannot continue.
     pub(crate) fatal: Option<Fatal>,
-    /// Streams that have ended while an output was carried out. `carry_out` reports them to the
-    /// core after the remaining outputs.
+    /// Streams that ended while `carry_out` was processing the core's outputs. `carry_out` reports
+    /// these streams to the core after it has processed all outputs.
     ended: Vec<(StreamId, EndOfStream)>,
-    /// The number of the last batch of entries that `carry_out` still has to report to the core as
-    /// stored. Only a node without a data directory uses this field: on such a node, each batch
-    /// counts as stored at once.
+    /// The sequence number of the latest batch of entries, until `carry_out` has reported this
+    /// batch to the core as stored. The field is used only without a data directory, where each
+    /// batch is treated as stored at once.
     stored: Option<u64>,
-    /// Addresses to which the firewall of this host has blocked a packet. `carry_out` reports them
-    /// to the core after the remaining outputs.
+    /// The destination addresses of packets that this host's firewall has blocked. `carry_out`
+    /// reports these addresses to the core after it has processed all outputs.
     denied: Vec<SocketAddr>,
 }
 
@@ -109,7 +109,7 @@ impl Shell {
         }
     }
 
-    /// The last addresses of peers, latest first.
+    /// The last known addresses of peers, most recent first.
     pub(crate) fn known(&self) -> watch::Receiver<Vec<SocketAddr>> {
         self.known.subscribe()
     }
@@ -133,15 +133,15 @@ impl Shell {
         self.wake_at.into_iter().chain(give_up_at).min()
     }
 
-    /// Asks the core whether the node may pause, after the driver has emptied the peer socket.
-    /// Returns the time until which packets and timers may be delayed, or `None` if there is no
-    /// pause.
+    /// Asks the core whether the node may pause. Call this after all packets were read from the
+    /// peer socket. Returns the time until which packets and timers may be delayed, or `None` if
+    /// there is no pause.
     pub(crate) fn pause(&mut self) -> Option<Mono> {
         let now = clock::mono();
         self.peer.pause(now).map(|pause| now + pause)
     }
 
-    /// Passes one input to the core, and carries out its outputs.
+    /// Passes one input to the core, and carries out the core's outputs.
     pub(crate) async fn tell(&mut self, input: Input<'_>) {
         if let Some(now) = self.wake_up() {
             self.peer.handle(now, input);
@@ -149,8 +149,8 @@ impl Shell {
         }
     }
 
-    /// Passes the request of a handle to the core. The caller must call
-    /// [`Self::carry_out`] after the last request.
+    /// Passes a request from a `Handle` to the core. The caller must call [`Self::carry_out`] after
+    /// the last request.
     pub(crate) async fn serve(&mut self, request: Request) {
         let Some(now) = self.wake_up() else {
             return;
@@ -180,8 +180,8 @@ impl Shell {
         }
     }
 
-    /// Passes several writes to the core together, in their order. The caller must
-    /// call [`Self::carry_out`] afterwards.
+    /// Passes several write requests to the core in one call, and keeps their order. The caller
+    /// must call [`Self::carry_out`] afterwards.
     pub(crate) fn write(&mut self, requests: Vec<WriteRequest>) {
         if !requests.is_empty()
             && let Some(now) = self.wake_up()
@@ -207,8 +207,9 @@ impl Shell {
     }
 
     /// Decides which shared entries are kept after a long partition. The decision is durable when
-    /// this function returns `Ok`. If the disk has already failed, nothing changes. If the disk
-    /// fails after the decision, the decision stays in effect, and the writer repeats the write.
+    /// this function returns `Ok`. The function first tests the disk with a write. If this test
+    /// fails, nothing changes. If only the write of the decision fails, the decision stays in
+    /// effect, and that write is retried later.
     async fn recover_shared(&mut self, choice: SharedChoice) -> Result<usize, HandleError> {
         if let Some(dir) = &mut self.data_dir {
             let written = dir.state.write(self.peer.to_keep(true)).await;
@@ -224,8 +225,8 @@ impl Shell {
         Ok(recovered)
     }
 
-    /// Calls the core if its timer is due. If the node is leaving and its timeout has
-    /// expired, stops waiting for the peers.
+    /// Calls the core if the core's timer is due. If the node is leaving and the leave timeout has
+    /// expired, stops waiting for confirmations from peers.
     pub(crate) async fn take_due_timers(&mut self) {
         let now = clock::mono();
         if self.wake_at.is_some_and(|at| at <= now) {
@@ -284,7 +285,7 @@ impl Shell {
         }
     }
 
-    /// Sends the next part of a checkpoint to the disk.
+    /// Passes the next part of a checkpoint to the thread that writes entries.
     fn copy(&mut self) {
         if let (Some(dir), Some(copying)) = (&self.data_dir, &mut self.copying) {
             let (part, last) = copying.part(&self.peer);
@@ -304,10 +305,11 @@ impl Shell {
         self.fatal.take()
     }
 
-    /// Returns the current time, which the caller passes to the core with the next input. If the
-    /// process was suspended, this function first reports that to the core, with a new random seed.
-    /// Returns `None` if the system has no random bytes for the seed. Without a new seed, the node
-    /// might use a nonce twice, so it must not send anything.
+    /// Returns the current time for the next input to the core. If the process was suspended, this
+    /// function first reports the suspension to the core, and passes a new random seed.
+    ///
+    /// Returns `None` if the system cannot provide the seed. The node must then send nothing,
+    /// because it might use a nonce twice.
     fn wake_up(&mut self) -> Option<Now> {
         let now = clock::now();
         if self.peer.slept(now) {
@@ -342,7 +344,7 @@ impl Shell {
                     // The write below may wait for a sync. So first send the replies that are
                     // ready.
                     self.replies.send();
-                    // Ignore errors. The writer logs a failed write itself, and repeats it.
+                    // Ignore errors. The writer logs and retries a failed write.
                     let _ = dir.state.write(record).await;
                 }
             }

@@ -46,8 +46,8 @@ pub fn check_tags(tags: &Tags) -> Result<(), TagError> {
     Ok(())
 }
 
-/// Reads the tags from the value of an entry. Any client can write such an entry.
-/// If the value is not valid, there are no tags.
+/// Reads the tags from the value of an entry. Any client can write such an entry. If the value is
+/// not valid, the result is empty.
 pub(crate) fn parse(value: &[u8]) -> Tags {
     let tags: Tags = serde_json::from_slice(value).unwrap_or_default();
     check_tags(&tags).map_or_else(|_| Tags::new(), |()| tags)

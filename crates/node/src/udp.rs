@@ -1,15 +1,15 @@
 //! Peer socket: sends and receives packets, and reads error reports about them.
 //!
 //! If the send buffer is full, the packet is dropped. The protocol tolerates the loss of any
-//! packet. The node does not wait until the socket is writable, because then it would wake up after
-//! each sent packet.
+//! packet. The node does not wait until the socket is writable, because waiting for that event
+//! would wake the node after each sent packet.
 //!
 //! With `IP_RECVERR`, the kernel stores the ICMP errors for a socket. The error *port unreachable*
-//! can show that no process uses the port any more. The node uses this error only if it comes from
-//! the host to which we sent the packet. All other errors are ignored, because they concern the
-//! route: for example, a router or a firewall reports them. The sender address of an ICMP message
-//! may be forged. But the message quotes a part of our packet, and this part is passed to the core.
-//! So the core can check whether it has sent this packet.
+//! can show that no process uses the port any more. The node uses this error only if the packet's
+//! destination host has reported it. All other errors are ignored, because they concern the route:
+//! for example, a router or a firewall reports them. The sender address of an ICMP message can be
+//! forged. But the message quotes a part of the original packet. This module passes the quoted
+//! bytes to the core, which checks that this node really sent that packet.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -26,21 +26,22 @@ use crate::host_ip::{HostIp, without_zone};
 /// The largest size of a packet that is read, in bytes. Nodes never send larger packets.
 pub(crate) const PACKET_BYTES_MAX: usize = 1_500;
 
-/// The largest number of bytes that are read from the copy of our packet in an ICMP error. Only the
-/// packet's header is needed, which has at most 24 bytes.
+/// An ICMP error contains a copy of the packet that caused it. At most this many bytes of the copy
+/// are read. Only the packet's header is needed, and the header has at most 24 bytes.
 const QUOTED_BYTES_MAX: usize = 64;
 
 /// The maximum number of attempts to send a packet. Several attempts can be needed, because a send
 /// call can fail with the error of an earlier packet. In that case, the new packet was not sent.
 const SENDS_MAX: usize = 8;
 
-/// A buffer for [`PeerSocket::receive`]. It has one byte more than the longest
-/// packet, so that longer packets are noticed.
+/// A buffer for [`PeerSocket::receive`]. The buffer is one byte larger than the largest valid
+/// packet, so that oversized packets can be detected.
 pub(crate) fn receive_buffer() -> Box<[u8]> {
     vec![0; PACKET_BYTES_MAX + 1].into_boxed_slice()
 }
 
-/// Registers a non-blocking socket with the runtime, only for these interests.
+/// Registers a non-blocking socket with the tokio runtime. Only the events in `interest` are
+/// watched.
 ///
 /// # Errors
 /// If there is no tokio runtime.
@@ -57,8 +58,9 @@ pub(crate) fn watched<T: AsRawFd>(socket: T, interest: Interest) -> io::Result<A
 #[derive(Debug)]
 pub(crate) enum Look<T> {
     Found(T),
-    /// An item was read and discarded, such as a packet that is too long. A caller that reads in a
-    /// loop must also count these items. Otherwise, the loop might never end.
+    /// An item was read and discarded, for example an oversized packet. If the caller limits the
+    /// number of reads in a loop, discarded items must count towards that limit. Otherwise, the
+    /// loop might never end.
     Useless,
     Empty,
 }
@@ -74,13 +76,13 @@ pub(crate) struct PortUnreachable {
 }
 
 impl PortUnreachable {
-    /// The beginning of the packet, as far as the report contains it.
+    /// The first bytes of the original packet, as quoted in the ICMP error.
     pub(crate) fn quoted(&self) -> &[u8] {
         &self.quoted[..self.quoted_bytes]
     }
 }
 
-/// The UDP socket of a node. It is not connected to a single peer.
+/// The UDP socket of a node. The socket is unconnected, so it can exchange packets with any peer.
 #[derive(Debug)]
 pub(crate) struct PeerSocket {
     socket: UdpSocket,
@@ -94,7 +96,7 @@ impl AsRawFd for PeerSocket {
 }
 
 impl PeerSocket {
-    /// Creates the socket from a non-blocking one, which is bound to `here`.
+    /// Wraps `socket`, which must be non-blocking and bound to `here`.
     ///
     /// # Errors
     /// If the kernel does not support `IP_RECVERR`.
@@ -119,18 +121,18 @@ impl PeerSocket {
             match error.kind() {
                 io::ErrorKind::WouldBlock | io::ErrorKind::InvalidInput => return true,
                 io::ErrorKind::PermissionDenied => return false,
-                // Most likely, this error belongs to an earlier packet, perhaps one to another
-                // peer. So try again. Errors of several earlier packets may arrive, and each of
-                // them can make one attempt fail.
+                // Most likely, an earlier packet has caused this error. That packet might have been
+                // for another peer. So try again. Errors of several earlier packets may arrive, and
+                // each of them can make one attempt fail.
                 _ => {}
             }
         }
         true
     }
 
-    /// The length and the sender of the next packet. Returns `Useless` for a packet that is
-    /// too long. Also returns `Useless` for an error, because errors concern packets that
-    /// were sent earlier.
+    /// The length and the sender of the next packet. Returns `Useless` for a packet that is too
+    /// long. Also returns `Useless` for an error, because a receive error only reports a problem
+    /// with a packet that was sent earlier.
     pub(crate) fn receive(&self, buffer: &mut [u8]) -> Look<(usize, SocketAddr)> {
         match self.socket.recv_from(buffer) {
             Ok((length, from)) if length <= PACKET_BYTES_MAX => {
@@ -141,8 +143,8 @@ impl PeerSocket {
         }
     }
 
-    /// Returns the next ICMP *port unreachable* report. Returns `Useless` for a report that does
-    /// not show that the port is closed.
+    /// Returns the next ICMP *port unreachable* report. Returns `Useless` if the next error report
+    /// is no evidence of a closed port.
     pub(crate) fn refusal(&self) -> Look<PortUnreachable> {
         match self.next_error() {
             Ok(Some(refusal)) => Look::Found(refusal),
@@ -251,7 +253,7 @@ mod tests {
         socket.socket.local_addr().unwrap()
     }
 
-    /// Waits until the socket has a packet or a report.
+    /// Waits until the socket has a packet or an error report.
     async fn ready(socket: &PeerSocket, interest: Interest) {
         let watched = watched(socket.as_raw_fd(), interest).unwrap();
         let ready = timeout(Duration::from_secs(5), watched.ready(interest)).await;

@@ -23,12 +23,13 @@ pub enum Bug {
     /// A leader that was restarted continues to lead in its old term, without a new
     /// election.
     LeaderRestore,
-    /// A change counts as durable before it is synced.
+    /// A write to the Raft log is reported as durable before it is synced to disk.
     EarlyAcknowledgement,
 }
 
 impl Bug {
-    /// From now on, the groups of this thread make this mistake. `None` turns mistakes off.
+    /// Enables this deliberate bug for all Raft groups on the current thread. `None` disables all
+    /// bugs.
     #[cfg(feature = "simulation")]
     pub fn make(bug: Option<Self>) {
         MADE.set(bug);

@@ -1,10 +1,10 @@
 //! Codec: encodes the records of the managers' log, and the data that the Raft
 //! library stores with them.
 //!
-//! The encoding is Protocol Buffers. A record is one message. Some of its fields are
-//! defined here, and the fields of a [`Command`] are defined in `dui-managers`. An
-//! unknown field is skipped. But the decoder refuses a record with an unknown command. If
-//! it skipped such a record, managers of different versions could have different states.
+//! The encoding is Protocol Buffers. A record is one message. Some of its fields are defined here,
+//! and the fields of a [`Command`] are defined in `dui-managers`. An unknown field is skipped. But
+//! the decoder refuses a record with an unknown command. If the decoder skipped such a record,
+//! managers of different versions could have different states.
 
 use std::collections::{BTreeMap, BTreeSet};
 

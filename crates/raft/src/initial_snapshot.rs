@@ -3,8 +3,8 @@
 //! After a cluster is lost, a single manager creates a new cluster from its own copy of the agreed
 //! state, or from a backup. The state is written as a snapshot, and the log begins after the
 //! snapshot. Later members get the snapshot in the usual way. The manager first syncs the snapshot
-//! and the log. Only then does it record that it belongs to the new cluster. Until this moment, no
-//! node uses the new files.
+//! and the log. Then it records that it belongs to the new cluster. The new files are not used
+//! before this last step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,5 +1,5 @@
-//! Past: whether a manager has run a group before. The manager needs this information when
-//! it starts the group.
+//! Past: whether a manager has run a group before. The manager needs this information when it
+//! starts its Raft group.
 //!
 //! A manager that forgets its vote can vote twice. So if a manager has written a log
 //! before, it must not start with an empty log. If a group is restarted in the same
@@ -14,7 +14,8 @@ use crate::store::{self, LogStore, Opened, StoreError};
 /// Whether a manager has run a Raft group before. See the [module](self).
 #[derive(Clone, Debug)]
 pub enum Past {
-    /// The manager knows of no earlier run, so this start may create the group.
+    /// As far as the manager knows, it has never run the group. So the manager is allowed to create
+    /// a new log.
     Unknown,
     /// The group has written a log before, so this log must exist.
     Written,

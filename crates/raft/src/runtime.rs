@@ -2,8 +2,8 @@
 //!
 //! In simulations, the module `simulation` replaces this module.
 
-// `TokioRuntime` is deprecated at this path. The old path is still used, because the new
-// path is in a crate that is not a direct dependency.
+// This import path of `TokioRuntime` is deprecated. It is still used, because the new path is in a
+// crate that is not a direct dependency.
 #[allow(deprecated)]
 pub(crate) use openraft::impls::TokioRuntime as Runtime;
 pub(crate) use tokio::task::spawn_blocking;

@@ -4,12 +4,12 @@
 //! The state is in memory. The log is on disk. From time to time, a snapshot replaces the oldest
 //! records of the log.
 //!
-//! Readers watch [`Agreed`], which changes once for each batch of records. Records that change the
-//! consistent entries do not wake these readers, because there can be thousands of such records a
-//! second. Only a [`KvObserver`] is notified of them.
+//! Readers watch [`Agreed`], which changes at most once for each batch of records. Records that
+//! change the consistent entries do not wake these readers, because there can be thousands of such
+//! records a second. Only a [`KvObserver`] is notified of such records.
 //!
-//! A state can have a million entries, and it takes up to a second to read, write or free
-//! them. This work runs on other threads, so it does not block the node. After a start, a
+//! A state can have a million entries, and reading, writing or freeing so many entries takes up to
+//! a second. This work runs on other threads, so it does not block the node. After a start, a
 //! manager votes and accepts records while it is still reading its state.
 
 use std::fmt::Debug;
@@ -60,8 +60,8 @@ impl Agreed {
         voters.all(|id| membership.get_node(&id).is_some_and(|kind| kind.ephemeral))
     }
 
-    /// The announcement of the leader, which gossip spreads to all nodes. `None` before the
-    /// first election.
+    /// The message that announces the current leader. Gossip spreads this message to all nodes.
+    /// `None` before the first election.
     pub fn news(&self, cluster: ClusterId) -> Option<LeaderNews> {
         let election = self.state.election()?;
         Some(LeaderNews {
@@ -76,7 +76,7 @@ impl Agreed {
         })
     }
 
-    /// The index of the last record that was applied; 0 before the first.
+    /// The index of the last record that was applied, or 0 if no record was applied yet.
     pub fn index(&self) -> u64 {
         self.applied.as_ref().map_or(0, |id| id.index)
     }
@@ -102,8 +102,8 @@ impl Agreed {
     }
 }
 
-/// An observer that is notified of each batch of records for the consistent
-/// entries. The node provides it.
+/// An observer that is notified after each batch of records that affects the consistent entries.
+/// The node provides the observer.
 pub trait KvObserver: Debug + Send + Sync + 'static {
     /// Reports that all commands up to the time `agreed_ms` are applied. `is_visible` is
     /// `false` if these commands have only renewed leases.
@@ -167,7 +167,8 @@ impl Loaded {
 pub struct StateMachine {
     pub(crate) agreed: Arc<watch::Sender<Agreed>>,
     pub(crate) loaded: Loaded,
-    /// The last record and the voters in the snapshot that was on the disk at the start.
+    /// The metadata (last record and voters) of the snapshot that was on disk when the group
+    /// started.
     saved: Option<SnapshotMeta>,
     snapshots: Snapshots,
     /// The observer of the consistent entries. `Group::observe` sets it.
@@ -216,9 +217,9 @@ impl Loading {
 }
 
 impl StateMachine {
-    /// Opens the state machine. Its last record and its voters are available at
-    /// once. Its state is available only after [`Loading::run`]. A new manager has
-    /// no state to read, so it gets no [`Loading`].
+    /// Opens the state machine. The id of the last record and the voters are available at once. The
+    /// agreed state is available only after [`Loading::run`]. A new manager has no state to read,
+    /// so in that case the result contains no [`Loading`].
     ///
     /// # Errors
     /// [`StoreError`], if the snapshot cannot be read, or if there are missing records
@@ -283,7 +284,7 @@ impl StateMachine {
 /// Saves a snapshot of the state as it was when this builder was created.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
-    /// `None` if the state could not be read, or if it was already saved.
+    /// The state to save. `None` if the state could not be read, or if it was already saved.
     agreed: Option<Agreed>,
     snapshots: Snapshots,
 }
@@ -354,10 +355,10 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(())
     }
 
-    /// Returns the snapshot that openraft asks for. While the state is still being loaded,
-    /// openraft needs only the last record and the voters of the snapshot on disk. Later,
-    /// openraft needs a snapshot that it can send to another manager. Then this method
-    /// returns the newest state.
+    /// Returns the snapshot that openraft asks for. While the state is still being loaded, openraft
+    /// needs only the last record and the voters of the snapshot on disk. After loading, openraft
+    /// needs a snapshot that it can send to another manager, so this method returns the newest
+    /// state.
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         if !self.loaded.is_over() {
             let saved = self.saved.clone();
@@ -385,8 +386,8 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         off_the_runtime(move || {
             let meta = match snapshots.save(agreed.index(), pieces(&agreed)) {
                 Ok(()) => meta_of(&agreed),
-                // Return an empty snapshot, which openraft ignores. An error would stop the group
-                // without need, because the log still has all records.
+                // Return an empty snapshot, which openraft ignores. An error would stop the group.
+                // But the group can continue, because the log still has all records.
                 Err(_) => {
                     snapshots.attempts().refuse();
                     SnapshotMeta::default()
@@ -476,7 +477,7 @@ pub(crate) async fn receive(meta: &SnapshotMeta, pieces: Vec<Vec<u8>>) -> io::Re
 /// Writes a received snapshot to a temporary file, before openraft installs the snapshot.
 ///
 /// # Errors
-/// An error of the disk. Then nothing has changed.
+/// An error of the disk. After an error, the previous snapshot stays in use.
 pub(crate) async fn prepare(snapshots: &Snapshots, state: &Agreed) -> io::Result<()> {
     let (snapshots, state) = (snapshots.clone(), state.clone());
     off_the_runtime(move || snapshots.prepare(state.index(), pieces(&state))).await

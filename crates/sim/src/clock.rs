@@ -1,8 +1,8 @@
 //! Clock: the time that a host measures.
 //!
-//! Monotonic time runs at the rate of the host's oscillator. The wall clock runs at the
-//! same rate, and can also be set to any time. Neither clock has to show the true time.
-//! Only the simulation knows the true time.
+//! Monotonic time runs at the rate of the host's oscillator. The wall clock runs at the same rate,
+//! and can also be set to any time. The *true time* is the global time of the simulation. A host
+//! cannot read the true time, and both of its clocks can differ from it.
 
 use std::time::Duration;
 

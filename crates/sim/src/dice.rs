@@ -14,7 +14,7 @@ impl Dice {
         Self(seed)
     }
 
-    /// Creates an independent generator. Later draws from `self` do not affect the new generator.
+    /// Creates an independent generator. Later use of `self` does not affect the new generator.
     pub fn fork(&mut self) -> Self {
         Self(self.draw())
     }

@@ -1,8 +1,9 @@
 //! Disk: the simulated data directory of a host. Its data survives a restart of the process.
 //!
-//! The simulator writes records by the same rules as a real node. An urgent record is written at
-//! once, before the node continues. Other records are written at most once in five seconds. After a
-//! failed write, the node continues, and tries again after ten seconds.
+//! A node saves its state as a record. The simulator writes this record by the same rules as a real
+//! node. An urgent record is written at once, before the node continues. Other records are written
+//! at most once in five seconds. After a failed write, the node continues, and tries again after
+//! ten seconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +33,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// The record that a process finds if it starts now.
+    /// The record that a process would read from this disk if it started now.
     pub fn durable(&self) -> Option<&Record> {
         self.durable.as_ref()
     }

@@ -1,9 +1,8 @@
 //! Host: one simulated machine. It has an address, clocks, a disk, and at most one process.
 //!
-//! While a process is stopped or busy, incoming packets wait in its sockets. If the sockets
-//! are full, further packets are dropped. A process reads its input before it checks its
-//! timer. After each batch of input, it checks the timer again. The driver of a real node
-//! works in the same order.
+//! While a process is stopped or busy, incoming packets wait in its sockets. If the sockets are
+//! full, further packets are dropped. A process alternates between reading a batch of input and
+//! checking its timer, and it reads first. A real node works in the same order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -34,7 +33,7 @@ pub enum Pause {
     No,
     /// SIGSTOP or a debugger: packets and frames wait in the sockets.
     Stopped,
-    /// The machine sleeps: packets to it are lost, and streams wait.
+    /// The machine sleeps: incoming packets are lost, and data on streams is delayed.
     Asleep,
 }
 
@@ -171,13 +170,13 @@ pub(crate) struct Process {
     pub(crate) peer: Box<Peer>,
     pub(crate) pause: Pause,
     pub(crate) leaving: bool,
-    /// The time at which the core (`Peer`) wants to be called next, and the timer that is
-    /// then due. The time is on the host's own clock.
+    /// The time at which the core (`Peer`) must be called next, and the timer that expires at this
+    /// time. The time is measured on the host's own clock.
     pub(crate) wake: Option<(Mono, Timer)>,
-    /// The true time of the valid `Wake` event in the event queue. The queue can also hold
-    /// outdated `Wake` events, which are ignored.
+    /// The simulated time of this process's current `Wake` event in the event queue. The queue can
+    /// also hold outdated `Wake` events, which are ignored.
     pub(crate) armed: Option<Ns>,
-    /// The true time until which the process is busy and reads no input.
+    /// The simulated time until which the process is busy and reads no input.
     pub(crate) busy_until: Ns,
     /// CPU time that the process has used, but that is not yet charged to a shared CPU core.
     pub(crate) computed: Ns,

@@ -1,18 +1,17 @@
-//! The simulator: runs thousands of nodes in virtual time, with the same `Peer`
-//! as in production.
+//! The simulator: runs thousands of nodes in virtual time, with the same protocol code (`Peer`) as
+//! in production.
 //!
-//! A [`World`] is one simulation. It has hosts on a [`Network`]. The processes
-//! on these hosts can stall, crash and move. The network can lose, duplicate
-//! and delay packets. Clocks can be wrong, and disks can be full. One seed
-//! decides everything. Two runs with the same seed have the same [`Trace`], in
-//! debug and release builds. To guarantee this, the simulator reads no wall
+//! A [`World`] is one simulation. It has hosts on a [`Network`]. The processes on these hosts can
+//! stall, crash and move. The network can lose, duplicate and delay packets. Clocks can be wrong,
+//! and disks can be full. One seed determines all random choices. Two runs with the same seed have
+//! the same [`Trace`], in debug and release builds. To guarantee this, the simulator reads no wall
 //! clock, starts no thread, and never iterates in hash order.
 //!
-//! The layers, from the lowest to the highest: [`Dice`] (random numbers),
-//! `queue` and `slab` do not depend on dui. [`Network`] decides what happens to
-//! a packet. [`Host`] is one machine with its [`Clock`], [`Disk`] and process.
-//! [`World`] holds the hosts and runs all events in the order of their times. A
-//! [`Town`] is a small world in which tests refer to hosts by name.
+//! The crate has several layers. The lowest layer does not depend on dui, and consists of [`Dice`]
+//! (random numbers), `queue` and `slab`. [`Network`] decides what happens to a packet. [`Host`] is
+//! one machine with its [`Clock`], [`Disk`] and process. [`World`] holds the hosts and runs all
+//! events in chronological order. A [`Town`] is a small world in which tests refer to hosts by
+//! name.
 
 pub mod chaos;
 pub mod check;

@@ -1,10 +1,9 @@
 //! dui-sim: a command that runs chaos tests (random faults) and trials (one long fault).
 //!
-//! The command prints only results to stdout: one line per thousand seeds, and
-//! one line with the totals. If a rule is broken, it prints this rule and the
-//! command that repeats the run. It shows progress on stderr, if stderr is a
-//! terminal. Exit code 1 means that a rule was broken. Exit code 2 means that
-//! the arguments are wrong.
+//! The command prints only results to stdout: one line per thousand seeds, and one line with the
+//! totals. If a run breaks a rule, dui-sim prints this rule and a command line that repeats the
+//! run. If stderr is a terminal, dui-sim shows its progress there. Exit code 1 means that a rule
+//! was broken. Exit code 2 means that the arguments are wrong.
 
 use std::io::{IsTerminal, Write};
 use std::ops::Range;

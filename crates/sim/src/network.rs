@@ -1,10 +1,10 @@
 //! Network: decides whether a packet arrives, and when.
 //!
-//! Each packet passes four checks. The first is the partition: hosts in
-//! different groups cannot reach each other. The second is the link: a cut
-//! blocks one direction. The third is the size limit of the path. Finally,
-//! random numbers decide whether the packet is lost, delayed or duplicated.
-//! Streams use the same network, but a lost frame is retransmitted.
+//! Each packet must pass four checks. The first is the partition: hosts in different groups cannot
+//! reach each other. The second is the link between the two hosts, which can be cut in each
+//! direction separately. The third is the size limit of the path. Finally, random numbers decide
+//! whether the packet is lost, delayed or duplicated. Streams use the same network, but a lost
+//! frame is retransmitted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -87,9 +87,9 @@ pub struct Nic {
     pub group: u32,
     /// The multicast domain of the host. A beacon reaches only hosts of the same domain.
     pub domain: u32,
-    /// Incoming packets that are lost, per million.
+    /// How many incoming packets per million are lost.
     pub loss_in_ppm: u32,
-    /// Outgoing packets that are lost, per million.
+    /// How many outgoing packets per million are lost.
     pub loss_out_ppm: u32,
     /// Additional delay for each packet to or from this host.
     pub delay: Duration,
@@ -126,8 +126,8 @@ pub struct Network {
     pub packet_bytes_max: usize,
     /// Whether beacons reach the other hosts of their domain.
     pub multicast: bool,
-    /// Whether a sender notices that a receiver is missing. If `true`, a closed
-    /// port answers with ICMP or a reset, and the exit of a process closes its streams.
+    /// Whether a sender notices that a receiver is missing. If `true`, a closed port answers with
+    /// ICMP or a reset, and the streams of a process are closed when the process exits.
     pub evidence: bool,
     nics: Vec<Nic>,
     links: BTreeMap<(Place, Place), Link>,
@@ -176,8 +176,8 @@ impl Network {
         self.links.get(&(from, to))
     }
 
-    /// Ends every cut, loss and partition. The latency of the network and the delay and
-    /// domain of each `Nic` do not change.
+    /// Ends every cut, loss and partition. The latency of the network does not change. Each `Nic`
+    /// keeps its delay and its multicast domain.
     pub fn heal(&mut self) {
         self.loss_ppm = 0;
         self.duplication_ppm = 0;
@@ -246,7 +246,7 @@ impl Network {
         !self.is_lost(from, to, dice) && !self.is_lost(to, from, dice)
     }
 
-    /// Draws a one-way delay, without packet loss. Resets and ICMP messages use this delay
+    /// Chooses a random one-way delay, without packet loss. Resets and ICMP messages use this delay
     /// directly, so the simulator never loses them.
     pub(crate) fn latency(&self, from: Place, to: Place, dice: &mut Dice) -> Ns {
         let special = self.link(from, to).and_then(|link| link.latency);

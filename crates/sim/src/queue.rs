@@ -1,8 +1,8 @@
-//! Queue: future events, in the order of their times.
+//! Queue: future events, in chronological order.
 //!
-//! If two events have the same time, the one that was added first comes first.
-//! The heap contains only small keys, which are cheap to move. The events
-//! themselves stay in the slab.
+//! If two events have the same time, the one that was added first comes first. The heap contains
+//! only small keys, which are cheap to move. The events themselves are stored separately, in a
+//! `Slab`.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,8 +1,7 @@
 //! Town: a small simulated cluster for tests, in which a test refers to each host by its name.
 //!
-//! The nodes form the cluster `town`. They receive beacons and have data
-//! directories. A town also stores the events that each node reported since its
-//! last start.
+//! The name of the cluster is `town`. Its nodes receive beacons and have data directories. A town
+//! also stores the events that each node reported since its last start.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -89,7 +88,7 @@ impl Town {
         self.move_in_with(name, "town", Keyring::default())
     }
 
-    /// Starts a node of any cluster, with these keys.
+    /// Starts a node that belongs to `cluster` and uses `keys`.
     pub fn move_in_with(&mut self, name: &str, cluster: &str, keys: Keyring) -> &mut Self {
         self.reserve(name, cluster, keys).start(name)
     }
@@ -105,7 +104,7 @@ impl Town {
         self
     }
 
-    /// Starts a node with the data on its disk. The node may have run before.
+    /// Starts a node. If the node has run before, it uses the data on its disk.
     pub fn start(&mut self, name: &str) -> &mut Self {
         let place = self.place(name);
         assert!(self.world.start(place), "{name} does not start");
@@ -189,7 +188,7 @@ impl Town {
 
     // --- the network ---
 
-    /// Cuts the direction from one host to the other. The other direction still works.
+    /// Blocks all traffic from one host to the other. The opposite direction still works.
     pub fn cut_one_way(&mut self, from: &str, to: &str) -> &mut Self {
         let (from, to) = (self.place(from), self.place(to));
         self.world.network.link_mut(from, to).cut = true;
@@ -250,7 +249,7 @@ impl Town {
         told.unwrap_or_else(|| panic!("{name} does not run"))
     }
 
-    /// Gives a node leader news, as if it came from the managers.
+    /// Passes an announcement of a leader to a node, as if the managers had sent it.
     pub fn tell_leader(&mut self, name: &str, news: LeaderNews) -> &mut Self {
         self.with(name, |peer, now| peer.tell_leader(now, news));
         self
@@ -356,7 +355,7 @@ impl Town {
 
     // --- time ---
 
-    /// True time since the town was built.
+    /// The simulated time since the town was built.
     pub fn now(&self) -> Mono {
         self.world.now()
     }

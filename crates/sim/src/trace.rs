@@ -11,7 +11,7 @@ use crate::queue::Ns;
 /// A function that receives each line of the text trace.
 type Sink = Box<dyn FnMut(&str) + Send>;
 
-/// Selects what is recorded, and records it.
+/// A recorder for the inputs and outputs of a simulation. Its settings select what it records.
 #[derive(Default)]
 pub struct Trace {
     hasher: Option<blake3::Hasher>,

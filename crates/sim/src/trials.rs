@@ -1,8 +1,8 @@
 //! Trials: simulations of a large cluster in which one fault lasts for hours.
 //!
-//! Examples are a partition, links that only work in one direction, and a host that loses
-//! most of its packets. During the fault, the views must stop changing. After the fault,
-//! all nodes must agree again.
+//! Examples are a partition, links that only work in one direction, and a host that loses most of
+//! its packets. During the fault, the member lists of the nodes must become stable. After the
+//! fault, all nodes must agree again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -53,8 +53,8 @@ pub struct Outcome {
     pub settled_after: Option<Duration>,
     /// The events of each minute of the trial.
     pub minutes: Vec<Minute>,
-    /// A histogram of the views at the end of the fault. The key is a count of
-    /// live members. The value is how many nodes saw this count.
+    /// A histogram of how many live members the nodes listed at the end of the fault. The key is a
+    /// number of live members. The value is the number of nodes that listed this many.
     pub alive: BTreeMap<usize, usize>,
     /// Time from the end of the fault until all nodes agreed. `None` if it took
     /// more than two minutes.

@@ -1,8 +1,8 @@
 //! Wire: a simulated TCP connection, which carries one stream between two processes.
 //!
-//! Frames arrive complete and in order. While the network is cut, frames wait at the
-//! sender. The kernel retransmits them at growing intervals, until it gives up. So a frame
-//! that is sent during a cut arrives only after the cut has ended. If one side closes the
+//! Frames arrive complete and in order. While the network is cut, frames wait at the sender. The
+//! simulated kernel retransmits the frames at growing intervals, until the connection times out. So
+//! a frame that is sent during a cut arrives only after the cut has ended. If one side closes the
 //! stream, the other side sees the close only after the last frame.
 
 use std::collections::VecDeque;
@@ -14,14 +14,15 @@ use dui_core::StreamId;
 use crate::host::Place;
 use crate::queue::Ns;
 
-/// Time until a connection attempt without an answer fails.
+/// The time after which a connection attempt fails if no answer arrives.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time until a handshake fails if the acceptor does not answer.
+/// The time after which a handshake fails if the accepting side does not answer.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest time that the accepting side waits for the first frame. After this time, it
 /// closes the stream.
 pub(crate) const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);
-/// The wait before the first retransmission, and the longest wait before a later one.
+/// The delay before the first retransmission. The delay doubles after each attempt, up to
+/// `RETRY_MAX`.
 const RETRY_FIRST: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(120);
 /// The longest time for which the kernel retransmits a segment (Linux: tcp_retries2 = 15).
@@ -37,7 +38,7 @@ pub(crate) enum Segment {
     Fin,
 }
 
-/// One of the two sides of a wire.
+/// One of the two sides of a simulated TCP connection.
 #[derive(Debug)]
 pub(crate) struct End {
     pub(crate) place: Place,
@@ -98,8 +99,8 @@ impl End {
         Ok(Some(now + RETRY_FIRST.as_nanos() as Ns))
     }
 
-    /// Doubles the wait after a failed retransmission. Returns the time of the next
-    /// attempt, or `None` if the kernel gives up.
+    /// Doubles the retransmission interval after a failed attempt. Returns the time of the next
+    /// attempt, or `None` if the connection has timed out.
     pub(crate) fn try_later(&mut self, now: Ns) -> Option<Ns> {
         if now - self.blocked_since > RETRY_FOR.as_nanos() as Ns {
             return None;
@@ -112,15 +113,17 @@ impl End {
 /// A stream with its two sides.
 #[derive(Debug)]
 pub(crate) struct Wire {
-    /// First the opener, then the acceptor. The acceptor is `None` until it has accepted.
+    /// The two ends of the connection: first the connecting side, then the accepting side. The
+    /// second end is `None` until the connection is accepted.
     pub(crate) ends: [Option<End>; 2],
     pub(crate) to: SocketAddr,
     pub(crate) opened_at: Ns,
-    /// When the opener can send its first frame. `None` while the stream is not connected.
+    /// The time at which the connecting side can send its first frame. `None` while the stream is
+    /// not connected.
     pub(crate) ready_at: Option<Ns>,
-    /// Whether the acceptor's kernel has accepted the connection, while the acceptor's
-    /// process has not yet answered the handshake.
+    /// Whether the kernel of the accepting host has accepted the connection, but its process has
+    /// not yet answered the handshake.
     pub(crate) connected: bool,
-    /// Frames that the opener sent before the stream was connected.
+    /// Frames that the connecting side sent before the connection was established.
     pub(crate) early: Vec<Segment>,
 }

@@ -24,8 +24,8 @@ fn an_arrival_costs_each_node_the_same_at_every_size() {
     }
 }
 
-/// While 400 nodes join one after another, the views always differ. Nodes should not reconcile
-/// their views during this time, because that would only add packets.
+/// While 400 nodes join one after another, their member lists always differ. Nodes should not
+/// reconcile these lists during this time, because that would only add packets.
 #[test]
 fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     let (packets, complete) = arrive(World::new(1), 400, ms(20), QUICK);
@@ -50,8 +50,8 @@ fn all_see(world: &World, members: usize) -> bool {
     peers.all(|peer| peer.live() == members)
 }
 
-/// Each new node needs a fixed number of packets for its first contacts with other nodes.
-/// The share of these packets in the total is largest in a small cluster.
+/// Each new node needs a fixed number of packets for its first contacts with other nodes. In a
+/// small cluster, these packets are a larger fraction of all packets.
 #[test]
 fn fifty_nodes_that_start_within_a_tenth_of_a_second_need_few_packets() {
     let runs = (1..=8).map(|seed| arrive(World::new(seed), 50, ms(2), QUICK));
@@ -69,8 +69,8 @@ fn nodes_pause_only_while_many_nodes_start() {
         world.run(secs(2));
         let before = world.traffic().pauses;
         assert_eq!(before > 0, pauses, "{gap} ms between two starts");
-        // One more node starts later, and causes a burst of packets. But no other node
-        // starts at the same time, so no node pauses its reading.
+        // One more node starts later, and causes a burst of packets. Nodes pause to read packets in
+        // batches only if many nodes start together. So no node pauses here.
         world.build(Habitat::named("late"));
         world.start(30);
         world.run(secs(5));
@@ -98,8 +98,8 @@ fn pauses_hide_no_crash_and_cause_no_suspicion_of_a_live_node() {
         };
         let took = world.until_every(ms(10), secs(10), old_ones_know);
         assert!(took.is_some_and(|took| took < ms(500)), "{seed}: {took:?}");
-        // A newcomer may have missed the rumor about the crash. Such a newcomer learns of
-        // the failure only when its own suspicion times out, so wait for that.
+        // A newcomer may have missed the rumor about the crash. Such a newcomer learns of the
+        // failure only when its own suspicion times out, so wait for this timeout.
         world.run(secs(8));
         assert!(all_see(&world, 49), "seed {seed}");
         for peer in world.hosts().iter().filter_map(|host| host.peer()) {
@@ -108,7 +108,8 @@ fn pauses_hide_no_crash_and_cause_no_suspicion_of_a_live_node() {
     }
 }
 
-/// A newcomer on a crowded machine may get no CPU time for seconds.
+/// If many nodes start on one machine, a new node might get no CPU time for seconds. So the other
+/// nodes must wait before they suspect this node.
 #[test]
 fn a_silent_newcomer_of_a_wave_is_suspected_only_after_some_seconds() {
     const NODES: usize = 200;
@@ -143,8 +144,8 @@ fn a_node_that_knows_far_more_members_lets_the_newcomer_that_it_greets_compare()
         let mut town = Town::of_size(1, members);
         let (newcomer, from) = (town.id("n1"), town.address("n1"));
         let (mut peer, now) = town.take_out("n0");
-        // `Thawed` makes the node behave like a node that has just started: it compares its
-        // view with the views of other members, until three of them agree.
+        // `Thawed` makes the node behave as if it had just started. The node compares its member
+        // list with the lists of other members, until three members have the same list as the node.
         peer.handle(now, Input::Thawed { seed: [7; 32] });
         let before = peer.counters().reconciliations;
         let mut welcome = Packet::new(newcomer);

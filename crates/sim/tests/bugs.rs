@@ -1,5 +1,5 @@
-//! Bugs: proves that each checker finds a deliberately injected bug, and that the chaos
-//! test needs few seeds to trigger the bug.
+//! Bugs: proves that each checker finds a deliberately injected bug, and that the chaos test
+//! triggers the bug within a few seeds.
 //!
 //! These tests need `--features bugs`. In each test, all nodes have the same bug. The bug
 //! breaks a rule, and the checker of this rule must report a violation.
@@ -20,7 +20,8 @@ use dui_sim::{Town, key, secs};
 /// The chaos test must find each bug within this number of seeds.
 const SEEDS: u64 = 200;
 
-/// Finds the first seed with which `bug` breaks one of these rules. The clusters are small.
+/// Finds the first seed with which `bug` breaks one of these rules. The search uses only small
+/// clusters.
 fn first(bug: Bug, rules: &[&str]) -> (Case, Violation) {
     let found = (0..SEEDS).find_map(|seed| {
         let case = Case {
@@ -54,8 +55,8 @@ fn a_duplicate_window_without_the_run_swallows_news() {
 
 #[test]
 fn a_suspicion_that_outlives_its_refutation_never_rests() {
-    // With this bug, a member is declared failed although it still runs. The member refutes
-    // the failure, and is then wrongly declared failed again.
+    // With this bug, a member is declared failed although it still runs. The member refutes the
+    // failure report, and is then wrongly declared failed again.
     is_caught_by(Bug::StaleSuspicion, &["answering", "agreement", "bounds"]);
 }
 
@@ -111,8 +112,8 @@ fn older_leader_news_that_replace_newer_ones_are_noticed() {
 
 /// Runs four nodes. One of them, "dee", advertises the address of a host that refuses packets.
 ///
-/// Returns two values. The first is the number of events that "ann" reported in the minute after
-/// "dee" started. The second is whether "ann" accepted a forged ICMP error.
+/// Returns two values. The first value is the number of events that "ann" reported in the minute
+/// after "dee" started. The second value is whether "ann" accepted a forged ICMP error.
 fn refused(bug: Option<Bug>) -> (usize, bool) {
     let mut town = Town::new(1);
     town.world.bug = bug;
@@ -128,8 +129,8 @@ fn refused(bug: Option<Bug>) -> (usize, bool) {
         });
         town.run(Duration::from_micros(100));
     }
-    // "cy" answers probes, so it is never declared failed. But the history that "ann" keeps
-    // about "cy" (`story`) shows whether "ann" accepted an ICMP error.
+    // "cy" answers probes, so it is never declared failed. But "ann" keeps a history (`story`)
+    // about "cy", and this history shows whether "ann" accepted an ICMP error.
     let why = town.peer("ann").why(town.id("cy")).unwrap();
     let forged = why.story.iter().any(|line| line.what == "refused");
     town.reserve("nobody", "town", Keyring::default());

@@ -1,9 +1,8 @@
 //! Chaos: injects random faults into random clusters, and checks that all nodes
 //! agree after the faults have ended.
 //!
-//! The seed decides everything. A failure prints the command that repeats the
-//! run. `DUI_SEEDS=A..B` selects other seeds. `dui-sim chaos` can run any
-//! number of seeds.
+//! The seed determines the whole run. A failing test prints the command that repeats the run.
+//! `DUI_SEEDS=A..B` selects other seeds. `dui-sim chaos` can run any number of seeds.
 
 #![allow(clippy::unwrap_used)]
 
@@ -46,8 +45,8 @@ fn play_share(share: u64) {
     }
 }
 
-/// Each of these seeds has revealed a bug in a node or in a checker. A seed can reproduce
-/// its bug only as long as the simulator draws the same random numbers.
+/// Each of these seeds has revealed a bug in a node or in a checker. A seed can reproduce its bug
+/// only as long as the simulator generates the same random numbers.
 #[test]
 fn what_was_found_once_is_not_there_again() {
     for seed in [44, 107, 775, 2768, 2850, 3857] {

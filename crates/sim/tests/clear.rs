@@ -26,8 +26,8 @@ fn nobody_is_flooded_by_packets_in_its_name() {
         let (ratio, what) = forger::drawn(&mut town, name, (NodeId(7), nobody()));
         assert!(ratio <= 3.0, "{ratio} by {what}");
         town.start(name).run(secs(2));
-        // Repeat the attack with the id of a real member. Any host can learn this id, so
-        // the id does not prove that a packet comes from the member.
+        // Repeat the attack with the id of a real member. Any host can find out this id, so the id
+        // does not prove that a packet comes from the member.
         let (ratio, what) = forger::drawn(&mut town, name, (member, nobody()));
         assert!(ratio <= 3.0, "{ratio} by {what}");
         town.start(name).run(secs(2));
@@ -38,7 +38,7 @@ fn nobody_is_flooded_by_packets_in_its_name() {
 fn nor_is_a_member_that_has_yet_to_show_that_it_is_there() {
     let mut town = Town::new(2);
     forger::fill(&mut town, &NAMES);
-    // "eve" knows "bo" from the other members, but has never got a packet from "bo".
+    // The other members tell "eve" about "bo", but "eve" never receives a packet from "bo".
     town.reserve("eve", "town", dui_core::Keyring::default());
     town.cut("eve", "bo").start("eve").run(secs(2));
     assert_eq!(town.alive("eve").len(), 5);

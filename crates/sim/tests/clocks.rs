@@ -45,8 +45,8 @@ fn say(town: &mut Town, to: &str, from: SocketAddr, packet: &Packet) {
     town.inject(to, from, &clear(&packet));
 }
 
-/// Returns the cookie that a sender at `from` must echo to the node. Returns
-/// `None` if the node has already verified this address.
+/// Returns the cookie that a sender must send back to the node `of`, to prove that it has the
+/// address `from`. Returns `None` if the node has already verified this address.
 fn cookie(town: &mut Town, of: &str, from: SocketAddr, id: NodeId) -> Option<u64> {
     let asks = clear(&Packet::new(id));
     let bytes = &asks[..];
@@ -112,7 +112,7 @@ fn named_by(town: &Town, on: &str, whom: NodeId) -> usize {
 
 /// Unknown nodes send a wrong time to the members. These nodes have never answered a probe. They
 /// send the time in three ways: in an otherwise empty packet, in an ack, and with an `Alive` rumor.
-/// They also send it with the forged ids of real members.
+/// They also send the time with the forged ids of real members.
 #[test]
 fn the_clocks_of_strangers_do_not_count() {
     for (seed, told_ms) in [
@@ -210,8 +210,8 @@ fn a_clock_that_jumps_back_and_forth_takes_no_entry_away() {
             30_000,
         ] {
             town.set_clock_ahead("ann", ahead);
-            // The node has handled no input since its clock jumped. A read must find the
-            // entry even then.
+            // The node has handled no input since its clock jumped. Even in this state, a read must
+            // find the entry.
             assert_eq!(read(&town, "ann", "day").as_deref(), Some("v"), "{ahead}");
             town.run(secs(10));
             for name in names {
@@ -230,7 +230,7 @@ fn a_clock_that_jumps_back_and_forth_takes_no_entry_away() {
     }
 }
 
-/// Simulates nodes that run on one host, and so have the same wrong clock. The median of
+/// Simulates nodes that all run on one host, so that they share the same wrong clock. The median of
 /// all clocks is then wrong too, and cannot reveal the error.
 #[test]
 fn clocks_that_jump_together_take_no_entry_away() {
@@ -258,8 +258,8 @@ fn clocks_that_jump_together_take_no_entry_away() {
 
 #[test]
 fn a_restart_while_the_clock_is_ahead_takes_no_entry_away() {
-    // After 1 s, "ann" has not yet saved its current time to disk. After 30 s,
-    // it has saved the time. The test kills "ann" in both states.
+    // The test kills "ann" either after 1 s or after 30 s. After 1 s, "ann" has not yet saved its
+    // current time to disk. After 30 s, it has saved the time.
     for (seed, before, names) in [
         (9, secs(1), &["ann", "bo", "cy"][..]),
         (10, secs(30), &["ann", "bo", "cy"]),
@@ -358,8 +358,8 @@ fn an_event_from_the_future_names_its_node_and_is_told_once_the_clock_is_right()
         assert_eq!(town.peer(name).events(), [], "{name}");
         assert_eq!(named_by(&town, name, cy), 1, "{name}: once a minute");
     }
-    // The rejected event of "cy" must not advance the clocks of the other nodes. So a new
-    // event of "ann" must have the correct time.
+    // The other nodes have rejected the event from "cy", so this event must not advance their
+    // clocks. A new event from "ann" must have the correct time.
     let event = town
         .with("ann", |peer, now| peer.publish(now, "deploy", b""))
         .unwrap();
@@ -442,7 +442,7 @@ fn what_was_published_before_a_node_started_is_told_as_replayed() {
         for event in listed {
             assert_eq!(Some(event.replayed), replayed(&event.name), "{seed}");
         }
-        // "ann" and "bo" did not restart. So no event is replayed for them.
+        // "ann" and "bo" did not restart. So none of their events is marked as `replayed`.
         let others = [("ann", 4), ("bo", 4)];
         for (name, count) in others {
             let told = user_events(&town, name);

@@ -174,8 +174,8 @@ fn mere_loss_makes_no_detour_for_long() {
     assert_eq!(doubts(&town, before), 0);
 }
 
-/// A new node claims the address of a dead member. Messages on a stream do not prove this
-/// claim. Only a UDP answer from that address proves it.
+/// A new node claims the address of a dead member. Messages on a stream do not prove that the node
+/// really has this address. Only a UDP answer from the address is a proof.
 #[test]
 fn a_newcomer_at_a_reused_address_is_believed_once_packets_get_through() {
     let mut town = Town::new(9);
@@ -201,9 +201,10 @@ fn a_newcomer_at_a_reused_address_is_believed_once_packets_get_through() {
     assert!(believed.is_some());
 }
 
-/// When a cut ends, the detour's stream stays blocked until TCP's next retransmission.
-/// During this wait, "ann" must not suspect "bo", even if no other node can probe "bo" for
-/// "ann". Finally, "ann" must switch back to UDP.
+/// "ann" reaches "bo" through a TCP stream (a detour) instead of UDP. After a network cut ends,
+/// this stream stays blocked until TCP's next retransmission. During this wait, "ann" must not
+/// suspect "bo", even if no other node can probe "bo" for "ann". Finally, "ann" must switch back to
+/// UDP.
 #[test]
 fn a_detour_whose_stream_was_cut_is_left_once_packets_get_through() {
     for (seed, cut) in (0..10).flat_map(|seed| [8, 14, 20, 26].map(|cut| (seed, cut))) {

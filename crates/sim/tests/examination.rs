@@ -1,5 +1,5 @@
-//! Examination: tests the network diagnosis of `dui doctor`. In an examination,
-//! a node checks the paths to its peers in both directions.
+//! Examination: tests the network diagnosis of `dui doctor`. This diagnosis is called an
+//! examination. A node checks the network paths to its peers, in both directions.
 
 #![allow(clippy::unwrap_used)]
 
@@ -31,7 +31,8 @@ fn listens(town: &mut Town, name: &str) {
     town.with(name, |peer, _| peer.set_links(&["multicast"]));
 }
 
-/// Runs an examination at `name`. Returns the result, and how long it took.
+/// Runs the network diagnosis on the node `name`. Returns the result and the duration of the
+/// diagnosis.
 fn examine_also(town: &mut Town, name: &str, expected: &[&str]) -> (Examination, Duration) {
     let also = ExamineAlso {
         expected: expected.iter().map(|it| town.address(it)).collect(),
@@ -213,8 +214,8 @@ fn an_examiner_finds_everybody_and_nobody_lists_it() {
 }
 
 /// A hello message can arrive on a stream, because a node also uses streams to look for lost peers.
-/// The source port of such a stream is ephemeral. So the examiner must test the address in the
-/// message, and not the source address of the stream.
+/// The source port of such a stream is ephemeral. So the node that runs the diagnosis must test the
+/// address in the message, and not the source address of the stream.
 #[test]
 fn who_greets_an_examiner_by_stream_is_examined_where_it_listens() {
     let mut town = town(11, &["ann"], &Keyring::default());
@@ -333,8 +334,8 @@ fn behind_a_wrong_key_of_ones_own_every_other_trouble_shows() {
     );
 }
 
-/// Nodes with a different key also report their clocks. The diagnosis must ignore these
-/// clocks if a member has reported its own clock.
+/// A node with a different cluster key also reports its time. The diagnosis must ignore this time
+/// if a member of the cluster has also reported a time.
 #[test]
 fn a_strangers_wrong_clock_makes_nobody_elses_wrong() {
     let mut town = town(24, &["ann", "bo"], &key(7));
@@ -391,8 +392,8 @@ fn of_a_large_cluster_a_sample_is_examined_and_lost_ones_come_first() {
     assert!(answers.detail.contains("35 others left out"), "{answers:?}");
 }
 
-/// A node with the key can request any number of examinations. The number of packets that
-/// the examined node sends must stay limited.
+/// Any node that has the cluster key can ask a member to take part in any number of network
+/// diagnoses. This member must still send only a limited number of packets.
 #[test]
 fn what_is_done_for_one_examination_is_bounded() {
     let mut town = town(10, &["ann", "bo"], &Keyring::default());

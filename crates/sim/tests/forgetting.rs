@@ -1,4 +1,4 @@
-//! Forgetting: all nodes refuse a forgotten id, even nodes that join later.
+//! Forgetting: tests that all nodes refuse a forgotten id. This includes nodes that join later.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,7 +16,7 @@ fn all_refuse(town: &Town, names: &[&str], ids: &[NodeId]) -> bool {
     names.iter().all(refuses)
 }
 
-/// Leader news of a cluster with these voters.
+/// Builds the announcement of a leader, for a cluster with these voters.
 fn news(voters: Vec<NodeId>) -> LeaderNews {
     LeaderNews {
         cluster_id: 1,
@@ -38,8 +38,8 @@ fn who_comes_later_refuses_it_though_nobody_is_left_who_heard_the_operator() {
         town.kill("cy").run(secs(8));
         assert_eq!(forget(&mut town, "ann", cy), Ok(true));
         town.run(secs(2));
-        // "dee" and "eve" join at the same time. So each of them may learn of the cluster
-        // from the other newcomer, instead of from an old member.
+        // "dee" and "eve" join at the same time. So each of them might get its first information
+        // about the cluster from the other newcomer, instead of from an old member.
         town.move_in("dee").move_in("eve").run(secs(3));
         assert!(all_refuse(&town, &["dee", "eve"], &[cy]), "seed {seed}");
         town.kill("ann").kill("bo").run(secs(10));

@@ -1,5 +1,5 @@
-//! Hardships: tests with several faults at the same time. Limits must hold, and
-//! the cluster must recover.
+//! Hardships: tests with several faults at the same time. The nodes must stay within their resource
+//! limits, and the cluster must recover.
 
 #![allow(clippy::unwrap_used)]
 
@@ -36,8 +36,8 @@ fn two_sides_that_hold_each_other_failed_make_up_in_a_few_packets() {
 fn a_partition_longer_than_failed_members_are_listed_heals() {
     let mut town = Town::of(1, ["ann", "bo"]);
     town.partition(&["ann"]).run(secs(30));
-    // Advance both wall clocks by more than a day. Each node then removes the other, failed node
-    // from its member list.
+    // Advance both wall clocks by more than a day. Each node considers the other node failed, and
+    // now removes it from the member list.
     for name in ["ann", "bo"] {
         town.set_clock_ahead(name, 25 * 3_600 * 1_000);
     }
@@ -306,8 +306,8 @@ fn who_asks_for_a_thousand_relays_blinds_nobody() {
 }
 
 /// An ICMP error proves that "bo" is dead while a probe of "bo" is still pending. The probe fails
-/// later. This must not change the awareness score of "ann", or the reason that "ann" reports for
-/// the failure of "bo".
+/// later. This late probe failure must not change the awareness score of "ann". It must also not
+/// change the reason that "ann" reports for the failure of "bo".
 #[test]
 fn a_death_that_is_settled_is_the_end_of_the_story() {
     for seed in 0..20 {

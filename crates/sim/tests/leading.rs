@@ -1,4 +1,4 @@
-//! Leading: tests that the latest leader news reaches all nodes.
+//! Leading: tests that the latest announcement of the leader (the *leader news*) reaches all nodes.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ fn until_all_hold(town: &mut Town, news: &LeaderNews, limit: Duration) -> Option
     town.until(limit, |town| all_hold(town, news))
 }
 
-/// The revisions that a node reported, in their order.
+/// The leader revisions that a node reported, in chronological order.
 fn told(town: &Town, viewer: &str) -> Vec<u64> {
     let events = town.events(viewer).iter();
     let told = events.filter_map(|(_, event)| match event {
@@ -204,7 +204,7 @@ fn one_comparison_makes_both_equal_whoever_begins_and_whoever_knows_more() {
     ] {
         let mut town = Town::of(seed, ["ann", "bo"]);
         town.run(secs(5)).cut("ann", "bo");
-        // Give each node its news before either node has noticed the cut.
+        // Give each node its leader news before the nodes notice that they are disconnected.
         for (name, news) in [("ann", ann), ("bo", bo)] {
             if let Some(news) = news {
                 town.tell_leader(name, news);
@@ -233,9 +233,8 @@ fn beside_the_longest_names_there_may_be_they_fit_their_packets() {
         }
         town.run(secs(3));
     };
-    // The names have the maximum length, and the member list grows by one in each round. So
-    // the news sometimes fits into the same packet as the other data, and sometimes needs a
-    // second packet.
+    // The node names have the maximum length, and each round adds one member. So the leader news
+    // sometimes fits into the same packet as the other data, and sometimes needs a second packet.
     move_in(&mut town, 0..20);
     for place in 20..40 {
         let largest = LeaderNews {

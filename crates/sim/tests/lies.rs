@@ -1,4 +1,5 @@
-//! Lies: tests that one forged packet with the id of a member does not damage the cluster.
+//! Lies: tests that an attacker cannot damage the cluster with one forged packet that uses the id
+//! of a member.
 
 #![allow(clippy::unwrap_used)]
 
@@ -65,8 +66,8 @@ fn was_ever_told(town: &Town, news: &LeaderNews) -> Option<String> {
     names(town).into_iter().find(tells)
 }
 
-/// Forged leader news. A node that accepted one of these messages would then reject the genuine
-/// news.
+/// Forged announcements of a leader. If a node accepted one of them, the node would later reject
+/// the genuine announcement.
 fn lies() -> Vec<LeaderNews> {
     let next = news(21);
     let stranger = LeaderNews {
@@ -134,7 +135,7 @@ fn a_voter_takes_no_rumors_word_that_it_votes_no_more() {
     town.partition(&["n2"]);
     lie(&mut town, "n2", &without);
     assert_eq!(town.leader_news("n2"), Some(&with_me));
-    // Now a manager confirms the news, so it is genuine.
+    // Now a manager confirms the same leader news, so the nodes must accept the news as genuine.
     town.heal().tell_leader("n3", without.clone()).run(secs(6));
     assert_eq!(town.leader_news("n2"), Some(&without));
 }
@@ -243,9 +244,9 @@ fn a_flood_of_lies_takes_no_room_and_keeps_no_truth_away() {
 fn a_rumor_in_anothers_name_with_a_counter_out_of_reach_silences_nobody() {
     let mut town = Town::of_size(10, 6);
     let (origin, run) = (town.id("n1"), town.peer("n1").record().info.run);
-    // Forge three rumors of "n1", each with a different message counter. The first two values are
-    // impossibly high, so nodes drop these rumors. The third value is plausible, so "n1" must raise
-    // its own counter above this value.
+    // Forge three rumors that seem to come from "n1", each with a different message counter. The
+    // first two values are impossibly high, so nodes drop these rumors. The third value is
+    // plausible, so "n1" must raise its own counter above this value.
     for counter in [u64::MAX, 1 << 62, 1 << 20] {
         let mut packet = Packet::new(town.id("n4"));
         let counter = MessageCounter(counter);

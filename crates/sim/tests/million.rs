@@ -1,4 +1,5 @@
-//! A million entries: the cost of comparing, joining and storing them.
+//! A million entries: tests the cost of comparing and storing this many entries, and of joining a
+//! cluster that has them.
 
 #![allow(clippy::unwrap_used)]
 
@@ -22,7 +23,8 @@ fn entries(n: std::ops::Range<u64>) -> impl Iterator<Item = (String, Entry)> {
 }
 
 /// Builds the hosts "ann" and "bo", and puts `n` entries on their disks. `different` is the number
-/// of keys in which the hosts differ: one host lacks the entry, or has an older version.
+/// of keys in which the hosts differ. For each such key, one host lacks the entry or has an older
+/// version.
 fn two_who_differ(seed: u64, n: u64, different: u64) -> Town {
     let mut town = Town::new(seed);
     for name in ["ann", "bo"] {

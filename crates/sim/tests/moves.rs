@@ -172,8 +172,8 @@ fn two_nodes_that_swap_their_addresses_are_the_two_they_were() {
             town.run(secs(2));
             town.world.network.multicast = multicast;
             let (ann, bo) = (town.address("ann"), town.address("bo"));
-            // The two addresses change one after the other. So "ann" needs a
-            // temporary address in between.
+            // The two nodes exchange their addresses in separate steps. So "ann" first needs a
+            // temporary address.
             town.readdress("ann", elsewhere(1)).run(ms(seed));
             town.readdress("bo", ann).run(ms(seed / 2));
             town.readdress("ann", bo);
@@ -232,8 +232,9 @@ fn who_takes_over_the_address_of_a_failed_member_leaves_no_ghost() {
             });
             assert!(superseded, "{viewer}");
         }
-        // "eve" starts again at another address. The other nodes accept "eve" again,
-        // because they had only marked it as superseded, and not as permanently forgotten.
+        // "eve" starts again at another address. The other nodes accept "eve" again, because they
+        // had removed it only as superseded (replaced by another node at its address). Such a
+        // removal is not permanent.
         town.start("eve");
         town.world.network.multicast = true;
         agreed(&mut town, &NAMES, secs(5));
@@ -264,7 +265,7 @@ fn mismatches(town: &Town, name: &str) -> usize {
 fn a_translated_address_is_told_again_after_a_move_and_late_echoes_are_not() {
     let mut town = Town::new(62);
     town.move_in("ann").move_in("bo");
-    // The hello of "ann" has reached "bo". The answer has not arrived yet.
+    // The hello message from "ann" has reached "bo". The answer has not arrived yet.
     town.run(Duration::from_micros(1_200));
     let says = |town: &mut Town, address| {
         town.with("ann", |peer, now| {
@@ -323,9 +324,9 @@ fn who_is_gone_is_not_kept_alive_by_who_lives_at_its_address_now() {
     for seed in 0..10 {
         let mut town = Town::of(seed, ["ann", "bo", "cy", "dee"]);
         let old = town.id("cy");
-        // During the partition, "bo" and "cy" exchange their addresses, and
-        // "new" replaces "cy". Afterwards "ann" still lists "bo" and "cy" as
-        // alive, and first learns the new address of "bo".
+        // During the partition, "bo" and "cy" exchange their addresses, and the node "new" replaces
+        // "cy". After the partition, "ann" still lists "bo" and "cy" as alive. The first change
+        // that "ann" learns of is the new address of "bo".
         town.partition(&["ann"]).swap("bo", "cy").run(ms(200));
         town.kill("cy").replace("cy", "new");
         town.run(ms(300)).heal().cut("ann", "new").run(secs(2));

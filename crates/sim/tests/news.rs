@@ -1,4 +1,4 @@
-//! News: each node must learn of every leave and every event, exactly once.
+//! News: tests that each node reports every user event and every leaving member exactly once.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,4 +1,5 @@
-//! Papers: tests the claims of SWIM and Lifeguard. Each test quotes its section.
+//! Papers: tests the claims of SWIM and Lifeguard. The comment on each test refers to a section of
+//! one of these papers.
 //!
 //! SWIM: Das, Gupta, Motivala, DSN 2002. Lifeguard: Dadgar, Phillips, Currey,
 //! arXiv:1707.00788. In most of these tests, hosts send no ICMP errors, and a
@@ -79,8 +80,8 @@ fn swim_every_crash_is_known_to_every_member_that_lives() {
     }
 }
 
-/// Section 3.1: a node sends indirect probes "via K members". If one of them reaches the target, it
-/// forwards the ack. So the node does not suspect the target.
+/// Section 3.1: a node sends indirect probes "via K members". If one of these members reaches the
+/// target, this member forwards the target's ack. So the node does not suspect the target.
 #[test]
 fn swim_who_answers_others_is_not_doubted_by_one() {
     let mut town = silent_town(3, 6);
@@ -98,11 +99,10 @@ fn swim_who_answers_others_is_not_doubted_by_one() {
     }
 }
 
-/// Section 4.2: "Alive overrides Suspect of a lower incarnation, Suspect overrides Alive of
-/// its own or a lower one, Confirm overrides both". Each row of `table` has the stored
-/// state of a member, the state in a rumor, and the expected result. In dui, Confirm
-/// (`Failed`) applies to only one incarnation. So a failed member can return with a higher
-/// incarnation.
+/// Section 4.2: "Alive overrides Suspect of a lower incarnation, Suspect overrides Alive of its own
+/// or a lower one, Confirm overrides both". Each row of `table` has the stored state of a member,
+/// the state in a rumor, and the expected result. SWIM's Confirm is `Failed` in dui, and applies to
+/// only one incarnation. So a failed member can return with a higher incarnation.
 #[test]
 fn swim_incarnations_decide_which_news_win() {
     use MemberState::{Alive, Failed, Left, Suspect};
@@ -195,9 +195,9 @@ fn rumor_of(
     packet
 }
 
-/// Section 4.2: a member learns that it is suspected, and refutes the suspicion
-/// with a higher incarnation. Only the suspect may raise its incarnation. All
-/// members then cancel the suspicion.
+/// Section 4.2: a member learns that it is suspected, and refutes the suspicion with a higher
+/// incarnation. Only the suspect is allowed to raise its incarnation. All members then cancel the
+/// suspicion.
 #[test]
 fn swim_a_suspicion_is_refuted_by_a_higher_incarnation_and_by_nobody_else() {
     let mut town = Town::of(2, ["ann", "bo", "cy", "dee"]);
@@ -301,8 +301,9 @@ fn swim_the_first_detection_takes_as_long_in_a_large_group_as_in_a_small_one() {
 
 // --- Lifeguard ---
 
-/// Section IV-A, LHA-Probe: if a node misses acks and nacks, it raises its awareness score
-/// (it assumes that it is unhealthy) and waits longer. Each answer lowers the score again.
+/// Section IV-A, LHA-Probe: if a node misses acks and nacks, it assumes that it is unhealthy. The
+/// node then raises its awareness score, and uses longer timeouts. Each answer lowers the score
+/// again.
 #[test]
 fn lifeguard_who_hears_nobody_doubts_itself_and_gives_others_more_time() {
     let mut town = silent_town(1, 8);
@@ -327,8 +328,7 @@ fn lifeguard_who_hears_nobody_doubts_itself_and_gives_others_more_time() {
     }
 }
 
-/// Section IV-A: with the awareness score s, a node waits 1 + s times as long before it
-/// considers a probe failed.
+/// Section IV-A: if a node has the awareness score s, it multiplies its probe timeout by 1 + s.
 #[test]
 fn lifeguard_a_sick_observer_accuses_later_than_a_well_one() {
     let verdict = |sick: bool| -> Duration {

@@ -160,7 +160,7 @@ fn a_member_that_gets_its_right_address_crashes_as_soon_as_any() {
 }
 
 /// Sends forged ICMP errors to these nodes. The errors claim that the port of `victim`, a live
-/// member, is closed. `quoted` has the bytes of the refused packet.
+/// member, is closed. `quoted` is the part of the error that repeats the refused packet.
 fn forge(town: &mut Town, victim: &str, names: &[&str], quoted: &[u8]) {
     let peer = town.address(victim);
     for name in names {
@@ -180,8 +180,8 @@ fn forged_for(town: &mut Town, quoted: &[u8], span: Duration) {
 
 #[test]
 fn refusals_that_quote_nothing_of_ours_are_no_evidence() {
-    // An ICMP error quotes the packet that caused it. Test four kinds of quote: a packet of another
-    // cluster, a packet without encryption, a UDP header, and nothing.
+    // An ICMP error includes the beginning of the packet that caused the error. Test four kinds of
+    // included data: a packet of another cluster, an unencrypted packet, a UDP header, and no data.
     let mut foreign = [1; 64];
     foreign[1..5].copy_from_slice(&[9; 4]);
     for quoted in [&foreign[..], &[1, 0, 0, 0, 0, 7, 7, 7], &[1; 8], &[]] {
@@ -218,7 +218,7 @@ fn in_clear_an_answer_overrules_what_anybody_can_make_up() {
         assert_eq!(town.anybody_failed(), None, "{} nodes", names.len());
         let sent = (town.sent() - before) as usize;
         assert!(sent < names.len() * 1_000, "{sent} packets: it amplifies");
-        // The other nodes must still detect a real crash. Even if they ignore all refusals,
+        // The other nodes must still detect a real crash. Even if they ignore all ICMP errors,
         // their suspicion of "ann" times out.
         town.kill("ann");
         let known = town.until(secs(15), |town| {
@@ -255,8 +255,8 @@ fn what_was_quoted_once_is_no_evidence_again() {
 }
 
 /// Starts ten more nodes, waits for `after`, and then stops "ann" for 18 ms. (While many nodes
-/// start, a real node pauses its reading for 18 ms.) During the stop, the other nodes get forged
-/// ICMP errors about "ann". Returns whether any node reported a failure.
+/// start, a real node can stop reading packets for this long.) During the stop, the other nodes get
+/// forged ICMP errors about "ann". Returns whether any node reported a failure.
 fn fails_by_a_pause(seed: u64, after: Duration) -> bool {
     let mut town = Town::new(seed);
     for name in NAMES {

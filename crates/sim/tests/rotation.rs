@@ -1,4 +1,4 @@
-//! Rotation: a running cluster changes its key.
+//! Rotation: tests that a running cluster can change its cluster key.
 
 use dui_core::rotation::{KeyUse, MemberKeys, key_uses};
 use dui_core::{Event, KeyError, KeyFingerprint, Keyring, MemberState, NodeId, Refusal};
@@ -7,7 +7,7 @@ use dui_sim::{Dice, Town, key, keys, ms, secs};
 const NAMES: [&str; 5] = ["ann", "bo", "cy", "dee", "eve"];
 const LAST_STEP: usize = 3;
 
-/// Returns the keyring of a node that has made `steps` steps of the rotation from key 1 to key 2.
+/// Returns the keyring of a node after `steps` steps of the rotation from key 1 to key 2.
 fn after(steps: usize) -> Keyring {
     let bytes: [&[u8]; LAST_STEP + 1] = [&[1], &[1, 2], &[2, 1], &[2]];
     keys(bytes[steps])
@@ -23,8 +23,8 @@ fn town(seed: u64) -> Town {
     town
 }
 
-/// Whether the rules of key rotation allow `node` to take its next step. `steps` has the
-/// number of steps that each node has made.
+/// Whether the rules of key rotation allow `node` to take its next step. For each node, `steps`
+/// contains the number of steps that the node has completed.
 fn is_safe(steps: &[usize], node: usize) -> bool {
     let members = steps.iter().zip(1_u128..).map(|(steps, id)| MemberKeys {
         id: NodeId(id),

@@ -1,8 +1,8 @@
 //! Chaos with shared entries: after all faults, all nodes must have the same
 //! entries, including every acknowledged write.
 //!
-//! The seed decides everything. A failure prints its seed. `DUI_SEEDS=A..B`
-//! selects other seeds than the default 0..40.
+//! The seed determines the whole run, and a failing test prints its seed. The default seeds are
+//! 0..40. `DUI_SEEDS=A..B` selects other seeds.
 
 #![allow(clippy::unwrap_used)]
 
@@ -28,7 +28,7 @@ struct Deed {
     place: Place,
     life: u32,
     ticket: Ticket,
-    /// Number of members that store the write. 0 if nobody has acknowledged it.
+    /// The number of members that have stored the write, or 0 if the write was not acknowledged.
     acked: usize,
 }
 
@@ -88,8 +88,8 @@ impl Story {
         Self::begin_with(seed, false)
     }
 
-    /// Creates the nodes. If `cramped` is set, each node has room for only a
-    /// few tombstones. Each node gets a random limit.
+    /// Creates the nodes. If `cramped` is set, each node has room for only a few tombstones. The
+    /// exact limit is random for each node.
     fn begin_with(seed: u64, cramped: bool) -> Self {
         let mut dice = Dice::new(seed ^ 0xe27);
         let mut town = Town::new(seed);
@@ -101,7 +101,7 @@ impl Story {
                 host(&mut town, name).shared.tombstone_bytes_max = room;
             }
             town.start(name);
-            // The clocks differ, within the allowed limit.
+            // Give each clock an offset that stays within the allowed limit.
             let ahead = dice.below(40_000) as i64 - 20_000;
             town.set_clock_ahead(name, ahead);
         }
@@ -320,8 +320,8 @@ fn nothing_is_held_that_nobody_wrote(held: &Held, deeds: &[Deed]) -> Result<(), 
     Ok(())
 }
 
-/// The stored version of a key must be at least as new as each acknowledged write or
-/// delete. There is one exception: a write may be lost if only one node had stored it, and
+/// The stored version of a key must be at least as new as each acknowledged write or delete of this
+/// key. There is one exception: the loss of a write is allowed if only one node had stored it, and
 /// this node has lost its disk.
 fn no_acknowledged_write_is_lost(
     held: &Held,
@@ -344,7 +344,7 @@ fn no_acknowledged_write_is_lost(
     Ok(())
 }
 
-/// Between two restarts, the versions that a node reports for a key must never decrease. So a
+/// The versions that a node reports for a key must never decrease, unless the node restarts. So a
 /// deleted entry never returns.
 fn versions_never_go_back(told: &[(Mono, Event)]) -> Result<(), String> {
     let mut newest: BTreeMap<&str, Version> = BTreeMap::new();
@@ -408,7 +408,8 @@ fn each_checker_catches_what_it_is_for() {
     assert!(versions_never_go_back(&[(at, newer), (at, older)]).is_err());
 }
 
-/// The seeds in `DUI_SEEDS` (A..B), or the default.
+/// The range of seeds from the environment variable `DUI_SEEDS` (`A..B`). If the variable is not
+/// set, returns a default range.
 fn seeds() -> std::ops::Range<u64> {
     let Ok(range) = std::env::var("DUI_SEEDS") else {
         return 0..40;

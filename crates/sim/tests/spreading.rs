@@ -148,8 +148,8 @@ fn an_acknowledgement_says_how_many_hold_it() {
     assert_eq!(written(&town, "bo", all), Some(Ok((true, 4))));
     assert!(host(&mut town, "dee").disk.entries.contains_key("all"));
 
-    // This write requires more acks than there are members. So it times out, and `overdue`
-    // has the number of acks that arrived.
+    // This write requires more acks than there are members. So the write times out, and `overdue`
+    // contains the number of acks that arrived.
     let wanted = Wanted {
         acks: Acks::Count(5),
         within: secs(1),
@@ -258,8 +258,8 @@ fn two_sides_out_of_contact_for_longer_than_tombstones_live_exchange_nothing() {
         put(&mut town, "here", "ann", "v");
         put(&mut town, "there", "cy", "v");
         town.run(secs(200));
-        // "eve" joins the side of "cy" and "dee", and learns from them that they have lost
-        // contact with "ann" and "bo".
+        // "eve" joins "cy" and "dee" on their side of the partition. These two nodes tell "eve"
+        // that they have lost contact with "ann" and "bo".
         town.reserve("eve", "town", dui_core::Keyring::default());
         host(&mut town, "eve").shared.tombstone_life = secs(120);
         for name in ["ann", "bo"] {
@@ -363,9 +363,9 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
     assert!(spent / 10 < 1_000, "{spent} bytes");
 }
 
-/// Regression test. With seed 2, the new node has the lowest id. Because of an earlier bug, such a
-/// node mistook every complete answer for a concurrent request from its peer. So the node waited
-/// forever for the entries.
+/// Regression test. With seed 2, the new node has the lowest id. In an earlier version, such a node
+/// mistook every complete answer to its own request for a concurrent request from its peer. So the
+/// node waited forever for the entries.
 #[test]
 fn a_newcomer_that_heard_a_few_rumors_gets_the_rest() {
     for seed in 0..4 {

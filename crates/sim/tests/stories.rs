@@ -148,8 +148,8 @@ fn is_proven_dead(town: &Town, viewer: &str, member: &str) -> bool {
     member.is_some_and(|member| member.crashed)
 }
 
-/// Whether the first `MemberFailed` event of `viewer` is marked as a proven crash. Returns
-/// `None` if there is no such event.
+/// Whether the first `MemberFailed` event that `viewer` reported is marked as a proven crash.
+/// Returns `None` if there is no such event.
 fn is_told_of_a_crash(town: &Town, viewer: &str) -> Option<bool> {
     let mut events = town.events(viewer).iter();
     events.find_map(|(_, event)| match event {
@@ -158,8 +158,8 @@ fn is_told_of_a_crash(town: &Town, viewer: &str) -> Option<bool> {
     })
 }
 
-/// Managers must distinguish a crash from silence. A silent voter may return, but a crashed voter
-/// without a disk never returns.
+/// Managers must distinguish a crashed voter from an unreachable voter. An unreachable voter can
+/// return. A crashed voter never returns if it has no disk.
 #[test]
 fn a_crash_is_told_apart_from_silence() {
     for seed in 0..20 {
@@ -173,8 +173,9 @@ fn a_crash_is_told_apart_from_silence() {
         assert!(took.is_some(), "all know that it is dead, seed {seed}");
         assert_eq!(is_told_of_a_crash(&town, "n0"), Some(true), "seed {seed}");
 
-        // Second case: at first there is no crash evidence, and "n3" is only silent. When
-        // evidence is switched on, the next attempt to reach "n3" proves the crash.
+        // Second case: at first the network sends no ICMP errors or resets, so the dead node "n3"
+        // only seems unreachable. When the test enables these errors, the next attempt to reach
+        // "n3" proves the crash.
         let mut town = Town::of_size(seed, 8);
         town.world.network.evidence = false;
         town.kill("n3").run(secs(20));
@@ -188,15 +189,15 @@ fn a_crash_is_told_apart_from_silence() {
 }
 
 /// Two of three nodes die at the same time. So the survivor gets ICMP errors, but no other node can
-/// confirm them.
+/// confirm these errors.
 #[test]
 fn a_refusal_that_nobody_can_confirm_is_proof_on_loopback_alone() {
     for seed in 0..20 {
         let names = ["ann", "bo", "cy"];
         for mut town in [Town::on_loopback(seed, names), Town::of(seed, names)] {
             let loopback = town.address("ann").ip().is_loopback();
-            // No suspicion can time out within 1.5 s. So a member can be declared failed here only
-            // because its port refuses traffic.
+            // No suspicion can time out within 1.5 s. So if a member is declared failed in this
+            // time, the reason must be its closed port.
             town.kill("bo").kill("cy").run(ms(1_500));
             for dead in ["bo", "cy"] {
                 let proven = is_proven_dead(&town, "ann", dead);
@@ -216,7 +217,8 @@ fn a_member_that_is_only_cut_off_is_never_proven_dead() {
     }
 }
 
-/// SWIM: a silent member is declared failed without any other evidence.
+/// As in SWIM, a member that does not answer is declared failed, even if there is no other evidence
+/// of a crash.
 #[test]
 fn silence_alone_makes_failed_in_the_end() {
     let mut town = Town::of_size(2, 10);
@@ -274,8 +276,8 @@ fn a_node_stopped_for_three_seconds_fails_nobody_and_is_not_failed() {
     }
 }
 
-/// While a node gets no CPU time, its suspicion timeouts must not advance. A refutation might still
-/// be waiting in the node's socket.
+/// While a node gets no CPU time, its suspicion timers must pause. A refutation might still be
+/// waiting in the node's socket.
 #[test]
 fn a_starved_node_gives_its_suspects_the_time_that_it_missed() {
     let mut town = Town::of(5, ["ann", "bo"]);

@@ -112,8 +112,8 @@ fn a_packet_recorded_in_another_life_gains_nothing_from_its_senders_proof() {
         .unwrap();
     town.run(ms(5));
     let recorded = town.world.recorded.take().unwrap();
-    // Both nodes restart. Afterwards neither node has the event, and neither node knows the
-    // salt of the other node.
+    // Both nodes restart. Afterwards neither node has the event, and neither node knows the salt
+    // with which the other node encrypts its packets.
     town.kill("ann").kill("bo").run(secs(1)).start("bo");
     let ann = town.address("ann");
     for (_, _, bytes) in recorded.iter().filter(|(from, ..)| *from == ann) {
@@ -173,7 +173,7 @@ fn who_names_more_than_fits_a_packet_is_answered_in_packets() {
         })
         .collect();
     let bo = town.address("bo");
-    // 28 ids fit into a packet that has nothing else. 100 ids need several packets.
+    // 28 ids fit into a packet that contains no other data. 100 ids need several packets.
     for count in [28, 100] {
         let mut packet = all.clone();
         packet.gossip.ids.truncate(count);
@@ -198,8 +198,8 @@ fn the_longest_names_there_may_be_fit_their_packets() {
     assert_eq!(town.alive(&name(40)).len(), 41);
 }
 
-/// Beacons and multicast rumors use the same link, but have separate counters. So a node
-/// must not mistake a multicast rumor for a replayed beacon.
+/// Beacons and multicast rumors use the same link, but have separate packet counters. So a rumor
+/// can have the same counter as an earlier beacon. A node must not reject such a rumor as a replay.
 #[test]
 fn news_to_all_are_no_replay_of_the_beacons_before_them() {
     let mut town = Town::new(28);

@@ -16,7 +16,8 @@ use shelf::{delete, equal, get, host, key, put, shared};
 const TOMBSTONE: u64 = 84;
 const ORIGIN: u64 = 96;
 
-/// Starts nodes. `rooms` has the name of each node, and how many tombstones it can store.
+/// Starts nodes. Each item of `rooms` is the name of a node, and the number of tombstones that this
+/// node can store.
 fn town(seed: u64, rooms: &[(&str, u64)]) -> Town {
     let mut town = Town::new(seed);
     for (name, tombstones) in rooms {
@@ -134,7 +135,7 @@ fn what_has_a_ttl_has_room_for_its_tombstone_before_it_runs_out() {
     assert_eq!((entries, tombstones), (1, 10));
     assert_eq!(tombstone_bytes, before, "nothing asked for more");
     assert!(tombstone_bytes <= tombstone_bytes_max);
-    // The same keys never need more room, even if they are written many times.
+    // Writing the same keys many times must not need more tombstone memory.
     for _ in 0..3 {
         for n in 0..10 {
             assert_eq!(put_for(&mut town, "ann", &key(&key_of(n)), 1), Ok(()));
@@ -177,9 +178,9 @@ fn two_sides_that_have_filled_their_budgets_meet_and_hold_the_same() {
     }
 }
 
-/// "cy" has much lower memory limits than the other nodes. It stores as many tombstones as
-/// fit, and reports that it has reached its limit. It still accepts every delete of a value
-/// that it stores. When its limit is raised, "cy" catches up with the other nodes.
+/// "cy" has much lower memory limits than the other nodes. It stores as many tombstones as fit, and
+/// reports that it has reached its limit. If another node deletes an entry that "cy" stores, "cy"
+/// still applies this delete. When the limit of "cy" is raised, it catches up with the other nodes.
 #[test]
 fn a_node_with_too_little_room_shows_no_deleted_value_and_catches_up() {
     for seed in 0..20 {

@@ -16,8 +16,8 @@ fn failed(outcome: &Outcome) -> u64 {
     outcome.minutes.iter().map(|minute| minute.failed).sum()
 }
 
-/// One host loses 80 % of its incoming packets, so it misses most messages that refute its
-/// suspicions. The host must probe each suspect again, instead of declaring the suspect
+/// One host loses 80 % of its incoming packets, so it wrongly suspects members and misses most of
+/// their refutations. The host must probe each suspect again, instead of declaring the suspect
 /// failed.
 #[test]
 fn a_host_that_hears_a_fifth_calls_nobody_failed() {

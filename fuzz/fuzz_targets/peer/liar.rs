@@ -101,7 +101,7 @@ pub(crate) struct Id(u8);
 #[derive(Arbitrary, Clone, Copy, Debug)]
 pub(crate) struct Place(pub(crate) u8);
 
-/// A fuzzed number. It is close to the wall clock time, or small, or arbitrary.
+/// A number that the fuzzer chooses. It can be close to the wall clock time, small, or arbitrary.
 #[derive(Arbitrary, Clone, Copy, Debug)]
 pub(crate) enum Number {
     Now(i8),

@@ -1,4 +1,5 @@
-//! Sharer: builds well-formed packets with forged content about shared entries.
+//! Sharer: builds packets about shared entries. The packets are well-formed, but their content is
+//! forged.
 
 use std::time::Duration;
 
@@ -62,8 +63,8 @@ pub(crate) struct Item {
     ttl_ms: u16,
 }
 
-/// The name that identifies an entry in reconciliation. It is computed from an `Item`, or
-/// is an arbitrary name that no entry has.
+/// The name that identifies an entry during reconciliation. The fuzzer either computes the name
+/// from an `Item`, or chooses an arbitrary name that belongs to no entry.
 #[derive(Arbitrary, Clone, Copy, Debug)]
 pub(crate) enum Name {
     Of(Item),

@@ -19,8 +19,8 @@ use crate::liar::{Id, Info, Liar, Part, Place};
 pub(crate) const OWN: NodeId = NodeId(0x4f57_4e00_0000_0000_0000_0000_0000_0000);
 pub(crate) const WALL_MS: u64 = 1_700_000_000_000;
 
-/// The largest number of outputs that the node may produce in one step. A frame of 64 KiB
-/// can cause many outputs, but must not cause more than this.
+/// The largest number of outputs that the node may produce in one step. The limit is high, because
+/// a frame of 64 KiB can cause many outputs.
 const OUTPUTS_MAX: usize = 8_192;
 /// The largest number of wake-ups in one second of the node's time.
 const WAKES_MAX: usize = 5_000;
@@ -216,7 +216,7 @@ impl Stage {
             }
             Step::Unreachable(place) => {
                 let peer = place.address();
-                // The "unreachable" error quotes the last packet that was sent to this
+                // Like an ICMP error, this input includes the last packet that was sent to this
                 // address, if there was one.
                 let quoted = self.sent.get(&peer).cloned().unwrap_or_default();
                 self.hand_in(Input::Unreachable {
@@ -439,7 +439,8 @@ impl Stage {
         );
         self.incarnation = this.member.incarnation;
         let shared = self.peer.shared(self.now);
-        // Allow extra room, because one entry of the maximum size may exceed the limit.
+        // Allow a margin, because the node can exceed its memory limit by one entry of the maximum
+        // size.
         assert!(shared.bytes <= shared.bytes_max + shared.bytes_max / 4 + (1 << 21));
         let listed = self.peer.list(self.now, "", None, usize::MAX);
         assert!(listed.len() <= shared.entries, "{listed:?}, {shared:?}");

@@ -18,7 +18,7 @@ use crate::refusal::Refusal;
 /// closed before its first request, so this code never appears in a response.
 const BAD_CERTIFICATE: &str = "bad_certificate";
 
-/// The codes of the failures that are counted.
+/// The error codes of the authentication failures that are counted.
 const REASONS: [&str; 5] = [
     "no_token",
     "wrong_token",
@@ -27,7 +27,7 @@ const REASONS: [&str; 5] = [
     "role_too_low",
 ];
 
-/// The failures of one node, by reason.
+/// Counts the authentication failures at one node, separately for each reason.
 #[derive(Debug, Default)]
 pub(crate) struct Failures([Reason; 5]);
 
@@ -38,8 +38,8 @@ struct Reason {
 }
 
 impl Failures {
-    /// Counts this refusal if it was caused by a token or a certificate. Logs only some
-    /// of these failures.
+    /// Counts this refusal if its cause is a missing or invalid token, or an unknown certificate.
+    /// Logs only some of these failures.
     pub(crate) fn note(&self, refusal: &Refusal, client: Option<IpAddr>) {
         self.count(&refusal.problem().code, client, None);
     }

@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 pub(crate) enum Policy {
     /// Only clients on this host. They need no token.
     OwnHost,
-    /// All clients, without a token. `--api-insecure` sets this.
+    /// Clients on any host. They need no token. `--api-insecure` selects this policy.
     Everybody,
     /// No clients. A token file is configured, but the node has not read a valid one yet.
     Nobody,
@@ -126,8 +126,8 @@ impl Policy {
     }
 }
 
-/// The refusal while the token file is not valid. The message is short, because any
-/// user of this host can read it. The log has the details.
+/// Creates the error that clients get while the token file is not valid. The message has no
+/// details, because unauthenticated clients receive it. The log has the details.
 fn tokens_not_read() -> Refusal {
     let detail = "this node's token file is missing or invalid, so the node refuses all clients: the node's log says what to fix";
     Refusal::new(Code::TokensNotRead, detail)

@@ -59,22 +59,22 @@ pub struct BadLine {
     pub why: BadToken,
 }
 
-/// What is wrong with a line. The error message never quotes the line, because a user
-/// may have written a token there by mistake.
+/// What is wrong with a line of a token file. The error message never quotes the line, because a
+/// user may have written a token there by mistake.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadToken {
-    /// The line does not have three parts.
+    /// The line does not have the three parts `role:name:hash`.
     #[error(
         "it is not role:name:hash: copy the line that \"dui token generate\" prints first, not the token itself"
     )]
     Parts,
-    /// The first part is not a role.
+    /// The first part of `role:name:hash` is not a valid role.
     #[error(transparent)]
     Role(#[from] UnknownRole),
-    /// The second part is not a valid name.
+    /// The second part of `role:name:hash` is not a valid name.
     #[error("the name must have 1 to {NAME_BYTES_MAX} letters, digits, '.', '_' and '-'")]
     Name,
-    /// The third part is not a valid hash.
+    /// The third part of `role:name:hash` is not a valid hash.
     #[error(
         "the hash must have 64 hexadecimal digits (the SHA-256 of the token); for a client certificate, write cert instead of the hash"
     )]
@@ -177,8 +177,7 @@ impl Tokens {
 impl Token {
     /// Creates a token from `secret`. Only the hash of the secret is stored.
     ///
-    /// # Errors
-    /// [`BadToken::Name`].
+    /// # Errors Returns [`BadToken::Name`] if the name is not valid.
     pub fn new(role: Role, name: &str, secret: &str) -> Result<Self, BadToken> {
         let name = checked(name)?;
         let proof = Proof::Hash(sha256(secret));
@@ -187,8 +186,7 @@ impl Token {
 
     /// Creates a token file entry that gives access to clients whose certificate has this name.
     ///
-    /// # Errors
-    /// [`BadToken::Name`].
+    /// # Errors Returns [`BadToken::Name`] if the name is not valid.
     pub fn certificate(role: Role, name: &str) -> Result<Self, BadToken> {
         let name = checked(name)?;
         let proof = Proof::Certificate;

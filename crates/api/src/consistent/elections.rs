@@ -169,8 +169,9 @@ pub(crate) async fn look(
     queue::look(&app, client, name, query).await
 }
 
-/// Checks the value that a candidate announces. The value must not be empty or begin
-/// with a zero byte, because such values mark a queue as a lock.
+/// Checks the value that a candidate announces. Refuses an empty value, and a value that begins
+/// with a zero byte. Locks and elections are stored in the same way, and such values are reserved
+/// for locks.
 fn announced(value: Vec<u8>) -> Result<Vec<u8>, Refusal> {
     if value.first().is_some_and(|byte| *byte != 0) {
         return Ok(value);

@@ -1,9 +1,11 @@
 //! Guard: a condition that allows a write only while the client holds a lock.
 //!
-//! A client may be paused, and lose its lock during the pause. Its later writes must not change
-//! anything. The holder of a lock has a consistent entry. Its fencing token is the revision at
-//! which this entry was created. So one transaction can compare the entry with the token, and write
-//! only if they match.
+//! A client may be paused, and lose its lock during the pause. After that, the client's writes must
+//! fail.
+//!
+//! Each holder of a lock is stored as a consistent entry. The holder's fencing token is the
+//! revision at which this entry was created. So a transaction compares the creation revision of the
+//! entry with the client's token, and writes only if the two are equal.
 
 use dui_client::Code;
 use dui_kv::{Compare, CompareResult, CompareTarget, Operand, Operation, RequestOp};
@@ -39,8 +41,9 @@ impl<'a> Guard<'a> {
         compare(self.key, result, target, operand)
     }
 
-    /// Builds a read of the lock's key, for the failure branch of the transaction. The
-    /// result of this read shows whether the write failed because the lock was lost.
+    /// Builds an operation that reads the lock's key. A transaction runs this operation if one of
+    /// its conditions is false. The result shows whether the write failed because the lock was
+    /// lost.
     pub(super) fn question(&self) -> RequestOp {
         RequestOp {
             request: Some(Operation::Range(range(self.key, false))),

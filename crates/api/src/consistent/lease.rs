@@ -1,4 +1,5 @@
-//! Leases: when nobody renews a lease, its entries are deleted.
+//! Leases: the routes for leases. If a lease is not renewed in time, the entries that are attached
+//! to the lease are deleted.
 
 use std::time::Duration;
 
@@ -72,8 +73,9 @@ pub(crate) async fn keep_alive(
     Segment(id): Segment,
 ) -> Result<Json<Lease>, Refusal> {
     let request = LeaseId { id: lease(&id)? };
-    // Use `read`, although a renewal changes the lease. Renewing twice is harmless, so
-    // the client needs no special error for an unknown outcome.
+    // Use `read`, although a renewal changes the lease. Unlike `read`, `write` returns a special
+    // error if the outcome is unknown. The client does not need this error, because renewing twice
+    // is harmless.
     let kept: LeaseTtl = read(&app, KEEP_ALIVE, &request).await?;
     if kept.ttl == 0 {
         let detail = "there is no such lease: it has ended or never existed; GET /v1/leases \

@@ -37,12 +37,12 @@ pub(crate) struct AcquireQuery {
     slots: Option<String>,
 }
 
-/// The lease of a client in a queue.
+/// The query parameter that identifies a client of a lock or election by its lease.
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct LeaseQuery {
-    /// The lease with which the client has joined the queue.
+    /// The lease that the client used when it requested the lock or became a candidate.
     #[param(example = "694d81417acd4754")]
     pub(super) lease: String,
 }

@@ -1,7 +1,8 @@
 //! Messages: the responses of etcd's API, with only the fields that this API needs.
 //!
-//! The store encodes these messages itself (`dui_kv::Response`). So these types are
-//! only used for decoding. Other fields are ignored.
+//! The key-value store encodes the responses from its own type (`dui_kv::Response`). So the types
+//! in this module are used only for decoding. Decoding skips all fields that these types do not
+//! declare.
 
 use dui_kv::Header;
 use prost::{Message, Oneof};

@@ -48,7 +48,7 @@ pub(crate) const VALUE_BYTES_MAX: usize = dui_kv::REQUEST_BYTES_MAX;
 
 type Answer = Result<Response, Refusal>;
 
-/// Which state of the entries to read.
+/// The query parameters of a request that reads a consistent entry.
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -81,7 +81,8 @@ pub(crate) struct WriteQuery {
     /// from the response to the lock or election request.
     #[param(example = "nightly/694d81417acd4754")]
     lock: Option<String>,
-    /// The `token` of the lock. Required with `lock`.
+    /// The fencing token (`token`) from the response to the lock or election request. Required if
+    /// you set `lock`.
     #[param(value_type = Option<u64>)]
     token: Option<String>,
     /// [`crate::target`] reads this parameter.
@@ -364,8 +365,8 @@ async fn read_one(
     Ok(response)
 }
 
-/// Does one operation if the conditions of the request are true. Returns the
-/// revision and the result of the operation.
+/// Executes one write operation if the conditions of the request are true. Returns the revision and
+/// the result of the operation.
 async fn write_one(
     app: &App,
     key: &EntryKey,

@@ -12,8 +12,8 @@ use crate::in_flight::InFlight;
 use crate::listing::{self, PAGE_BYTES};
 use crate::refusal::Refusal;
 
-/// The maximum number of entries in one range request. The limit is low, because each
-/// entry can have 1.5 MiB, and the whole response is in memory.
+/// The maximum number of entries in one range request. The limit is low, because each entry can be
+/// as large as 1.5 MiB, and the whole response is in memory.
 const READ_MAX: usize = 32;
 
 /// The parameters of a listing.

@@ -1,10 +1,9 @@
 //! Queue: the common part of locks and elections.
 //!
-//! The managers store both locks and elections as queues of clients. Each client has
-//! one entry in the queue, called its *place*. The value of this entry shows whether
-//! the queue is a lock or an election. In a lock, the value begins with a zero byte, or
-//! is empty if an etcd client has written it. In an election, the value is the text
-//! that the candidate announces.
+//! The managers store both locks and elections as queues of clients. Each client has one entry in
+//! the queue, called its *place*. The value of this entry shows whether the queue is a lock or an
+//! election. In a lock, this API writes a value that begins with a zero byte, and an etcd client
+//! writes an empty value. In an election, the value is the text that the candidate announces.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -27,9 +26,9 @@ use crate::refusal::{Refusal, short};
 
 /// The longest wait of one request. To wait longer, a client sends another request.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// A request times out after the client's `wait` plus this margin. Without a timeout, the request
-/// could take much longer, because each new leader starts the wait again. The margin must exceed 5
-/// s, which is the time that a node needs to report a missing leader.
+/// The time that is added to the client's `wait` to get the timeout of a request. The timeout is
+/// needed because the wait restarts each time the managers elect a new leader. This value must
+/// exceed 5 s, because a node needs 5 s to report that there is no leader.
 const GRACE: Duration = Duration::from_secs(6);
 /// The highest number of bytes in the name of a lock or election.
 const NAME_BYTES_MAX: usize = 1_000;
@@ -40,7 +39,7 @@ pub(super) const SLOTS_MAX: u32 = 100;
 /// The JSON size of one queue entry, excluding its value.
 const PLACE_BYTES: usize = 512;
 
-/// What a client already knows about a queue.
+/// The query parameters with which a client waits for a change of a lock or election.
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -64,7 +63,7 @@ pub(super) fn checked(name: String) -> Result<String, Refusal> {
     Err(Refusal::new(Code::BadKey, detail))
 }
 
-/// Reads how long a client wants to wait, in ms.
+/// Parses the parameter `wait`, and returns the time in milliseconds.
 pub(super) fn wait_ms(text: Option<&str>) -> Result<u64, Refusal> {
     let wait = text.map_or(Some(Duration::ZERO), parse_duration);
     let wait = wait.filter(|wait| *wait <= WAIT_MAX);
@@ -119,7 +118,7 @@ pub(super) async fn change(
     Ok(done.succeeded.then_some(Revision { revision }))
 }
 
-/// Removes a client's entry from the queue.
+/// Removes a client's entry from the queue of the lock or election `name`.
 pub(super) async fn leave(
     app: &App,
     name: String,

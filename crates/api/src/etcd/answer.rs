@@ -1,9 +1,8 @@
 //! Answer: the body of a response from etcd's API. It may be a stream.
 //!
-//! Each message is charged to the node's memory budget until the client has received
-//! it. A stream is closed when the server stops, or when the client's token is removed.
-//! The client then reconnects. It either reaches another node, or gets an error with
-//! the reason.
+//! Each message is charged to the node's memory budget until the client has received it. A stream
+//! is closed when the server stops, or when the client's token is removed. The client then
+//! reconnects, and either reaches another node or gets an error with the reason.
 
 use std::mem;
 use std::pin::Pin;
@@ -30,9 +29,9 @@ pub(super) struct Answer {
     protocol: Protocol,
     in_flight: Option<InFlight>,
     is_stream: bool,
-    /// Checks before each frame of a stream whether the client's token is still valid. The check in
-    /// `Length::Stream` is not enough, because it runs only while the body waits for a frame. If
-    /// the client reads slowly, the body never has to wait.
+    /// Checks before each frame of a stream whether the client's token is still valid. The future
+    /// in `Length::Stream` also checks the token, but only while no frame is ready. That is not
+    /// enough: if the client reads slowly, the next frame is always ready.
     permit: Option<Permit>,
     length: Length,
     _slots: Slots,
@@ -64,16 +63,16 @@ pub(super) struct Client {
 pub(super) struct Slots {
     /// The slot in the node's limit for open streams.
     pub(super) stream: Option<StreamSlot>,
-    /// The slot in the limit for open requests at the JSON gateway.
+    /// Counts the request towards the limit for open requests to etcd's JSON gateway.
     pub(super) request: Option<OwnedSemaphorePermit>,
 }
 
 impl Answer {
     /// Creates the body.
     ///
-    /// - `in_flight`: counts the messages in the memory budget. `None` if the
-    ///   client must get each message, even if it is very large.
-    /// - `is_stream`: the answer may last for days.
+    /// - `in_flight`: charges the messages to the memory budget. Pass `None` if the client must get
+    ///   every message, even when the budget is full.
+    /// - `is_stream`: true if the response is a stream, which can last for days.
     pub(super) fn new(
         body: Body,
         protocol: Protocol,

@@ -26,8 +26,8 @@ pub(crate) struct Call {
 /// The protocol of a client of etcd's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
-    /// gRPC, which needs HTTP/2. A web page cannot send gRPC requests, so these requests may use
-    /// any host name.
+    /// gRPC, which needs HTTP/2. The node checks the host name of a request only to block web
+    /// pages. A web page cannot send gRPC requests, so the node skips this check for gRPC.
     ///
     /// Without TLS, browsers do not use HTTP/2. With TLS, a browser needs the node's permission for
     /// the gRPC content type (CORS), and the node never gives this permission.

@@ -1,4 +1,5 @@
-//! Handler: passes requests to etcd's API if their clients have the right role.
+//! Handler: checks that the client has the required role, and then forwards its request to etcd's
+//! API.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,8 +54,9 @@ pub(crate) async fn handle(
     {
         slots.request = Some(turn(turns.clone()).await?);
     }
-    // The `Etcd` handle must identify the client only for watches and logins. Only a long call can
-    // create a watch, and only a call that needs no token can be a login.
+    // `Etcd` needs the client's identity only for watches and logins. So pass the identity only if
+    // the call could be one of these. A watch is never `Length::Short`, and a login always has
+    // `Access::Anyone`.
     let for_caller = (length != Length::Short || access == Access::Anyone).then(|| {
         app.etcd().for_caller(Caller {
             consumer: in_flight.clone().and_then(InFlight::into_client),
@@ -117,8 +119,8 @@ async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
         return Ok(request);
     };
     let is_allowed = client(request.extensions())?.role() >= needs.role();
-    // If even an empty request is not read-only, no request of this method is read-only. Then there
-    // is no need to read the body.
+    // First test an empty body. If even an empty request counts as a write, every request for this
+    // method counts as a write. In that case, do not read the real body.
     if is_allowed || !Etcd::only_reads(request.uri().path(), &Bytes::new()) {
         return Ok(request);
     }

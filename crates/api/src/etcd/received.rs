@@ -23,8 +23,8 @@ pub(super) struct Received {
     in_flight: Option<InFlight>,
     messages: Messages,
     is_stream: bool,
-    /// The length of the longest message so far. The budget reserves this much
-    /// memory until the request ends.
+    /// The length in bytes of the longest message so far. This much memory stays reserved in the
+    /// memory budget until the request ends.
     longest: usize,
     /// How long the node waits for the rest of a message.
     patience: Patience,

@@ -4,10 +4,10 @@
 //! (the HTTP library) limits how often a client can reset its requests, and how many
 //! small frames it can send.
 //!
-//! An idle connection stays open, because a client may send no request for a long time.
-//! If the node closed the connection, such a client would reconnect at once. But the
-//! client must answer pings in time. So the connection is closed if the client has
-//! disappeared, or if it stalls in the middle of a request's headers.
+//! An idle connection stays open. Closing it would not help, because the client would reconnect at
+//! once. But the node sends pings, and closes the connection if the client does not answer in time.
+//! The pings detect a client that has disappeared, or that stalls in the middle of a request's
+//! headers.
 
 mod socket;
 mod strangers;
@@ -36,8 +36,9 @@ use socket::Socket;
 use strangers::Strangers;
 use streams::{Answer, Streams};
 
-/// How many bytes a client can send before the node has read them. The first limit
-/// is for one request, the second for all requests of a connection.
+/// The flow-control windows: the largest number of bytes that a client has sent and the node has
+/// not read yet. `STREAM_WINDOW` applies to one request, and `CONNECTION_WINDOW` applies to all
+/// requests of a connection together.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
@@ -79,8 +80,8 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         };
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(connection);
-        // The guard runs before a task is spawned for the request. Otherwise an unauthenticated
-        // client could start any number of tasks before the first one is counted.
+        // Check and count the request before its task is spawned. Otherwise an unauthenticated
+        // client could start any number of tasks before its first request is counted.
         let checked = routes.clone().check(request);
         let stream = match checked.is_known().unwrap_or(!only_strangers) {
             true => opening.open(),
@@ -103,9 +104,9 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         .serve_connection(TokioIo::new(socket), service);
     let mut http = pin!(http);
     if !keep_alive {
-        // The port has refused this client, so every request gets an error response.
-        // Give the client `head_timeout` to read the response, and then close the
-        // connection.
+        // The server has accepted this connection only to refuse the client, so every request gets
+        // an error response. Give the client `head_timeout` to read the response, and then close
+        // the connection.
         let _ = timeout(head_timeout, http).await;
         return Ok(());
     }

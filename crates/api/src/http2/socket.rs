@@ -1,7 +1,8 @@
 //! Socket: wraps an HTTP/2 connection for hyper, the HTTP library.
 //!
-//! The wrapper first returns the bytes that were read before the protocol was known. If
-//! a client stops reading, the wrapper closes the connection, as with HTTP/1.1.
+//! The server has already read the first bytes of the connection, to detect the HTTP version. The
+//! wrapper passes these bytes to hyper first. The wrapper also closes the connection if the client
+//! stops reading.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -27,7 +28,7 @@ const PREFACE_BYTES: usize = 24;
 const STRANGER_READ_BYTES: usize = 16 << 10;
 const STRANGER_PAUSE: Duration = Duration::from_millis(1);
 
-/// An HTTP/2 connection, wrapped for the library.
+/// An HTTP/2 connection, wrapped for hyper, the HTTP library.
 pub(super) struct Socket {
     stream: Stream,
     /// Bytes that were read before the protocol was known. They have not been passed to hyper yet.

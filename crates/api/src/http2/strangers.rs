@@ -1,11 +1,12 @@
-//! Strangers: limits the open requests of *strangers* on an HTTP/2 connection. A
-//! request is from a stranger if it is unauthenticated, or if the guard has refused it.
+//! Strangers: limits the open requests of *strangers* on an HTTP/2 connection. A request is from a
+//! stranger if it is unauthenticated, or if the access check (module `guard`) has refused it.
 //!
 //! If a stranger has too many open requests, the node closes the connection. An error response
 //! would not save memory, because hyper keeps each response until the client reads it.
 //!
-//! Each connection can have a few open requests of strangers for free. All further requests are
-//! charged to a small memory budget of the port. Each host can use only a share of this budget.
+//! Each port has a small memory budget for strangers. On each connection, the first few open
+//! requests of strangers are not charged to this budget. All further requests of strangers are
+//! charged. Each client host can use only a share of the budget.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -15,10 +16,12 @@ use dui_node::{Account, Budget, Consumer};
 
 use crate::in_flight::REQUEST_BYTES;
 
-/// The number of open requests per connection that are not charged to the budget.
+/// How many unauthenticated or refused requests can be open on one connection before further
+/// requests are charged to a memory budget.
 const FREE_REQUESTS: usize = 8;
 
-/// The requests of strangers on one connection.
+/// Counts the open requests of *strangers* on one connection: the requests that are unauthenticated
+/// or were refused.
 #[derive(Debug)]
 pub(super) struct Strangers {
     budget: Budget,
@@ -32,7 +35,7 @@ pub(super) struct Strangers {
     is_exceeded: AtomicBool,
 }
 
-/// Counts one request until this value is dropped.
+/// Counts one request as open until this value is dropped.
 #[derive(Debug)]
 pub(super) struct Slot {
     _open: Arc<()>,
@@ -51,7 +54,8 @@ impl Strangers {
         }
     }
 
-    /// Returns an error if the connection has exceeded the limit and must end.
+    /// Returns an error if the connection has too many unauthenticated or refused requests, and
+    /// must be closed.
     pub(super) fn check(&self) -> io::Result<()> {
         match self.is_exceeded.load(Relaxed) {
             true => Err(io::Error::other("too many open requests without a token")),
@@ -85,8 +89,8 @@ impl Strangers {
         self.has_unsent.store(true, Relaxed);
     }
 
-    /// Releases the slots that `answered` has kept. Call this when hyper has written
-    /// the headers of all responses.
+    /// Releases the slots that were passed to the method `answered`. Call this when hyper has
+    /// written the headers of all responses.
     pub(super) fn sent(&self) {
         let mut unsent = self.unsent();
         *unsent = Vec::new();

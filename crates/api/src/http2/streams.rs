@@ -1,14 +1,14 @@
 //! Streams: counts the open requests of one HTTP/2 connection.
 //!
-//! A client is *known* if the guard has accepted its request. If no request of a known
-//! client is open, the connection counts as idle, and the port can close it to make
-//! room for a new connection. So an unauthenticated client cannot occupy a connection
-//! slot permanently.
+//! A client is *known* if its request has passed the access check (module `guard`). A connection is
+//! idle unless a known client has an open request on it. The server can close an idle connection to
+//! make room for a new connection. So an unauthenticated client cannot occupy a connection slot
+//! permanently.
 //!
-//! A client can keep reading from the socket, but leave one response unread. hyper
-//! keeps such a response in memory. So this module sets a time limit for reading a
-//! response. Responses of unknown length, such as event streams, have no limit, because
-//! their clients may pause for any length of time.
+//! With HTTP/2 flow control, a client can keep reading from the socket, but leave one response
+//! unread. hyper (the HTTP library) keeps such a response in memory. So this module sets a time
+//! limit for reading a response. Responses of unknown length, such as event streams, have no limit,
+//! because their clients may pause for any length of time.
 //!
 //! While one response is unread, the client can send more requests. The new responses also stay in
 //! memory, so they are charged to the node's memory budget. A response without a body has no bytes
@@ -32,7 +32,8 @@ use crate::socket::UNREAD_INTERVAL;
 /// waiting, the client must read all of them within that time.
 const READ_BYTES_MIN: usize = 1 << 20;
 
-/// How many answers without a body can wait for a client that does not read.
+/// The largest number of unsent responses without a body on one connection. Responses stay unsent
+/// while the client does not read.
 const UNSENT_HEADS_MAX: usize = 1_024;
 /// The minimum size of a response's HEADERS frame (RFC 9113, section 4.1).
 const HEAD_BYTES_MIN: usize = 10;
@@ -41,31 +42,33 @@ const HEAD_BYTES_MIN: usize = 10;
 #[derive(Debug)]
 pub(super) struct Streams {
     place: Arc<Admitted>,
-    /// How many requests of known clients are open. The mutex stays locked while a thread reports
-    /// the connection to the port as busy or idle. This keeps the reports in order if the requests
-    /// run on two threads, which happens after a connection has moved.
+    /// The number of open requests that have passed the access check. A thread keeps this mutex
+    /// locked while it marks the connection as busy or idle in `place`. So these updates stay in
+    /// order even if requests run on two threads. That can happen after the connection has moved to
+    /// another thread.
     open: Mutex<usize>,
-    /// Whether a known client has sent a request.
+    /// Whether any request on this connection has passed the access check.
     is_known: AtomicBool,
     pub(super) strangers: Strangers,
     /// Whether a write waits because the client does not read from the socket.
     is_blocked: AtomicBool,
-    /// An estimate of how many responses without a body are queued behind the blocked
-    /// write.
+    /// The estimated number of responses that have no body and wait to be sent, because the client
+    /// does not read from the socket.
     unsent_heads: AtomicUsize,
-    /// How many parts of answers the client has not read yet.
+    /// The number of response chunks that the client has not read yet.
     unread: AtomicUsize,
-    /// How many parts of answers the client has read.
+    /// The number of response chunks that the client has read.
     read: AtomicUsize,
     /// How many bytes were written to the connection.
     written: AtomicUsize,
 }
 
-/// An open request. It is dropped when its answer is complete.
+/// An open request. This value is dropped when the response is complete.
 #[derive(Debug)]
 pub(super) struct OpenStream {
     streams: Arc<Streams>,
-    /// `None` if the request is from a known client.
+    /// Counts the request towards the limit for unauthenticated or refused requests. `None` if the
+    /// request has passed the access check.
     stranger: Option<Arc<Slot>>,
 }
 
@@ -84,7 +87,7 @@ impl Streams {
         }
     }
 
-    /// Whether a request of a known client is open.
+    /// Whether any open request has passed the access check.
     fn has_open(&self) -> bool {
         *self.count() > 0
     }
@@ -95,8 +98,8 @@ impl Streams {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether an earlier request still needs memory: it is open, or its answer waits
-    /// for the client.
+    /// Whether an earlier request still needs memory. This is true if such a request is still open,
+    /// or if the client has not read its response yet.
     pub(super) fn is_busy(&self) -> bool {
         self.has_open() || self.unread.load(Relaxed) > 0 || self.is_blocked.load(Relaxed)
     }
@@ -109,12 +112,12 @@ impl Streams {
         self.strangers.check()
     }
 
-    /// Whether a known client has sent a request.
+    /// Whether any request on this connection has passed the access check.
     pub(super) fn is_known(&self) -> bool {
         self.is_known.load(Relaxed)
     }
 
-    /// Counts a request of a known client.
+    /// Counts a request that has passed the access check.
     pub(super) fn open(self: &Arc<Self>) -> OpenStream {
         let mut open = self.count();
         *open += 1;
@@ -239,12 +242,12 @@ impl HttpBody for Answer {
     }
 }
 
-/// A part of an answer that hyper has not written to the socket yet.
+/// A chunk of a response body that hyper has not written to the socket yet.
 struct Unread {
     bytes: Bytes,
     streams: Arc<Streams>,
-    /// Keeps the request counted while these bytes exist. hyper can keep the bytes
-    /// after the task of the request has finished.
+    /// Keeps an unauthenticated or refused request counted as open while these bytes exist. hyper
+    /// can keep the bytes after the task of the request has finished.
     _stranger: Option<Arc<Slot>>,
 }
 
@@ -285,8 +288,8 @@ mod tests {
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-    /// Creates a port that accepts only one connection. Returns the port and that
-    /// connection.
+    /// Creates an `Admission` that accepts only one connection. Returns the `Admission` and the
+    /// `Streams` of that connection.
     fn only() -> (Admission, Arc<Streams>) {
         let admission = Admission::new(Bounds {
             total: 1,

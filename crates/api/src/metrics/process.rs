@@ -7,8 +7,8 @@ use std::fs;
 
 use super::page::Page;
 
-/// The number of clock ticks per second, in which `/proc` reports CPU time. It is the
-/// same on all architectures on which dui runs.
+/// The number of clock ticks per second. `/proc` reports CPU time in clock ticks. The value is the
+/// same on all architectures that dui supports.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// A snapshot of the operating system's statistics about this process.

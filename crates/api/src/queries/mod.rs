@@ -29,7 +29,7 @@ pub(crate) use taken::Taken;
 
 /// The default for how long to wait for answers.
 const TIME: Duration = Duration::from_secs(5);
-/// The default for how long a program waits for a query.
+/// The default timeout of a request that fetches the next query.
 const WAIT: Duration = Duration::from_secs(1);
 /// The JSON size of one answer, excluding its payload.
 const ANSWER_BYTES: usize = 256;
@@ -60,9 +60,9 @@ pub(crate) struct NextOptions {
 
 /// Send a query to all members that are alive, and wait for their answers.
 ///
-/// The body is the payload, and its bytes are sent unchanged. On each node, a program
-/// answers: see `dui run --handler` and `/v1/queries/{name}/next`. The response is sent
-/// when all members have answered, or when `timeout` has passed.
+/// The body is the payload, and its bytes are sent unchanged. On each node, the answer comes from a
+/// program that you provide: see `dui run --handler` and `/v1/queries/{name}/next`. The response is
+/// sent when all members have answered, or when `timeout` has passed.
 #[utoipa::path(
     post, path = "/v1/queries/{name}", operation_id = "askMembers", tag = "queries",
     params(("name" = String, Path, description = "1 to 128 bytes without control characters"), AskQuery),
@@ -101,9 +101,9 @@ pub(crate) async fn query(
 ///
 /// Send your answer with `POST /v1/answers/{id}`. Request the next query soon, even while your
 /// program still works on an answer. If no program requests queries with this name for 30 s, the
-/// node stops storing them. If several programs fetch queries with the same name, only one program
-/// gets each query. The node accepts at most 1,024 different names at a time, and refuses further
-/// names with `overloaded`.
+/// node stops storing such queries. If several programs fetch queries with the same name, only one
+/// program gets each query. The node accepts at most 1,024 different names at a time, and refuses
+/// further names with `overloaded`.
 #[utoipa::path(
     post, path = "/v1/queries/{name}/next", operation_id = "takeQuery", tag = "queries",
     params(("name" = String, Path, description = "The same as for `/v1/queries/{name}`"), NextOptions),

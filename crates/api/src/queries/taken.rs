@@ -2,7 +2,8 @@
 //!
 //! A program asks for the next query, works on it, and sends the answer. If a query arrives between
 //! two requests of the program, the node queues the query. If the program sends no request for a
-//! while, the node stops queuing. So other nodes do not wait for a program that has exited.
+//! while, the node assumes that the program has exited, and stops queuing its queries. So the
+//! sender of a query does not wait for an answer that will never come.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,12 +18,13 @@ use tokio::time::{sleep, timeout};
 
 use crate::refusal::Refusal;
 
-/// How long queries are kept after the last request of a program.
+/// How long the node keeps queuing the queries with a given name after a program last requested
+/// such a query.
 const KEPT: Duration = Duration::from_secs(30);
 /// The maximum number of query names for which queries are kept at the same time.
 const NAMES_MAX: usize = 1_024;
 
-/// The queries that programs answer over HTTP.
+/// Stores the queries that other programs fetch from this node and answer over HTTP.
 #[derive(Debug, Default)]
 pub(crate) struct Taken {
     /// The waiting queries, by their names.
@@ -39,7 +41,8 @@ struct Line {
     queries: Arc<tokio::sync::Mutex<Queries>>,
     /// The number of [`Hold`]s that keep this queue alive.
     holds: usize,
-    /// The task that delays dropping the `Hold` of the last finished request.
+    /// The task that keeps this queue alive for a while after the most recent request has finished.
+    /// The task owns the `Hold` of that request.
     keeper: Option<AbortHandle>,
 }
 

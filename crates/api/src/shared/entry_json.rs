@@ -1,8 +1,8 @@
 //! Entry JSON: writes entries as JSON, and copies only one value at a time.
 //!
-//! The values of a batch or a page can add up to megabytes. So each value is copied
-//! only when it is serialized. The memory for all values is reserved in the budget
-//! beforehand.
+//! The values of a batch or a page can add up to megabytes. To avoid copying all values at once,
+//! this module copies each value only when it serializes that value. The caller must first charge
+//! the size of the whole response to the node's memory budget.
 
 use dui_node::core::Entry;
 use serde::{Serialize, Serializer};

@@ -1,4 +1,4 @@
-//! Shared entries: reads, writes and lists them.
+//! Shared entries: the routes that read, write and list shared entries.
 
 pub(crate) mod batch;
 pub(crate) mod entry_json;

@@ -1,10 +1,12 @@
 //! Owner: finds the node to which an entry under `dui/` belongs.
 //!
 //! Nodes publish data about themselves in such entries: their tags in `dui/tags/ID`, and the
-//! fingerprints of their cluster keys in `dui/keys/ID`. Other nodes rely on this data. So a client
-//! with the role `write` can change the tags of only one node: the node that receives the request.
-//! Only the node itself and admins can change fingerprints, because operators check the
-//! fingerprints before they remove a cluster key.
+//! fingerprints of their cluster keys in `dui/keys/ID`. Other nodes rely on this data, so writes to
+//! these entries are restricted.
+//!
+//! A client with the role `write` can change only the tags of the node that receives its request.
+//! Only the node itself and admins can change fingerprints. This stricter rule is needed because
+//! operators rely on the fingerprints when they remove a cluster key.
 
 use dui_client::Code;
 use dui_node::core::EntryKey;
@@ -14,13 +16,12 @@ use crate::ask::ask;
 use crate::auth::{Principal, Role};
 use crate::refusal::Refusal;
 
-/// The beginning of all keys that nodes use for data about themselves.
+/// The key prefix of the entries in which nodes publish data about themselves.
 const PREFIX: &str = "dui/";
 /// The key prefix of the entries that store the fingerprints of cluster keys.
 const FINGERPRINTS: &str = "dui/keys/";
 
-/// Returns a refusal if the client must not write this entry, because it belongs to
-/// a node.
+/// Returns a refusal if the entry belongs to a node, and the client is not allowed to write it.
 pub(super) async fn check(app: &App, client: &Principal, key: &EntryKey) -> Result<(), Refusal> {
     if client.role() == Role::Admin || !key.as_str().starts_with(PREFIX) {
         return Ok(());

@@ -22,8 +22,8 @@ use crate::refusal::Refusal;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait that a request can ask for.
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
-/// The API waits for the node for the timeout of the write plus this margin. If the node takes
-/// longer, the API reports that the node is stalled.
+/// The extra time that the API waits for the node after the timeout of a write has expired. If the
+/// node has not answered by then, the API reports that the node is stalled.
 const MARGIN: Duration = Duration::from_secs(3);
 /// The longest time to live of a shared entry: 100 years.
 pub const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);

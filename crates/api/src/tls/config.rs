@@ -1,9 +1,9 @@
 //! Config: the certificate of the client port, and the authorities that sign the
 //! certificates of clients.
 //!
-//! The port uses only TLS 1.3. Sessions are not resumed, so certificates are checked
-//! again for each connection. These checks cost little in total, because clients keep
-//! their connections open.
+//! The port uses only TLS 1.3. TLS session resumption is disabled, so certificates are checked
+//! again for each connection. These checks cost little in total, because clients keep their
+//! connections open.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Handshake: begins a connection on a port with TLS.
+//! Handshake: sets up a new connection on a port that has TLS enabled.
 //!
 //! The first byte shows whether a client uses TLS or plain HTTP. The node allocates no
 //! TLS state before this byte has arrived. So a client that connects and sends nothing
@@ -36,7 +36,8 @@ pub(crate) struct Begun {
     pub(crate) certificate: Option<Arc<str>>,
 }
 
-/// Begins a connection on a port with TLS.
+/// Performs the TLS handshake on a new connection. If the client uses plain HTTP, returns the
+/// connection without encryption.
 pub(crate) async fn handshake(tls: &Tls, stream: TcpStream) -> io::Result<Begun> {
     timeout(TIMEOUT, begin(tls, stream)).await?
 }

@@ -1,8 +1,8 @@
 //! Name: reads the name in a certificate.
 //!
-//! The name is the common name (CN) of the subject. If there is no common name, the
-//! first DNS name is used. This module parses the common name itself. The TLS libraries
-//! do not read it, because it is deprecated for server certificates.
+//! The name is the common name (CN) of the subject. If there is no common name, the first DNS name
+//! is used. The common name is deprecated for server certificates, so the TLS libraries do not read
+//! it. Therefore this module has its own parser for the common name.
 
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;

@@ -71,13 +71,13 @@ pub(super) enum News {
 /// Sends the changes of consistent entries to one client.
 pub(super) struct ConsistentFeed {
     prefix: String,
-    /// The place after the last change that was sent.
+    /// The position in the history directly after the last change that was sent.
     pub(super) place: Place,
     /// Messages that are ready for the client. Each is paired with the position that
     /// the watch has after this message is sent.
     ready: VecDeque<(News, Place)>,
-    /// The responses of the managers. When the managers end the watch, this stream
-    /// ends or returns `None`.
+    /// The responses of the managers. When the managers end the watch, this stream ends or yields
+    /// an item that is `None`.
     responses: Pin<Box<dyn Stream<Item = Option<Bytes>> + Send>>,
 }
 
@@ -130,9 +130,9 @@ impl ConsistentFeed {
             feed.place.cluster = header.cluster_id;
         }
         if feed.place.cluster != header.cluster_id {
-            // The client's position belongs to another cluster, so the watch cannot resume. This
-            // cluster might take a long time to reach the client's revision. Report a compaction,
-            // which tells the client to read all entries again.
+            // The client's position belongs to another cluster, so the watch cannot resume. Do not
+            // wait for the client's revision, because this cluster might take a long time to reach
+            // it. Instead, report a compaction, which tells the client to read all entries again.
             created.compact_revision = header.revision + 1;
         }
         if place.is_none() || created.compact_revision > 0 {

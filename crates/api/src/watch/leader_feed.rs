@@ -1,9 +1,9 @@
 //! Leader feed: reports each change of the leader to a watch.
 //!
-//! The leader that a node reports can change for three reasons: an announcement from
-//! the managers, a member failure, or a timeout on a manager. Timeouts produce no
-//! events. So a watch compares the current leader with the last leader that it has
-//! sent. It does so after every relevant event, and once a second.
+//! The leader that a node reports can change for three reasons: an announcement from the managers,
+//! a member failure, or a timeout on a manager. The feed compares the current leader with the last
+//! leader that it has sent. This comparison runs after every event that can change the leader. The
+//! comparison also runs once a second, because timeouts produce no events.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;

@@ -1,16 +1,18 @@
 //! Watch: sends events to a client as a stream. The client can resume the stream after
 //! an interruption.
 //!
-//! Each event has an id of the form `RUN-SEQUENCE`. `RUN` identifies one run of the
-//! node's process, and sequence numbers are valid only within that run. If the leader
-//! is watched, the id also has the suffix `-LEADER`, which identifies the leader that
-//! the client knows. If the client reconnects to the same run, the stream continues
-//! exactly after its last event. If the run differs, or if too many events have
-//! happened in the meantime, the stream begins with the current state (`reset`).
+//! Each event has an id of the form `RUN-SEQUENCE`. `RUN` identifies the node's process, and
+//! changes at each restart. `SEQUENCE` numbers the events of that process. If the client watches
+//! the leader, the id also has the suffix `-LEADER`, which identifies the last leader that was sent
+//! to the client.
 //!
-//! If consistent entries are watched, the id ends with `~CLUSTER@PLACE`. A place is a
-//! position in the history of these entries, and has the same meaning on all nodes of a
-//! cluster. So a client can resume these changes at any node.
+//! If the client reconnects to the same process, the stream continues after the last event that the
+//! client has received. If the client reaches another process, or has missed too many events, the
+//! stream begins with the current state (a `reset` event).
+//!
+//! If consistent entries are watched, the id ends with `~CLUSTER@PLACE`. `CLUSTER` is the cluster
+//! id, and `PLACE` is a position in the history of these entries. All nodes of a cluster have the
+//! same history. So a client can resume watching consistent entries at any node.
 
 mod consistent_feed;
 mod leader_feed;
@@ -102,11 +104,11 @@ pub(crate) struct WatchQuery {
 /// sent in the order of their numbers. After `reset`, or if a number is missing, get the
 /// missing views from `GET /v1/views?after=N`.
 ///
-/// *Shared entries.* `shared_changed` contains the kind of the change, and the entry. With
-/// `shared`, the stream also begins with `reset`. Then the node sends all existing entries
-/// as puts, mixed with new changes. After the last existing entry, the node sends
-/// `complete`. If you have applied all events from `reset` to `complete`, you have the same
-/// entries as the node.
+/// *Shared entries.* `shared_changed` contains the kind of the change, and the entry. If you set
+/// the parameter `shared`, the stream also begins with `reset`. Then the node sends each existing
+/// entry as a change of the kind `put`. New changes can arrive between these events. After the last
+/// existing entry, the node sends `complete`. If you have applied all events from `reset` to
+/// `complete`, you have the same entries as the node.
 ///
 /// *Consistent entries.* `consistent_changed` contains the kind of the change, and the
 /// entry. Each change is sent once, in the order of the revisions. `progress` contains a
@@ -116,10 +118,10 @@ pub(crate) struct WatchQuery {
 /// before this revision are missing. Either the nodes no longer keep these changes, or you
 /// have resumed the watch in another cluster. After `compacted`, read the entries again.
 ///
-/// Each change has an id. To resume after an interruption, send the last id in
-/// `Last-Event-ID`. If you reach the same node process, and it still has all later events,
-/// the stream continues after this id. Otherwise the stream begins with `reset`. You can
-/// resume the changes of consistent entries at any node of the cluster.
+/// Each change has an id. To resume after an interruption, send the last id in `Last-Event-ID`. The
+/// stream continues after this id only if you reconnect to the same node. That node must not have
+/// restarted, and must still have all later events. Otherwise the stream begins with `reset`.
+/// Consistent entries are an exception: you can resume watching them at any node of the cluster.
 #[utoipa::path(
     get, path = "/v1/watch", operation_id = "watchCluster", tag = "watch",
     params(WatchQuery, ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event that the client has received")),
@@ -221,7 +223,7 @@ fn seen(headers: &HeaderMap) -> Result<(Option<&str>, Option<Place>), Refusal> {
         let detail = "Last-Event-ID: the part after @ is not a valid position: send the id unchanged, or omit the header";
         Refusal::new(Code::BadParameter, detail)
     })?;
-    // If the id has no cluster part, it comes from an older node.
+    // An id without `~CLUSTER` comes from an older version of dui.
     let (node, cluster) = node.split_once('~').unwrap_or((node, ""));
     place.cluster = u64::from_str_radix(cluster, 16).unwrap_or_default();
     Ok(((!node.is_empty()).then_some(node), Some(place)))
@@ -285,7 +287,8 @@ impl Filter {
 enum Start {
     /// The client has not received any event yet.
     Fresh,
-    /// The client has received all events up to `sequence` from the current run of the node.
+    /// The client has received all events up to `sequence` from this node, and the node has not
+    /// restarted since then.
     After {
         sequence: u64,
         /// The fingerprint of the leader that the client knows.
@@ -316,11 +319,12 @@ impl Start {
         Some(Self::After { sequence, leader })
     }
 
-    /// Returns the sequence number after which the stream begins.
+    /// Returns the sequence number after which the stream begins, or `None` if the client wants
+    /// only new events.
     ///
-    /// A client needs a `reset` if it is new and wants the current state, or if it cannot resume.
-    /// For such a client, the result is a number that is never in the node's event history. This
-    /// forces the `reset`.
+    /// A `reset` event sends the current state. A new client that wants this state needs a `reset`,
+    /// and a client that cannot resume also needs one. To force the `reset`, this function returns
+    /// a number that is never in the node's event history.
     fn after(&self, filter: &Filter) -> Option<u64> {
         const NEVER_KEPT: u64 = u64::MAX;
         match self {
@@ -443,10 +447,12 @@ impl Feed {
         Some(Some(self.placed(message, self.events.position())))
     }
 
-    /// After a `reset`, each call returns a message with one existing shared entry. After the last
-    /// entry, the message is `complete`. Returns `Some(None)` if another event must be sent first,
-    /// or if nothing is left. Returns `None` if the node does not answer. In that case the stream
-    /// is closed, and the client reconnects.
+    /// Returns the next message with an existing shared entry. These messages follow a `reset`
+    /// event. After the last entry, returns the message `complete`.
+    ///
+    /// Returns `Some(None)` if another event must be sent first, or if nothing is left. Returns
+    /// `None` if the node does not answer. In that case the stream is closed, and the client
+    /// reconnects.
     async fn next_present(&mut self) -> Option<Option<Message>> {
         let (Some(present), Some(prefix)) = (&mut self.present, &self.filter.shared) else {
             return Some(None);
@@ -470,8 +476,8 @@ impl Feed {
         Some(Some(self.placed(complete, self.events.position())))
     }
 
-    /// Adds an id, with which the client can resume after an interruption. If the client
-    /// does not have the whole current state yet, no id is added.
+    /// Adds an event id to the message. The client uses this id to resume the stream after an
+    /// interruption. If the client does not have the whole current state yet, no id is added.
     fn placed(&self, message: Message, sequence: u64) -> Message {
         if self.present.is_some() {
             return message;
@@ -583,7 +589,7 @@ async fn next_change(feed: &mut Option<ConsistentFeed>) -> Option<News> {
     }
 }
 
-/// Whether the event may change the leader. This is true for leader news, and for every
+/// Whether the event may change the leader. This is true for `Event::LeaderNews`, and for every
 /// event about a member.
 fn may_change_the_leader(event: &Event) -> bool {
     matches!(event, Event::LeaderNews(_)) || member_of(event).is_some()

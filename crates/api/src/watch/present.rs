@@ -1,11 +1,13 @@
 //! Present: sends the current state, that is, all shared entries that exist when a
 //! watch begins.
 //!
-//! There may be a million entries, and they do not fit into one event. So the entries are sent in
-//! pages, and entries can change between two pages. Before the watch sends a page, it sends the
-//! events of all changes that happened before the page was read. So if the client applies all
-//! events in order, it never replaces a value with an older one. When the event `complete` arrives,
-//! the client has the same entries as the node.
+//! There may be a million entries, and they do not fit into one event. So the entries are read and
+//! sent in pages.
+//!
+//! Entries can change between two pages. After the watch has read a page, it first sends the events
+//! of all earlier changes, and then sends the page. So if the client applies all events in order,
+//! it never replaces a value with an older one. When the event `complete` arrives, the client has
+//! the same entries as the node.
 
 use std::collections::VecDeque;
 
@@ -14,8 +16,8 @@ use dui_node::core::Entry;
 use crate::app::App;
 use crate::ask::ask;
 
-/// How many entries are read at a time. They stay in memory until the client has
-/// received them.
+/// The largest number of entries that are read at a time. These entries stay in memory until the
+/// client has received them.
 const PAGE_ENTRIES: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
 

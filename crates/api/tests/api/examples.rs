@@ -5,7 +5,7 @@ use std::process::Command;
 
 #[test]
 fn entries_are_written_watched_and_listed() {
-    // Cargo puts the examples next to the directory of this test.
+    // Cargo puts this test in the directory `deps`, and the examples in a sibling directory.
     let exe = std::env::current_exe().unwrap();
     let target = exe.parent().and_then(|deps| deps.parent()).unwrap();
     let output = Command::new(target.join("examples/entries"))

@@ -214,7 +214,8 @@ async fn connections_end_when_the_authority_of_their_client_is_removed() {
     for stream in begun {
         let client = client.with_alpn(vec![b"http/1.1".to_vec()]);
         let name = ServerName::try_from("localhost").unwrap();
-        // Send the request together with the certificate, whose CA has now been removed.
+        // Send the request together with the client certificate. The node no longer trusts the CA
+        // that signed this certificate.
         let connecting = client.connect_with(name, stream, |tls| {
             let request = b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n";
             std::io::Write::write_all(&mut tls.writer(), request).unwrap();

@@ -227,7 +227,8 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// The problem in the answer. `None` if the answer is not a problem.
+    /// Parses the body as an error response (`application/problem+json`). Returns `None` if the
+    /// answer is not a valid error response.
     pub(crate) fn problem(&self) -> Option<Problem> {
         let problem: Problem = serde_json::from_slice(&self.body).ok()?;
         let consistent = self.content_type == "application/problem+json";

@@ -129,8 +129,8 @@ impl Stranger {
 async fn a_stranger_that_keeps_many_requests_open_loses_its_connection() {
     let (ann, address) = guarded().await;
     let empty = Some(&[0_u8; 5][..]);
-    // With a flow-control window of one byte, the node finishes the task of a request, but its
-    // response stays in memory.
+    // If the flow-control window is one byte, the task that handles a request finishes, but the
+    // rest of the response stays in the node's memory.
     for (window, path, body, ends) in [
         (0, "/v1/self", None, true),
         (1, "/v1/self", None, true),

@@ -154,8 +154,9 @@ async fn a_watch_resumes_exactly_on_the_same_run_and_begins_anew_elsewhere() {
     let filter = WatchFilter::shared("");
     put(&ann.client, "a", "1").await;
     let mut watch = ann.client.watch(&filter, None).await.unwrap();
-    // `early` is the id of an event before `complete`. So a watch that resumes with
-    // this id starts from the beginning.
+    // `early` is the id of an event that arrives before the event `complete`. At that point, the
+    // client does not have all entries yet. So a watch that resumes with this id sends all entries
+    // again.
     let early = next(&mut watch).await.id.unwrap();
     let mut again = ann.client.watch(&filter, Some(&early)).await.unwrap();
     let (held, id) = present(&mut again).await;

@@ -69,8 +69,8 @@ impl Target {
     }
 }
 
-/// Whether the addresses come from the variable `DUI_ADDR`. This variable applies to all commands.
-/// So if the user selects a context for one command, that context overrides the variable.
+/// Whether the addresses come from the variable `DUI_ADDR`. The caller needs this information
+/// because `--context` overrides the variable, but does not override `--addr`.
 fn is_variable(at: &Address) -> bool {
     let variable = std::env::var("DUI_ADDR");
     variable.is_ok_and(|text| text.split(',').eq(at.addr.iter().map(String::as_str)))
@@ -173,8 +173,8 @@ pub(crate) fn given(at: &Address) -> Vec<String> {
     given.map(str::to_owned).collect()
 }
 
-/// Adds the TLS files that the user has given to a client. An empty path, which can come from an
-/// empty environment variable, counts as not set.
+/// Configures `client` with the TLS files in `at`. An empty path counts as not set, because it can
+/// come from an empty environment variable.
 fn with_tls(mut client: Client, at: &Address) -> Result<Client, Failure> {
     fn path(given: &Option<OsString>) -> Option<&Path> {
         let given = given.as_deref().filter(|path| !path.is_empty());

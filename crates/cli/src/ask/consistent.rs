@@ -40,7 +40,8 @@ pub(super) async fn put(client: &Client, value: Vec<u8>, args: &PutArgs) -> Resu
 pub(super) async fn get(client: &Client, args: &GetArgs) -> Result<(), Failure> {
     let read = read_options(&args.consistent);
     let Some(prefix) = &args.prefix else {
-        // The argument parser requires a key if there is no prefix. So the default is never used.
+        // The argument parser requires a key if there is no prefix. So `args.key` is never `None`
+        // here.
         let key = args.key.as_deref().unwrap_or_default();
         let entry = client.get_consistent(key, &read).await?;
         let entry = entry.ok_or_else(|| unknown(key))?;

@@ -53,7 +53,7 @@ pub(crate) async fn get(args: GetArgs) -> Result<(), Failure> {
     if let Some(prefix) = &args.prefix {
         return prefix::get(&client, prefix, args.json).await;
     }
-    // The argument parser requires a key if there is no prefix. So the default is never used.
+    // The argument parser requires a key if there is no prefix. So `args.key` is never `None` here.
     let key = args.key.unwrap_or_default();
     let entry = client.entry(&key).await?;
     let entry = entry.ok_or_else(|| unknown(&key))?;

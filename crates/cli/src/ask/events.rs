@@ -13,9 +13,8 @@ use crate::table::{Cell, Layout, Table};
 use crate::text::Text;
 use crate::time::Clock;
 
-/// How many bytes of a payload are read at most: one byte more than the size limit. So a payload
-/// that is too large is still too large after truncation. The node refuses it and reports the
-/// limit.
+/// The maximum number of bytes that are read for a payload. This is one byte more than a node
+/// accepts. So an oversized payload is still too large after truncation, and the node refuses it.
 const PAYLOAD_BYTES_READ: u64 = 8 * 1024 + 1;
 
 /// Publishes an event.

@@ -22,11 +22,12 @@ use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::text::Text;
 
-/// The maximum length of an imported line, in bytes. A value has at most 1 MiB, and JSON needs at
-/// most six characters for each byte.
+/// The maximum length of an imported line, in bytes. Every valid entry fits: its value has at most
+/// 1 MiB, and JSON needs at most six characters for each byte.
 const LINE_BYTES_MAX: u64 = 8 << 20;
-/// The maximum number of entries in a request. `BATCH_BYTES_MAX` limits the size of a request that
-/// has more than one entry. A node accepts up to 1,000 entries and 8 MiB per request.
+/// The maximum number of entries that `dui import` sends in one request. `BATCH_BYTES_MAX` limits
+/// the size of a request, unless the request has only one entry. A node accepts up to 1,000 entries
+/// and 8 MiB per request.
 const BATCH_ENTRIES_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
@@ -66,7 +67,8 @@ pub(crate) async fn export(args: ExportArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes the entries of a file. Stops at the first line that is not an entry.
+/// Reads entries from a file, and writes them to the cluster. Stops at the first line that is not a
+/// valid entry.
 pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
     let name = args.file.display().to_string();
     let failed = |error| Failure::failed(format!("cannot read {name}: {error}"));
@@ -121,8 +123,8 @@ fn parse(line: &[u8]) -> Result<Operation, String> {
     })
 }
 
-/// Rejects an entry that every node would refuse. Without this check, a node would
-/// refuse the entry but still write the later lines of the same request.
+/// Rejects an entry that every node would refuse. The import must stop at an invalid entry. But a
+/// node would refuse only that entry, and would still write the later entries of the same request.
 fn check(entry: &Exported) -> Result<(), String> {
     EntryKey::new(&entry.key).map_err(|problem| problem.to_string())?;
     if entry.value.as_bytes().len() > VALUE_BYTES_MAX {
@@ -190,8 +192,8 @@ impl Batch {
     }
 }
 
-/// Adds a hint to an error message, which tells the user to resume the import at `line`. The import
-/// may then write some entries a second time, which is harmless.
+/// Adds a hint to an error message. The hint tells the user to resume the import at `line`. The
+/// resumed import might write some entries a second time, which is harmless.
 fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
     let text = format!(
         "{text}\nall lines before {line} are imported: fix the cause, then continue with --from \

@@ -1,10 +1,10 @@
 //! Following: a watch that reports each event of a cluster once, even if the watched node stops.
 //!
-//! When the watched node stops, the command watches another node. The new node first sends its
-//! current state. The command reports only the differences from the last known state, and marks
-//! them as replayed. The command also fetches the user events and views that it missed between the
-//! two watches. A watch on consistent entries needs none of these steps, because revisions are the
-//! same on all nodes.
+//! When the watched node stops, the watch connects to another node. The new node first sends the
+//! current state of the cluster. The watch reports only the differences from the last known state,
+//! and marks them as replayed. The watch also fetches the user events and views that it missed
+//! while it was disconnected. A watch on consistent entries needs none of these steps, because
+//! revisions are the same on all nodes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::text::Text;
 /// How many ids of user events are remembered, to detect duplicates. A node keeps only the latest
 /// 1,024 events, so it cannot send older events again.
 const EVENTS_MAX: usize = 4_096;
-/// Time until the next attempt if no node answers.
+/// The delay before the watch tries to connect again if no node answers.
 const RETRY: Duration = Duration::from_millis(500);
 
 /// A stream of events that switches to another node when the watched node stops.
@@ -32,15 +32,16 @@ pub(super) struct Following {
     follow: Follow,
     memory: Memory,
     begun: bool,
-    /// Whether the next `LeaderChanged` event must be marked as replayed. After a gap in the watch,
-    /// the first such event describes the current leader, and not a new change.
+    /// Whether the next `LeaderChanged` event must be marked as replayed. After the watch has
+    /// reconnected, the first such event only describes the current leader.
     leader_is_replayed: bool,
     ready: VecDeque<Told>,
 }
 
 impl Following {
     /// Starts the watch. The watch always requests member events, even if `wanted` does not include
-    /// them. Without member events, a node would not send its current state.
+    /// them. The reason is that a node sends the current state only to a watch that requests member
+    /// events.
     pub(super) async fn start(client: Client, wanted: WatchFilter) -> Result<Self, Error> {
         let mut memory = Memory::default();
         for event in kept(&client, &wanted).await? {
@@ -62,7 +63,7 @@ impl Following {
     /// waits until some node answers.
     ///
     /// # Errors
-    /// If the error is permanent, or if no node answers when the watch starts.
+    /// If the watch fails with a permanent error, or if no node answers when the watch starts.
     pub(super) async fn next(&mut self) -> Result<Told, Error> {
         let mut waiting = Waiting::default();
         loop {
@@ -111,8 +112,8 @@ impl Following {
             Some((_, number)) => self.client.views(Some(*number)).await?.views,
             None => Vec::new(),
         };
-        // The code below must not fail, because it marks events in `memory` as reported. If it
-        // failed after that, these events would never reach the user.
+        // Do not add steps that can fail below this line. The code below marks events in `memory`
+        // as reported. After an early return, the marked events would never reach the user.
         let mut missed: Vec<WatchEvent> = Vec::new();
         if self.begun {
             missed.extend(self.memory.changes(&list));
@@ -155,9 +156,10 @@ impl Following {
             | WatchEvent::MemberFailed(_)
             | WatchEvent::MemberLeft(_)
             | WatchEvent::MemberForgotten(_) => self.wanted.members,
-            // Do not report `Leaving`, because the watch continues on another node.
+            // The watched node is leaving. Do not report this event, because the watch continues on
+            // another node.
             WatchEvent::Leaving => false,
-            // The node sends all other kinds of events only if the filter asks for them.
+            // Any other event is wanted, because the node sends it only if it matches the filter.
             _ => true,
         }
     }
@@ -176,12 +178,14 @@ impl Agreed {
         Self { follow, begun }
     }
 
-    /// Waits for the next change. If no node answers, it behaves like [`Following::next`].
+    /// Waits for the next change. If no node answers, this function behaves like
+    /// [`Following::next`].
     pub(super) async fn next(&mut self) -> Result<Told, Error> {
         let mut waiting = Waiting::default();
         loop {
             match self.follow.next().await {
-                // Do not report `Leaving`, because the watch continues on another node.
+                // The watched node is leaving. Do not report this event, because the watch
+                // continues on another node.
                 Ok(Watched {
                     event: WatchEvent::Leaving,
                     ..
@@ -239,15 +243,16 @@ async fn kept(client: &Client, wanted: &WatchFilter) -> Result<Vec<UserEvent>, E
     }
 }
 
-/// The state and the events that were already reported. They are remembered to detect duplicates,
-/// because the next watched node may send them again.
+/// The state and the events that were already reported. When the watch switches to another node,
+/// that node might send the same data again. This struct detects such duplicates.
 #[derive(Debug, Default)]
 struct Memory {
     members: BTreeMap<String, Member>,
     leader: Option<Leader>,
     /// The cluster id and the sequence number of the newest view.
     view: Option<(String, u64)>,
-    /// The timestamp and the sender of each user event. The pair identifies the event.
+    /// The user events that are already known. Each event is identified by its timestamp and its
+    /// sender.
     events: BTreeSet<(u64, String)>,
 }
 
@@ -296,7 +301,8 @@ impl Memory {
         is_news
     }
 
-    /// Compares the current members with the reported members. Returns the differences as events.
+    /// Compares the member list `present` with the last known members. Returns the differences as
+    /// events.
     fn changes(&self, present: &MemberList) -> Vec<WatchEvent> {
         let members = present.members.iter();
         let new = members.filter(|member| {

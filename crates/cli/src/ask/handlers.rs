@@ -20,7 +20,7 @@ use crate::signals::{Children, Signals};
 use crate::stderr;
 use crate::text::Text;
 
-/// How many events can wait for a command.
+/// The maximum number of events that are queued for the command of `--exec`.
 const QUEUE_MAX: usize = 64;
 /// The maximum number of events that one run of the command gets with `--window`.
 const TOGETHER_MAX: usize = 10_000;

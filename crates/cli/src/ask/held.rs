@@ -44,8 +44,8 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     done
 }
 
-/// Waits until this process leads, and then runs the command. Returns the exit code
-/// of the command.
+/// Waits until this process wins the election, and then runs the user's command. Returns the exit
+/// code of the command.
 pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     let ElectArgs { name, hold } = args;
     check_command(&hold)?;
@@ -60,7 +60,8 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
 }
 
 /// Refuses a command line that ends with `--`. This happens with `dui lock NAME -- $COMMAND` if the
-/// variable is empty. Without this check, such a script would keep the lock forever.
+/// variable is empty. Without this check, `dui lock` would run no command and would hold the lock
+/// until it is stopped.
 fn check_command(args: &HoldArgs) -> Result<(), Failure> {
     let last = std::env::args_os().next_back();
     if args.command.is_empty() && last.is_some_and(|last| last == "--") {
@@ -72,8 +73,8 @@ fn check_command(args: &HoldArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Runs the user's command while `lock` is held. If there is no command, prints the token and keeps
-/// the lock until this process is stopped.
+/// Runs the user's command while `lock` is held. If there is no command, prints the fencing token
+/// of the lock, and keeps the lock until this process is stopped.
 async fn meanwhile(lock: &Lock, args: &HoldArgs, signals: &mut Signals) -> Result<u8, Failure> {
     if !args.command.is_empty() {
         let task = Task {

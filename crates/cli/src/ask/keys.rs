@@ -78,7 +78,8 @@ fn is_live(member: &MemberKeys) -> bool {
     matches!(member.state, MemberState::Alive | MemberState::Suspect)
 }
 
-/// Describes which step is safe for one key, in a cluster that has several keys.
+/// Describes which step of a key rotation is safe for the key `of`. Used only if the cluster has
+/// several keys.
 fn about(list: &KeyList, of: &KeyUse) -> String {
     let named = |ids: &[String]| {
         let members = list.members.iter();

@@ -16,18 +16,20 @@ use tokio::time::Instant;
 
 use super::told::Told;
 
-/// How long the watch waits for missing entries. The timer restarts whenever a missing entry
-/// arrives.
+/// How long the watch waits, after it has reconnected, for the node to send the known entries
+/// again. The timer restarts whenever one of these entries arrives. When the timer expires, the
+/// remaining entries are reported as deleted.
 const MISSING_MAX: Duration = Duration::from_secs(3);
 
 /// The entries that were reported, by key. Their values are not stored.
 #[derive(Debug, Default)]
 pub(super) struct KnownEntries {
     entries: BTreeMap<String, Entry>,
-    /// The known entries that the node has not sent again since the last gap in the watch.
+    /// The entries that were reported earlier, but that the node has not sent again since the watch
+    /// reconnected.
     missing: BTreeMap<String, Entry>,
-    /// When the wait for the next missing entry began. `None` while the node is still
-    /// sending its current entries.
+    /// The time when the watch began to wait for the next entry in `missing`. `None` while the node
+    /// is still sending its current entries.
     waits_since: Option<Instant>,
     /// Whether the `Complete` event was already reported. It is reported only once.
     was_complete: bool,
@@ -35,7 +37,7 @@ pub(super) struct KnownEntries {
 
 impl KnownEntries {
     /// Returns the time at which [`Self::give_up`] must be called, or `None` if the watch is not
-    /// waiting for missing entries.
+    /// waiting for any entry in `self.missing`.
     pub(super) fn due(&self) -> Option<Instant> {
         let since = self.waits_since.filter(|_| !self.missing.is_empty())?;
         Some(since + MISSING_MAX)
@@ -47,9 +49,9 @@ impl KnownEntries {
             WatchEvent::Reset(_) => {
                 self.missing.append(&mut self.entries);
                 self.waits_since = None;
-                // A `Reset` has the whole member list. After a reconnection, it is marked as
-                // replayed and is not reported, because separate events report the changes of
-                // members.
+                // A `Reset` contains the whole member list. If the `Reset` follows a reconnection,
+                // it is marked as replayed. Do not report such a `Reset`, because separate events
+                // report the changes of members.
                 !told.replayed
             }
             WatchEvent::SharedChanged(change) => {
@@ -65,8 +67,9 @@ impl KnownEntries {
         is_news.then_some(told)
     }
 
-    /// Stops waiting for the missing entries, and returns a delete event for each of them. `now_ms`
-    /// is the time since the Unix epoch.
+    /// Returns a delete event for each known entry that the node has not sent again after a
+    /// reconnection. The watch stops waiting for these entries. `now_ms` is the time since the Unix
+    /// epoch.
     pub(super) fn give_up(&mut self, now_ms: u64) -> impl Iterator<Item = Told> + use<> {
         let missing = std::mem::take(&mut self.missing).into_values();
         missing.map(move |entry| deleted(entry, now_ms))

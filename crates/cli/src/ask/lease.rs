@@ -12,7 +12,7 @@ use crate::screen::Screen;
 use crate::text::Text;
 use crate::time;
 
-/// Time until the next attempt if no node answers.
+/// The delay before the next attempt to renew a lease if no node answers.
 const RETRY: Duration = Duration::from_millis(500);
 
 /// Grants, renews, revokes or lists leases.

@@ -13,7 +13,7 @@ use crate::table::{Cell, Layout, Table};
 use crate::text::{Paint, Text};
 use crate::time;
 
-/// Lists the members, once or after each change.
+/// Lists the members. With `--watch`, lists them again after each change.
 pub(crate) async fn members(args: MembersArgs) -> Result<(), Failure> {
     let client = client(&args.ask)?;
     let mut screen = Screen::stdout();
@@ -25,8 +25,8 @@ pub(crate) async fn members(args: MembersArgs) -> Result<(), Failure> {
         ..WatchFilter::default()
     };
     let mut watch = client.watch(&filter, None).await?;
-    // Ages and round-trip times change without an event. On a terminal, redraw the list
-    // every second to update them.
+    // The list shows elapsed times and round-trip times, which change without an event. So on a
+    // terminal, redraw the list every second.
     let refresh = Duration::from_secs(if screen.terminal { 1 } else { 86_400 });
     loop {
         let change = tokio::time::timeout(refresh, watch.next()).await;
@@ -77,10 +77,11 @@ fn is_wanted(args: &MembersArgs, member: &Member) -> bool {
         && pattern.is_none_or(|pattern| glob::fits(pattern, &member.name))
 }
 
-/// What a table of members shows in addition to their states.
+/// Options that add marks and columns to a table of members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Marks {
-    /// The id of the node that has answered. `*` follows its name in the table.
+    /// The id of the node that sent the member list. The table shows `*` after the name of this
+    /// node.
     pub(crate) asked: Option<String>,
     /// The id of the leader. The table shows its role as `leader`.
     pub(crate) leader: Option<String>,

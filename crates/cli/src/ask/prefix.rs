@@ -7,8 +7,8 @@ use crate::screen::Screen;
 use crate::table::Record;
 use crate::text::Text;
 
-/// Nodes publish data about themselves in entries with this prefix. `dui delete`
-/// removes such entries only if the user's prefix also begins with this string.
+/// The key prefix of the entries in which nodes publish data about themselves. `dui delete` removes
+/// such entries only if the user's prefix also begins with this string.
 const OF_NODES: &str = "dui/";
 /// The highest number of operations in one request.
 const BATCH_MAX: usize = 1_000;

@@ -27,7 +27,7 @@ it has a new id. Its shared entries stay. Do it only in one of two cases:
 most managers of its cluster have permanently lost their disks, or its cluster
 was recovered on another manager. Otherwise the cluster loses a vote.";
 
-/// Runs `dui recover`: sends the recovery action that the flags select to one node.
+/// Runs `dui recover`: asks one node to perform a recovery action. The flags select the action.
 pub(crate) async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     let client = client_of_one(&args.ask)?;
     let (machine, text) = if let Some(choice) = args.shared {
@@ -151,9 +151,9 @@ async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
     while let Some(piece) = pieces.next().await? {
         draft.write(&piece).map_err(failed)?;
         bytes += piece.len();
-        // Try to read the title (the cluster name and the revision) from the first pieces. If the
-        // backup comes from a newer node, this command might not know its format. Then `title`
-        // stays `None`.
+        // Try to read the title (the cluster name and the revision) from the beginning of the
+        // backup. A node with a newer version of dui might send an unknown format. In that case,
+        // `title` stays `None`.
         if title.is_none() {
             beginning.read(&piece);
             title = beginning.title();

@@ -3,7 +3,7 @@
 use dui_client::WatchEvent;
 use serde_json::{Value, json};
 
-/// An event that `dui watch` reports, with a flag that marks replayed events.
+/// An event that `dui watch` reports.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Told {
     pub(super) id: Option<String>,
@@ -36,8 +36,8 @@ impl Told {
         }
     }
 
-    /// The name of the member or of the user event that this event is about. For a change of an
-    /// entry, returns the key.
+    /// Returns the name of the event's subject: the name of a member, the name of a user event, or
+    /// the key of an entry.
     pub(super) fn name(&self) -> &str {
         match &self.event {
             WatchEvent::MemberAlive(member)

@@ -90,7 +90,7 @@ fn table(list: &ViewList, layout: Layout) -> Text {
 
 fn line(view: &View, names: &Names) -> Text {
     let change = change(view, names);
-    // Use the column widths of the table heading that `dui views --watch` printed first.
+    // `dui views --watch` has already printed a table heading. Use the same column widths.
     Text::line(format!(
         "{:<6}  {:<8}  {change}",
         view.number, view.revision

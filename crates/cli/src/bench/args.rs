@@ -11,8 +11,8 @@ use crate::time::parse_duration;
 
 /// The maximum size of an entry's value, in bytes.
 const VALUE_BYTES_MAX: usize = 1 << 20;
-/// The maximum total size of all values. Every node stores all values, and by default a
-/// node has 256 MiB for entries.
+/// The maximum total size of the values that the benchmark stores, in bytes. Every node stores all
+/// of these values. By default, a node has room for 256 MiB of entries.
 const ENTRIES_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug, Args)]
@@ -52,7 +52,7 @@ impl LoadArgs {
     /// Creates the plan that the arguments describe.
     ///
     /// # Errors
-    /// If the values would take too much memory on every node.
+    /// If the entries of the benchmark would take too much memory on each node.
     pub(super) fn plan(&self) -> Result<Plan, String> {
         let fitting = ENTRIES_BYTES_MAX / self.value_size;
         if self.keys as usize > fitting {

@@ -1,9 +1,9 @@
 //! Keys: creates and deletes the entries that the requests of the benchmark use. No other entries
 //! are changed.
 //!
-//! The entries exist before the first request. So a read always finds a value, and a put always
-//! replaces one. All runs use the same keys. New keys for each run would take more and more memory,
-//! because nodes remember deleted keys for 30 days.
+//! The entries are created before the measurement. So a get finds a value and a put replaces a
+//! value, unless the benchmark has deleted the entry. All runs use the same keys. New keys for each
+//! run would take more and more memory, because nodes remember deleted keys for 30 days.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,18 +15,18 @@ use crate::bar::Bar;
 /// The prefix of all keys of the benchmark. Each key is this prefix followed by a number.
 pub(super) const PREFIX: &str = "bench/key-";
 
-/// How many operations, and how many bytes of values, fit into a batch of shared entries.
-/// The limit for the whole batch is 8 MiB.
+/// The maximum number of operations, and the maximum bytes of values, in one batch of shared
+/// entries. Such a batch stays below a node's limit of 8 MiB per request.
 const BATCH_MAX: (usize, usize) = (1_000, 4 << 20);
-/// How many operations, and how many bytes of values, fit into a transaction. The limit for the
-/// whole transaction is 1.5 MiB.
+/// The maximum number of operations, and the maximum bytes of values, in one transaction. Such a
+/// transaction stays below a node's limit of 1.5 MiB.
 const TXN_MAX: (usize, usize) = (128, 1 << 20);
-/// The maximum number of attempts per request. Retries are needed because a node may still be busy
-/// after the measurement.
+/// The maximum number of attempts to write or delete a batch of keys. The keys are deleted right
+/// after the measurement, when the node might still be overloaded.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The `count` keys of the benchmark, numbered from 0.
+/// The keys that the benchmark uses. They are numbered from 0 to `count - 1`.
 pub(super) struct Keys<'a> {
     pub(super) client: &'a Client,
     pub(super) count: u32,
@@ -121,7 +121,7 @@ impl Keys<'_> {
     }
 }
 
-/// Whether the same request may succeed a moment later.
+/// Whether the error is temporary, so a retry might succeed.
 fn may_pass(error: &Error) -> bool {
     match error {
         Error::Problem(problem) => matches!(problem.status, 429 | 503),

@@ -13,7 +13,7 @@ const LONGEST: Duration = Duration::from_secs(86_400);
 pub(super) struct Latencies(Histogram<u64>);
 
 impl Latencies {
-    /// Creates an empty histogram with this many significant digits. Each additional
+    /// Creates an empty histogram with a precision of `digits` significant digits. Each additional
     /// digit takes ten times as much memory. With 3 digits, the histogram takes 200 KiB.
     pub(super) fn new(digits: u8) -> Self {
         let longest = LONGEST.as_micros() as u64;

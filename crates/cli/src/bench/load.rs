@@ -22,16 +22,16 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The time between two updates of the progress bar.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// The requests of each kind, in the order of [`Kind::ALL`].
+/// One prepared request for each kind (put, get and delete), in the order of [`Kind::ALL`].
 pub(super) type Requests = [Prepared; Kind::ALL.len()];
 
-/// The results of a run, and how long it took.
+/// The results of a benchmark run, and the duration of the measurement.
 pub(super) struct Measured {
     pub(super) time: Duration,
     pub(super) recorder: Recorder,
 }
 
-/// Sends the requests of the plan until it is complete, or until a signal arrives.
+/// Sends the requests of `plan`. Stops early if `stop` is set.
 ///
 /// # Errors
 /// If the system cannot start a thread.

@@ -27,7 +27,7 @@ impl Kind {
     }
 }
 
-/// How often each kind is sent. For example, `put=1,get=9` means that one of ten
+/// How often each kind of request is sent. For example, `put=1,get=9` means that one of ten
 /// requests is a put.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mix {
@@ -41,7 +41,8 @@ impl Mix {
         self.weights.iter().copied().map(u32::from).sum()
     }
 
-    /// Maps a number below [`Self::total`] to a kind, in proportion to the weights.
+    /// Selects a kind of request for `part`, which must be less than [`Self::total`]. A kind with
+    /// the weight `n` is selected for `n` different values of `part`.
     pub(super) fn kind(&self, part: u32) -> Kind {
         let mut end = 0;
         let mut kinds = Kind::ALL.into_iter().zip(&self.weights);

@@ -1,9 +1,9 @@
 //! Bench: `dui bench` sends many requests to a running cluster, and measures how
 //! fast it answers.
 //!
-//! [`plan`] decides which request is sent when. [`load`] sends the requests.
-//! [`recorder`] counts the results. [`report`] and [`svg`] show them. All requests
-//! use the entries in [`keys`], which are deleted at the end.
+//! [`plan`] decides which request is sent next, and when. [`load`] sends the requests. [`recorder`]
+//! counts the results. [`report`] and [`svg`] show them. All requests use the entries in [`keys`],
+//! which are deleted at the end.
 
 mod args;
 mod keys;
@@ -38,7 +38,7 @@ use plan::Plan;
 use report::Report;
 
 /// Sends requests to the cluster, and prints how fast it answers. If a signal interrupts the
-/// measurement, the command still prints the results and deletes its entries.
+/// measurement, the command still prints the results and deletes the entries that it has created.
 pub(crate) async fn bench(args: BenchArgs) -> Result<(), Failure> {
     let plan = args.load.plan().map_err(Failure::usage)?;
     if args.durability.ack.is_some() && !plan.mix.kinds().any(Kind::writes) {
@@ -67,7 +67,8 @@ async fn run(
     plot: Option<Plot<'_>>,
     stop: &Arc<AtomicBool>,
 ) -> Result<(), Failure> {
-    // Check the address and the token with one read, before anything is written.
+    // Before writing anything, send one read request. This checks that the node answers and accepts
+    // the client's token.
     client.this().await?;
     let keys = Keys {
         client,

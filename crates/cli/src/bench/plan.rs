@@ -1,11 +1,11 @@
 //! Plan: decides which request is sent next, and when.
 //!
-//! Without a rate, a client sends its next request when it has an answer (a *closed loop*). If the
-//! node stalls for a second, each client sees only one slow answer. Without the stall, the clients
-//! would have sent many more requests in that second. These requests are missing from the results.
-//! This measurement error is called *coordinated omission*.
+//! Without `--rate`, a client sends its next request when its previous request is answered (a
+//! *closed loop*). If the node stalls for a second, each client sees only one slow answer. Without
+//! the stall, the clients would have sent many more requests in that second. These requests are
+//! missing from the results. This measurement error is called *coordinated omission*.
 //!
-//! With a rate, each request is due at a fixed time. Its latency is measured from that time, even
+//! With `--rate`, each request is due at a fixed time. Its latency is measured from that time, even
 //! if the request is sent later.
 
 use std::time::Duration;
@@ -17,7 +17,8 @@ use super::mix::{Kind, Mix};
 pub(super) struct Plan {
     pub(super) mix: Mix,
     pub(super) keys: u32,
-    /// When the requests are due. `None` means a closed loop.
+    /// When the requests are due. If this is `None`, each client sends its next request as soon as
+    /// its previous request is answered.
     pub(super) pace: Option<Pace>,
     /// The length of the warm-up at the start of the run. Requests that are due during the warm-up
     /// are not measured.
@@ -42,7 +43,8 @@ pub(super) struct Pace {
     pub(super) batch: u32,
 }
 
-/// The maximum number of batches per second.
+/// The maximum number of batches per second. A batch is a group of requests that are due at the
+/// same time.
 const BATCHES_PER_SECOND_MAX: u32 = 5_000;
 
 impl Pace {
@@ -84,8 +86,8 @@ pub(super) struct Course {
     measured: u64,
 }
 
-/// How long after the end of the run an overdue request can still be sent. There must be a limit,
-/// because the backlog of overdue requests can be arbitrarily large.
+/// The time after the end of the run during which overdue requests are still sent. Without this
+/// limit, a large backlog could extend the run for a very long time.
 const LATE_MAX: Duration = Duration::from_millis(100);
 
 impl Course {
@@ -204,9 +206,10 @@ mod tests {
         assert_eq!(fast.batch, 200);
         assert_eq!(fast.due(199), Duration::ZERO);
         assert_eq!(fast.due(200), Duration::from_micros(200));
-        // This sequence number is reached after a whole day.
+        // At a million requests per second, this request is due after exactly one day.
         assert_eq!(fast.due(86_400_000_000), SECOND * 86_400);
-        // The last batch of one second also contains requests of the next second.
+        // At this rate, requests are due in pairs. The last request of the first second forms a
+        // pair with the first request of the next second.
         let odd = Pace::new(5_001);
         assert_eq!(odd.due(5_001), odd.due(5_000));
         assert!(odd.due(5_002) > SECOND);

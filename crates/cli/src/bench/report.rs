@@ -206,7 +206,7 @@ mod tests {
         }
     }
 
-    /// The results of two puts, and of a get without an answer.
+    /// Returns a recorder that has counted two successful puts and one get that received no answer.
     fn recorder() -> Recorder {
         let mut recorder = Recorder::new();
         let mut request = Next {

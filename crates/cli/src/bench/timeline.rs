@@ -6,8 +6,8 @@ use super::latencies::Latencies;
 
 /// The initial length of a time slice.
 const SLICE: Duration = Duration::from_millis(100);
-/// The maximum number of slices. If a run needs more, neighbouring slices are merged in
-/// pairs. So a run can have any length.
+/// The maximum number of time slices in a timeline. If a run needs more slices, neighbouring slices
+/// are merged in pairs. So a run can have any length.
 const SLICES_MAX: u32 = 200;
 
 /// The time slices of a run. Each slice has the latencies of the requests that were due
@@ -18,10 +18,10 @@ pub(super) struct Timeline {
     slices: Vec<Latencies>,
 }
 
-/// The latencies of a slice in ms.
+/// One point of the plot: the latencies of one time slice, in ms.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Point {
-    /// The middle of the slice, in seconds since the end of the warm-up.
+    /// The middle of this point's time slice, in seconds since the end of the warm-up.
     pub(super) seconds: f64,
     pub(super) median: f64,
     pub(super) p99: f64,
@@ -36,7 +36,7 @@ impl Timeline {
         }
     }
 
-    /// Adds the latency of a request that was due at this time.
+    /// Adds the latency of a request that was due at the time `at`.
     pub(super) fn record(&mut self, at: Duration, latency: Duration) {
         while at >= self.slice * SLICES_MAX {
             self.join_pairs();
@@ -58,7 +58,7 @@ impl Timeline {
         self.slices = pairs.collect();
     }
 
-    /// A point for each slice in which requests were due.
+    /// Returns one point of the plot for each time slice that contains latencies.
     pub(super) fn points(&self) -> Vec<Point> {
         let slices = self.slices.iter().enumerate();
         let used = slices.filter(|(_, latencies)| !latencies.is_empty());
@@ -102,8 +102,8 @@ mod tests {
         }
         let points = timeline.points();
         assert!((100..=200).contains(&points.len()), "{}", points.len());
-        // After merging, the first slice has the latencies of the first seconds, and the last slice
-        // has the latencies of the last seconds.
+        // Merging keeps the time slices in order. The first slice covers the start of the run, and
+        // the last slice covers the end.
         assert!(points[0].longest < 20.0, "{points:?}");
         let last = points[points.len() - 1];
         assert!(last.seconds > 980.0 && last.median > 980.0, "{last:?}");

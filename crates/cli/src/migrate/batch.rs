@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 /// The maximum number of changes in a batch. etcd accepts 128 operations in a transaction, and one
 /// operation is needed to write the progress marker of the migration (`Note`).
 const CHANGES_MAX: usize = 127;
-/// The maximum size of a batch in bytes, with the values encoded as base64. etcd
-/// accepts 1.5 MiB of decoded data.
+/// The maximum size of a batch in bytes, with the values encoded as base64. Such a batch is safely
+/// below etcd's limit of 1.5 MiB of decoded data.
 const BYTES_MAX: usize = 1 << 20;
 
 /// The changes that one transaction writes. Each key appears at most once. A change without a value

@@ -1,9 +1,9 @@
 //! Difference: finds the changes that make the entries of the destination equal to those of the
 //! source.
 //!
-//! Both sides list their entries, sorted by key. So one pass over both lists finds all changes. An
-//! entry that is the same on both sides is not written again, which lets an interrupted copy resume
-//! quickly.
+//! The source and the destination both list their entries, sorted by key. So one pass over both
+//! lists finds all changes. An entry that is equal in both lists needs no write. So an interrupted
+//! copy resumes quickly.
 
 use std::collections::VecDeque;
 
@@ -15,12 +15,12 @@ use super::side::{Entry, Side};
 /// the entries is not known yet. Later requests read up to `MOST` entries.
 const FIRST: usize = 32;
 const MOST: usize = 10_000;
-/// The target size of one response in bytes. The number of entries to request is estimated from the
-/// entry sizes in the previous page.
+/// The target size of one page of entries, in bytes. The number of entries to request is estimated
+/// from this size and from the largest entry of the previous page.
 ///
-/// The target must be below 4 MiB, because the gateway of etcd 3.4 cannot send more. But it should
-/// be large, because each request is expensive. For each request, etcd 3.4 scans all remaining keys
-/// of the range, and blocks writes meanwhile.
+/// The target must be below 4 MiB, because the gateway of etcd 3.4 cannot send a larger response.
+/// But the target should be large, because each request is expensive. For each request, etcd 3.4
+/// scans all remaining keys of the range, and blocks writes meanwhile.
 const PAGE_BYTES: usize = 3 << 20;
 /// The gRPC code `RESOURCE_EXHAUSTED`: the answer would be too large.
 const TOO_LARGE: i32 = 8;
@@ -39,12 +39,13 @@ struct Entries<'a> {
 pub(super) struct Difference<'a> {
     from: Entries<'a>,
     to: Entries<'a>,
-    /// How many entries of `from` were compared so far.
+    /// How many entries of the source (`from`) were compared so far.
     pub(super) count: u64,
     hasher: blake3::Hasher,
 }
 
-/// A change that the destination needs. Without a value, it deletes the key.
+/// A change that the destination needs: a key and its new value. `None` means that the key must be
+/// deleted.
 pub(super) type Change = (Vec<u8>, Option<String>);
 
 impl<'a> Entries<'a> {

@@ -1,4 +1,4 @@
-//! Migrate: moves the entries of etcd to a dui cluster, or back. Programs can continue
+//! Migrate: copies entries from etcd to a dui cluster, or from dui to etcd. Programs can continue
 //! to write during most of the migration.
 //!
 //! ```text
@@ -6,10 +6,9 @@
 //!                                                                └▶ compare both
 //! ```
 //!
-//! The source and the destination are called the old and the new *side*. Each transaction on the
-//! new side also writes a progress marker, the *note*. The note has the revision up to which all
-//! changes are copied. So the command can be interrupted at any moment. When it starts again, it
-//! continues from this revision.
+//! The source and the destination are the two *sides* of a migration. Each transaction at the
+//! destination also writes a progress marker (`Note`). The marker stores the revision up to which
+//! all changes are copied. So an interrupted migration can resume from that revision.
 
 mod batch;
 mod difference;
@@ -35,17 +34,16 @@ use crate::text::Text;
 
 /// How long to wait for the last changes, after the user has told this command to finish.
 const REST_MAX: Duration = Duration::from_secs(30);
-/// The longest time that the command waits for a message from its watch. After this time, the
-/// connection may be broken, so the command opens a new watch.
+/// The longest time to wait for a message while watching the source for changes. After this time,
+/// the connection might be broken, so the migration opens a new watch.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-/// The maximum number of revisions that are collected from the watch before they are written to the
+/// The maximum number of revisions to collect from the source before writing their changes to the
 /// destination.
 const STEPS_MAX: usize = 1_000;
-/// The gRPC code `OUT_OF_RANGE`: the store no longer has the entries of this
-/// revision.
+/// The gRPC code `OUT_OF_RANGE`: the store has compacted the requested revision.
 const COMPACTED: i32 = 11;
 
-/// The two sides of the migration, and its state.
+/// A running migration: its source, its destination and its progress.
 struct Migration {
     from: Side,
     to: Side,
@@ -59,7 +57,8 @@ struct Migration {
 #[derive(Serialize)]
 #[serde(tag = "phase", rename_all = "snake_case")]
 enum Report {
-    /// All entries of this revision are copied.
+    /// The full copy is complete: the destination has the entries that the source had at
+    /// `revision`.
     Copied {
         keys: u64,
         changed: u64,
@@ -73,8 +72,8 @@ enum Report {
     Equal { keys: u64, hash: String },
 }
 
-/// Copies the entries and changes until the user stops this command. Then compares
-/// both sides.
+/// Runs a migration. Copies all entries, and then each new change, until the user stops this
+/// command. Finally, compares the source with the destination.
 pub(crate) async fn etcd(args: EtcdArgs) -> Result<(), Failure> {
     let mut signals = Signals::install(Children::Own)?;
     let mut migration = tokio::select! {
@@ -100,7 +99,7 @@ pub(crate) async fn etcd(args: EtcdArgs) -> Result<(), Failure> {
                 return migration.end().await;
             }
         }
-        // The old side has compacted some changes that were not copied yet. So start again with a
+        // The source has compacted some changes that were not copied yet. So start again with a
         // full copy.
         migration.note.revision = 0;
     }
@@ -153,9 +152,9 @@ impl Migration {
             from: cluster,
             revision,
         };
-        // Write the progress marker before any entries, for two reasons. The new marker prevents
-        // earlier migrations from writing to the destination. And after an interruption, the marker
-        // shows that the entries in the destination come from a migration.
+        // Write the progress marker before any entries. The new marker makes the writes of earlier
+        // migrations fail. If this migration is interrupted, the marker also shows the next run
+        // where the entries in the destination came from.
         let mut noted = None;
         to.write(&Batch::default(), Some(&note), &mut noted).await?;
         Ok(Self {
@@ -172,7 +171,7 @@ impl Migration {
         loop {
             let revision = self.from.header().await?.revision;
             match self.copy_at(revision).await {
-                // The old side has compacted this revision meanwhile, so try again with a newer
+                // The source has compacted `revision` during the copy, so try again with a newer
                 // revision. The next attempt is faster, because it skips the entries that are
                 // already copied.
                 Err(Error::Etcd {
@@ -248,8 +247,9 @@ impl Migration {
         Ok(rest.map_err(|_| Failure::failed(late))??)
     }
 
-    /// Copies all changes, or only those up to the revision `last`. If the watch fails, it is
-    /// opened again. Returns `true` if the source has compacted changes that were not copied yet.
+    /// Watches the source and copies its changes, up to the revision `last` if that is set. After a
+    /// transient error, opens a new watch. Returns `true` if the source has compacted changes that
+    /// were not copied yet.
     async fn apply_all(&mut self, last: Option<i64>) -> Result<bool, Error> {
         while last.is_none_or(|last| self.note.revision < last) {
             match self.apply(last).await {
@@ -303,7 +303,8 @@ impl Migration {
         Ok(false)
     }
 
-    /// Writes the changes of whole revisions. Each transaction holds as many revisions as fit.
+    /// Writes the changes in `steps` to the destination. Puts as many revisions as possible into
+    /// each transaction.
     async fn write(&mut self, steps: Vec<Step>) -> Result<(), Error> {
         let mut batch = Batch::default();
         // Work on a copy of the progress marker. `self.note` must change only after the entries are
@@ -346,8 +347,8 @@ impl Migration {
             revision,
             to_revision,
         })?;
-        // Compare with the newest revision of the source. This detects if a program wrote to the
-        // source after the last copied change. Such a write is missing in the destination.
+        // Read the source at its newest revision. If a program wrote to the source after the last
+        // copied change, the comparison then finds that write.
         let now = self.from.header().await?.revision;
         let mut difference = Difference::new((&self.from, now), (&self.to, to_revision));
         let mut differ = 0_u64;
@@ -389,8 +390,8 @@ impl Migration {
             }
         };
         match Screen::stdout().print(&text) {
-            // If nobody reads the reports, the migration continues. Its exit code says
-            // whether it has succeeded.
+            // If stdout is closed, continue the migration. The exit code still shows whether the
+            // migration succeeded.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
             printed => Ok(printed?),
         }
@@ -403,8 +404,8 @@ struct Step {
     changes: Vec<Changed>,
 }
 
-/// Groups changes by their revisions. `last` is the newest revision that the watch reported. The
-/// result has a step for `last` even if `changes` has no change with that revision.
+/// Groups changes by revision, with one `Step` for each revision. `last` is the newest revision
+/// that was received from the source. The result has a step for `last`, even if that step is empty.
 fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for change in changes {
@@ -416,8 +417,8 @@ fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
             }),
         }
     }
-    // Revision `last` may have changed only keys that are not copied. Add an empty step for it, so
-    // that the progress marker still advances to this revision.
+    // If revision `last` changed only keys that the migration ignores, add an empty step, so that
+    // the progress marker still advances to this revision.
     if last > steps.last().map_or(0, |step| step.revision) {
         steps.push(Step {
             revision: last,
@@ -446,8 +447,8 @@ mod tests {
     const STORED: &str = r#"{"header":{"revision":"9"},"succeeded":true}"#;
 
     /// Creates a migration with one fake store as both source and destination. The store sends
-    /// `answers` in order. It accepts a watch only if the request allows fragmented messages. This
-    /// simulates the size limit of a real gateway.
+    /// `answers` in order. A real etcd gateway limits the size of a message. To simulate this
+    /// limit, the store refuses a watch request that does not allow fragmented messages.
     fn migration<const N: usize>(answers: [&'static str; N]) -> Migration {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
@@ -518,7 +519,7 @@ mod tests {
             r#"{"result":{"events":[{"kv":{"key":"Yg==","mod_revision":"3"}},"#,
             r#"{"kv":{"key":"Yw==","mod_revision":"3"}}]}}"#
         );
-        // The first watch breaks after the first fragment.
+        // The fake store closes the first watch after it has sent the fragment `first`.
         let mut migration = migration([first, STORED, rest, STORED]);
         let began = Instant::now();
         assert!(!migration.apply_all(Some(3)).await.unwrap());

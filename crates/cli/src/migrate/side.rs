@@ -1,5 +1,5 @@
-//! Side: the source or the destination of a migration. A side is either etcd or a dui
-//! cluster. Both have the same JSON gateway.
+//! Side: the source or the destination of a migration. A side is either etcd or a dui cluster. Both
+//! serve the same HTTP API, etcd's JSON gateway.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ const NOTES: &str = "dui/migration/";
 const REFUSED: i32 = 9;
 /// The retry delay after a transient error.
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
-/// The maximum total time for retrying a request. This time is longer than a leader change takes.
+/// The maximum total time for retrying a request. It is long enough for the store to elect a new
+/// leader.
 const REPEAT_MAX: Duration = Duration::from_secs(10);
 
 /// One of the two stores of a migration. Keys that do not begin with `prefix` are ignored.
@@ -28,7 +29,7 @@ const REPEAT_MAX: Duration = Duration::from_secs(10);
 pub(super) struct Side {
     client: Client,
     prefix: String,
-    /// The name of the store in messages.
+    /// The name of this store in messages to the user: `etcd` or `dui`.
     pub(super) name: &'static str,
     /// A random id for this process. Each progress marker that this process writes contains this
     /// id.
@@ -48,14 +49,15 @@ pub(super) struct Entry {
 pub(super) struct Note {
     /// The id of the cluster from which the entries come.
     pub(super) from: String,
-    /// All changes up to this revision are copied. 0 means that the full copy is not complete yet.
+    /// The revision of the source up to which all changes are copied. It is 0 until the initial
+    /// copy of all entries is complete.
     pub(super) revision: i64,
 }
 
 /// A progress marker (`Note`) in its stored form, with the id of its writer.
 #[derive(Serialize, Deserialize)]
 struct Signed {
-    /// The random id of the process that wrote the note.
+    /// The random id of the process that wrote the progress marker.
     #[serde(default)]
     by: u64,
     #[serde(flatten)]
@@ -130,15 +132,15 @@ pub(super) struct Changed {
 pub(super) struct Watch {
     messages: Messages,
     prefix: String,
-    /// The changes of the last received revision, if the next message may have more changes of that
-    /// revision.
+    /// The buffered changes of a revision that has arrived only partly. The next message may have
+    /// more changes of that revision.
     incomplete: Vec<Event>,
 }
 
 /// A report of a watch.
 pub(super) enum Told {
-    /// The changes of keys that have the prefix, and the newest revision that the watch has
-    /// received completely. The revision is 0 if this report completes no revision.
+    /// The changes of the migrated keys, and a revision. All changes up to that revision have
+    /// arrived. The revision is 0 if this message completes no revision.
     Changes(Vec<Changed>, i64),
     /// The store has compacted the revisions that the watch needs next.
     Compacted,
@@ -188,7 +190,8 @@ impl Side {
         Ok(self.range(&request).await?.header)
     }
 
-    /// How many keys exist at this revision. Keys with a lease count as well.
+    /// Counts the keys that begin with `prefix` and exist at `revision`. The count includes keys
+    /// with a lease.
     pub(super) async fn count(&self, revision: i64) -> Result<i64, Error> {
         let request = json!({
             "key": encoded(self.begin()), "range_end": encoded(self.end()), "revision": revision,
@@ -221,7 +224,7 @@ impl Side {
         })
     }
 
-    /// The first possible key with the prefix.
+    /// The start of the migrated key range: the smallest possible key that begins with `prefix`.
     pub(super) fn begin(&self) -> Vec<u8> {
         match self.prefix.is_empty() {
             true => vec![0],
@@ -239,7 +242,7 @@ impl Side {
     }
 
     /// Writes the changes in `batch` and the progress marker `note` in one transaction. If `note`
-    /// is `None`, deletes the stored marker.
+    /// is `None`, the transaction deletes the stored marker.
     ///
     /// `noted` is the revision at which this migration last wrote its marker. If the stored marker
     /// has a different revision, nothing is written. Without this check, a delayed request or an
@@ -297,14 +300,14 @@ impl Side {
         }
     }
 
-    /// Watches all keys, beginning with the changes of this revision.
+    /// Starts a watch that reports the changes in `revision` and in all later revisions.
     pub(super) async fn watch(&self, revision: i64) -> Result<Watch, Error> {
-        // Watch all keys, not only the prefix. Each revision changes at least one key, so such a
-        // watch reports every revision.
+        // Watch all keys, not only the keys that begin with `prefix`. Each revision changes at
+        // least one key, so such a watch reports every revision.
         //
-        // Allow fragments. When a watch catches up after an interruption, etcd sends a thousand
-        // revisions in one message. Without fragments, such a message can be too large for etcd's
-        // gateway and for this client.
+        // Allow etcd to split a message into fragments. When a watch catches up after an
+        // interruption, etcd sends a thousand revisions in one message. Without fragments, such a
+        // message can be too large for etcd's gateway and for this client.
         let create = json!({
             "key": encoded([0]), "range_end": encoded([0]), "start_revision": revision,
             "fragment": true,
@@ -342,7 +345,7 @@ impl Side {
         }
     }
 
-    /// The first key after all possible keys with the prefix.
+    /// The exclusive end of the migrated key range, which has all keys that begin with `prefix`.
     fn end(&self) -> Vec<u8> {
         let mut end = self.prefix.as_bytes().to_vec();
         match end.last_mut() {
@@ -359,8 +362,8 @@ impl Side {
 }
 
 impl Watch {
-    /// Waits for the next report. Returns `None` if the watch has ended. This method is
-    /// cancellation safe.
+    /// Waits for the next message of the watch. Returns `None` if the watch has ended. This method
+    /// is cancellation safe.
     pub(super) async fn next(&mut self) -> Result<Option<Told>, Error> {
         let watched: Option<Watched> = self.messages.next().await?;
         let Some(Events {
@@ -379,8 +382,8 @@ impl Watch {
         self.incomplete.extend(events);
         let mut events = std::mem::take(&mut self.incomplete);
         if fragment {
-            // The next message may have more changes of the last revision. So hold back the changes
-            // of that revision.
+            // The last revision in this fragment may continue in the next message. So keep the
+            // changes of that revision in `incomplete` for now.
             let last = last(&events);
             let whole = events.partition_point(|event| event.kv.mod_revision < last);
             self.incomplete = events.split_off(whole);

@@ -1,8 +1,8 @@
 //! File: reads settings from a TOML file. Every error message includes the line number.
 //!
-//! The file has no sections. Its keys are the names of the flags, without the leading
-//! dashes. This module checks the TOML type of each value, and converts the value to
-//! the string that a flag would have. Another module parses this string.
+//! The file has no sections. Its keys are the names of the flags, without the leading dashes. This
+//! module checks the TOML type of each value, and converts the value to a string in command-line
+//! syntax. The module `value` parses this string.
 
 use std::fs::File;
 use std::io::Read;
@@ -91,7 +91,8 @@ fn parse(text: &str) -> Result<Vec<Line>, Vec<(usize, String)>> {
     }
 }
 
-/// Converts a TOML value to the string that a flag would have. `None` if the type is wrong.
+/// Converts a TOML value to a string in command-line syntax. Returns `None` if the TOML type does
+/// not match `shape`.
 fn text_of(shape: Shape, value: &DeValue<'_>) -> Option<String> {
     match (shape, value) {
         (Shape::Text | Shape::List, DeValue::String(text)) => Some(text.clone().into_owned()),
@@ -126,7 +127,8 @@ fn seen(value: &DeValue<'_>) -> String {
     }
 }
 
-/// Reports an unknown key, and suggests a similar one.
+/// The error message for an unknown key in the settings file. It suggests a setting with a similar
+/// name.
 fn unknown(key: &str) -> String {
     match nearest(key) {
         Some(name) => format!("unknown key '{key}': did you mean '{name}'?"),

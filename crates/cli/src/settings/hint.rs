@@ -1,16 +1,17 @@
-//! Hint: if an error message mentions flags, suggests the equivalent environment variables.
+//! Hint: suggests environment variables as alternatives to the flags in an error message.
 //!
-//! A container usually gets its settings from environment variables. For example, the image sets
-//! `DUI_BIND`. So a message that mentions only flags does not help the users of containers.
+//! A container usually gets its settings from environment variables. For example, dui's container
+//! image sets `DUI_BIND`. So a message that mentions only flags does not help the users of
+//! containers.
 
 use super::source::Source;
 use super::table::{Setting, Settings, TABLE};
 use super::value::Shape;
 
 /// Returns a hint that shows the flags in `problem` as environment variables for `docker run`.
-/// Returns `None` if `problem` mentions no flag. Also returns `None` outside a container. This
-/// function assumes a container if `DUI_BIND` sets the bind address, because dui's image sets that
-/// variable.
+/// Returns `None` if `problem` mentions no flag. Also returns `None` outside a container. dui's
+/// container image sets `DUI_BIND`. So if the bind address comes from that variable, the process is
+/// assumed to run in a container.
 pub(crate) fn as_variables(settings: &Settings, problem: &str) -> Option<String> {
     if !matches!(settings.bind.source, Source::Environment(_)) {
         return None;

@@ -1,11 +1,11 @@
 //! Load: decides which source of a setting is used.
 //!
-//! Flags have the highest priority, followed by the `DUI_*` variables, the file, and the default.
-//! An empty variable counts as not set, because Docker Compose passes an unset variable as an empty
-//! string.
+//! Flags have the highest priority, followed by the `DUI_*` variables, the settings file, and the
+//! default. An empty variable counts as not set, because Docker Compose passes an unset variable as
+//! an empty string.
 //!
 //! The source is stored together with the value, and `--print-config` shows both. The source also
-//! matters for ports. If a default port is in use, the node may choose another port. It never
+//! matters for ports. If a default port is in use, the node may choose another port. The node never
 //! replaces a port that the user has set.
 
 use std::collections::BTreeMap;
@@ -26,7 +26,8 @@ use super::{file, unknown};
 pub(crate) struct Flags(BTreeMap<&'static str, String>);
 
 impl Flags {
-    /// Adds to `command` only the flags that appear in `typed`.
+    /// Adds the flags of the settings to `command`, but only the flags that appear in `typed`.
+    /// `typed` has the command-line arguments of the user.
     pub(crate) fn augment_with_typed(command: clap::Command, typed: &[OsString]) -> clap::Command {
         let typed = typed
             .iter()
@@ -99,7 +100,7 @@ fn argument(setting: &'static Setting) -> clap::Arg {
         .long(setting.name)
         .help(help)
         .value_parser(parser)
-        // The help text of a setting already explains its values.
+        // clap need not list the possible values, because the help text already explains them.
         .hide_possible_values(true);
     match setting.shape {
         Shape::Switch => argument
@@ -126,8 +127,8 @@ pub(crate) struct Loaded {
 
 /// Reads all settings from the flags, the environment of this process, and a file.
 ///
-/// `cli` creates the definition of the whole command line. The definition shows which `DUI_*`
-/// variables the other commands read. Those variables are not reported as unknown.
+/// `cli` creates the clap definition of all commands. That definition is needed to recognize the
+/// `DUI_*` variables of other commands, so that they are not reported as unknown.
 ///
 /// # Errors
 /// The same as for [`load`].
@@ -199,8 +200,8 @@ pub(crate) fn load(
     })
 }
 
-/// Returns an error if a setting needs another one that is missing, or if two
-/// settings exclude each other.
+/// Checks the combination of settings. Returns an error if two settings conflict, or if a setting
+/// is set without another setting that it requires.
 fn check_together(settings: &Settings) -> Result<(), Vec<String>> {
     let mut problems = Vec::new();
     let has_tokens = settings.token_file.value.is_some();

@@ -37,7 +37,8 @@ pub(crate) fn print(loaded: &Loaded, keys: &Keyring) -> String {
     page
 }
 
-/// The addresses that the node would use now, as comments.
+/// Formats the addresses that the node would use if it started now. The result consists of TOML
+/// comments.
 pub(crate) fn print_location(found: &Result<Location, String>) -> String {
     let at = match found {
         Ok(at) => at,

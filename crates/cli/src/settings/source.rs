@@ -48,7 +48,8 @@ impl<T> Sourced<T> {
 pub(super) struct Raw(pub(super) BTreeMap<&'static str, (String, Source)>);
 
 impl Raw {
-    /// Reads the value of a setting. If it is not valid, adds an error.
+    /// Parses the value of the setting `name`. If the value is not valid, adds an error to
+    /// `problems` and returns `None`.
     pub(super) fn parse<T: Value>(
         &self,
         name: &'static str,

@@ -15,7 +15,7 @@ use super::value::{
 
 /// The definition of one setting.
 pub(crate) struct Setting {
-    /// The name of the flag, without dashes. It is also the key in the file.
+    /// The name of the flag, without the leading dashes. It is also the key in the settings file.
     pub(crate) name: &'static str,
     /// The name for the value in the help text.
     pub(super) placeholder: &'static str,
@@ -64,7 +64,8 @@ macro_rules! settings {
         },)*];
 
         impl Settings {
-            /// Reads the values of all settings. Returns all errors.
+            /// Parses the values of all settings. If some values are not valid, returns an error
+            /// for each of them.
             pub(super) fn parse(raw: &Raw) -> Result<Self, Vec<String>> {
                 let mut problems = Vec::new();
                 $(let $field = raw.parse::<$type>($name, &mut problems);)*

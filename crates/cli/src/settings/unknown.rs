@@ -1,7 +1,7 @@
 //! Unknown: reports names that are not settings, and suggests similar ones.
 //!
-//! An unknown key in the file is an error, because only dui uses the file. An
-//! unknown variable is only a warning, because other programs also use variables.
+//! An unknown key in the settings file is an error, because only dui uses that file. An unknown
+//! `DUI_*` variable causes only a warning, because other programs also use the environment.
 
 use std::ffi::OsString;
 
@@ -11,10 +11,10 @@ use super::table::TABLE;
 /// `--print-config` prints all settings in that table.
 const SECRETS: [&str; 2] = ["DUI_KEY", "DUI_TOKEN"];
 
-/// Variables that `dui lock` and `dui elect` set for their commands.
+/// The environment variables that `dui lock` and `dui elect` pass to the user's command.
 const LOCK: [&str; 2] = ["DUI_LOCK", "DUI_TOKEN_REVISION"];
 
-/// The setting with the most similar name.
+/// The name of the setting that is most similar to `written`. `None` if no name is similar enough.
 pub(super) fn nearest(written: &str) -> Option<&'static str> {
     let written = written.to_lowercase().replace('_', "-");
     TABLE
@@ -59,7 +59,8 @@ pub(super) fn variables(
     unknown.into_iter().map(with_remedy).collect()
 }
 
-/// The variables that the commands themselves read, such as `DUI_ADDR`.
+/// The environment variables that `command` and its subcommands declare for their arguments, such
+/// as `DUI_ADDR`.
 fn variables_of(command: &clap::Command) -> Vec<String> {
     let own = command.get_arguments().filter_map(clap::Arg::get_env);
     let own = own.map(|name| name.to_string_lossy().into_owned());

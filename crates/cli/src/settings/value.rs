@@ -1,7 +1,7 @@
 //! Value: parses the values of settings from strings.
 //!
-//! Flags, variables and the file use the same functions. So `8s` has the same meaning
-//! everywhere. In the file, a value also has a TOML type ([`Shape`]), which is checked
+//! The same functions parse flags, environment variables and the settings file. So `8s` has the
+//! same meaning everywhere. In the file, a value also has a TOML type ([`Shape`]), which is checked
 //! before the value is parsed.
 
 use std::num::{NonZeroU16, NonZeroU32};
@@ -13,7 +13,7 @@ use dui_node::{PeerPlace, Place, PlaceError, Provider, Tags, check_tags};
 
 use crate::time::parse_duration;
 
-/// The TOML type of a setting in the file.
+/// The TOML type that a setting has in the settings file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
     Text,
@@ -153,7 +153,7 @@ impl Value for Quota {
 
     fn parse(text: &str) -> Result<Self, String> {
         match text.parse::<u64>() {
-            // As in etcd, 0 means the default.
+            // As in etcd, 0 selects the default limit of 2 GiB.
             Ok(0) => Ok(Self(2 << 30)),
             Ok(bytes) if bytes <= 1 << 50 => Ok(Self(bytes)),
             _ => match Size::parse(text) {
@@ -290,12 +290,13 @@ one_of!(
     or "trace" => LogLevel::TRACE
 );
 
-/// How the alarm for a full quota is cleared.
+/// How the alarm NOSPACE is cleared. The cluster raises this alarm when it reaches the limit of
+/// `--quota-bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AlarmClears {
-    /// The alarm clears when there is free space again.
+    /// The alarm is cleared automatically when there is free space again.
     Auto,
-    /// A client has to clear the alarm.
+    /// The alarm stays active until a client clears it.
     Manual,
 }
 
@@ -306,7 +307,8 @@ one_of!(AlarmClears: "auto" => AlarmClears::Auto, or "manual" => AlarmClears::Ma
 pub(crate) enum Compaction {
     /// The leader removes old history automatically.
     Auto,
-    /// History is removed only when a client requests a compaction.
+    /// Old revisions of the consistent entries are removed only when a client requests a
+    /// compaction.
     Off,
 }
 
@@ -321,8 +323,8 @@ impl Value for BindAddress {
 
     fn parse(text: &str) -> Result<Self, String> {
         match text.parse() {
-            // An interface name has at most 127 bytes. This is ALTIFNAMSIZ without the final NUL
-            // byte, the limit for the alternative names that an interface can have.
+            // An interface name has at most 127 bytes. Linux limits the alternative names of an
+            // interface to `ALTIFNAMSIZ` (128) bytes, including the final NUL byte.
             Ok(Place::Named(name)) if name.len() > 127 => Err(unlike(Self::EXPECTED, text)),
             Ok(place) => Ok(Self(place)),
             Err(_) => Err(unlike(Self::EXPECTED, text)),

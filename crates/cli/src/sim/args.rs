@@ -31,8 +31,8 @@ pub(crate) struct SimArgs {
     network: Network,
     #[command(flatten)]
     steps: Steps,
-    /// Kills the host of a node together with the node. Other nodes then get no ICMP error and see
-    /// no closed stream.
+    /// When a node is killed, its host fails too. So other nodes get no ICMP error, and their
+    /// connections to the node are not closed.
     #[arg(long)]
     no_evidence: bool,
     /// Packets are not encrypted, as in a cluster without a key.
@@ -67,7 +67,7 @@ struct Steps {
     /// How many events are published, one after another.
     #[arg(long, default_value_t = 10)]
     events: u32,
-    /// How long nothing happens after the events.
+    /// How long the cluster is idle after the events are published.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = time)]
     idle: Duration,
     /// How many members are killed, one after another.
@@ -76,7 +76,7 @@ struct Steps {
     /// How many members leave, one after another.
     #[arg(long, default_value_t = 1)]
     leave: u32,
-    /// How many new nodes join together at the end.
+    /// How many new nodes join together at the end of the simulation.
     #[arg(long, default_value_t = 1)]
     join: u32,
     /// How many nodes run on overloaded machines. These nodes repeatedly pause for 2 to 10 s, or
@@ -175,7 +175,7 @@ fn time(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| format!("'{text}' is not a duration such as 500ms, 8s, 2m or 1h"))
 }
 
-/// A constant of the protocol, and its new value.
+/// One `--set` argument: a protocol constant to change, and its new value.
 #[derive(Clone, Debug)]
 struct Constant {
     set: Set,
@@ -241,7 +241,7 @@ const CONSTANTS: &[(&str, Set)] = &[
     ("merge-cost", |to, value| span(&mut to.merge_cost, value)),
 ];
 
-/// Reads a constant and its value, such as `suspicion-min=2s`.
+/// Parses one `--set` argument, such as `suspicion-min=2s`.
 fn constant(text: &str) -> Result<Constant, String> {
     let names = || {
         CONSTANTS

@@ -34,7 +34,7 @@ pub(crate) fn sim(args: &SimArgs) -> Result<(), Failure> {
     bar.clear();
     let wall = started.elapsed().as_secs_f64();
     let simulated = figures.virtual_time.as_secs_f64();
-    // If stderr is closed, nobody needs this line.
+    // Ignore a write error. This line is only informational.
     let _ = writeln!(
         io::stderr(),
         "dui: {simulated:.1} s of {} nodes simulated in {wall:.1} s",

@@ -1,4 +1,4 @@
-//! Child: runs one node of `dui up` as a process, and reports what it does.
+//! Child: runs one node of `dui up` as a child process, and reports the events of that node.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -55,7 +55,7 @@ struct Line {
 }
 
 impl Child {
-    /// Starts a node of this cluster, with free ports on loopback.
+    /// Starts a node of the cluster with the name `cluster`. The node uses free ports on loopback.
     ///
     /// The node runs in its own process group. So Ctrl-C reaches only `dui up`, which then stops
     /// the node. If `dui up` dies, the node leaves the cluster.

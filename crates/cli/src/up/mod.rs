@@ -1,7 +1,8 @@
-//! Up: `dui up` starts a cluster on this machine, to try dui.
+//! Up: `dui up` starts a cluster on this machine, so that users can try dui.
 //!
-//! Each node is a separate process, so that users can kill it. When this process must stop, all
-//! nodes leave and exit. The display shows the member list of one node, as any client would get it.
+//! Each node is a separate process, so users can kill single nodes. When `dui up` stops, all nodes
+//! leave the cluster and exit. `dui up` shows the member list that it reads from the API of one
+//! node.
 
 mod child;
 
@@ -23,10 +24,10 @@ use child::{Child, Event};
 
 /// The longest time that this process needs to notice that a node's process has exited.
 const EXIT_KNOWN_MAX: Duration = Duration::from_millis(20);
-/// How long to wait until all nodes have left. It is a little longer than the nodes'
-/// own leave timeout.
+/// The longest time to wait for all nodes to leave the cluster. It is a little longer than the
+/// default `--leave-timeout` of a node.
 const LEAVE_MAX: Duration = Duration::from_secs(12);
-/// How long to wait until the last line is written.
+/// The longest time that `dui up` waits for its final output line to be written.
 const LAST_LINE_MAX: Duration = Duration::from_secs(1);
 
 /// Runs the nodes until a signal arrives, nobody reads the output, or no node is
@@ -177,8 +178,8 @@ impl Cluster {
 
     /// Suggests commands that the user can try in another terminal.
     fn suggestions(&self) -> Text {
-        // In the suggestions, use the path with which the user started this binary. `dui` might not
-        // be in the PATH, for example with `make run`.
+        // In the suggestions, use the path with which the user started this binary. The plain
+        // command `dui` might not be in the PATH, for example if `make run` started this binary.
         let typed = std::env::args_os().next().unwrap_or_else(|| "dui".into());
         let dui = typed.to_string_lossy();
         let mut lines = Text::line("");
@@ -201,8 +202,8 @@ impl Cluster {
 
     /// Makes all nodes leave the cluster, and waits until they have exited. Returns the exit code.
     async fn leave(&mut self, events: &mut mpsc::Receiver<Event>) -> u8 {
-        // If a node was just killed, its exit event might not have arrived yet, although the other
-        // members have already noticed the failure. So first wait briefly for exit events.
+        // First wait briefly for exit events. A node might have been killed just now, and its exit
+        // event might not have arrived yet.
         let exits = async {
             while let Some(event) = events.recv().await {
                 self.handle(event);
@@ -228,7 +229,8 @@ impl Cluster {
         let left = asked.iter().filter(clean).count();
         if !asked.is_empty() {
             let text = Text::line(format!("{left} of {} nodes left", asked.len()));
-            // If nobody reads the output, the exit code still shows the result.
+            // The write can block if nobody reads stdout, so it has a timeout. Ignore a failure,
+            // because the exit code also shows the result.
             let _ = tokio::time::timeout(LAST_LINE_MAX, print(text.as_str().into())).await;
         }
         u8::from(!in_time || left < asked.len())

@@ -156,7 +156,8 @@ fn nobody_home_says_how_to_start_a_node() {
     let members = output(dui().args(["members", "--addr", &address]));
     assert_eq!(members.status.code(), Some(3));
     assert!(stderr(&members).contains("dui run"), "{}", stderr(&members));
-    // A node that does not answer is not healthy. So `dui health` exits with 1, and not with 3.
+    // A node that does not answer is not healthy. So `dui health` exits with 1 (unhealthy),
+    // although other commands exit with 3 (no answer).
     let health = output(dui().args(["health", "--addr", &address]));
     assert_eq!(health.status.code(), Some(1));
 }

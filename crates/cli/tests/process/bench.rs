@@ -1,5 +1,5 @@
-//! Bench: tests `dui bench` with a real node. The tests check its results, and that it
-//! leaves no entries behind.
+//! Bench: tests `dui bench` with a real node. The tests check the reported results. They also check
+//! that the benchmark deletes its entries.
 
 use std::process::{Output, Stdio};
 use std::time::Duration;
@@ -65,8 +65,8 @@ fn consistent_entries_are_measured_and_deleted_in_the_same_way() {
     assert_eq!(figures["all"]["done"], 500, "{figures}");
     assert_eq!(figures["failures"], serde_json::json!({}));
     assert_eq!(figures["consistent"], true);
-    // Each measured put has created a revision. So the next revision is higher than the number of
-    // puts.
+    // Each put of the benchmark has increased the revision by one. So the revision of a new write
+    // must be greater than the count of these puts.
     let next = ann.ask(&[&put[..], &["--json"]].concat());
     let next: Value = serde_json::from_slice(&next.stdout).unwrap();
     assert!(next["revision"].as_u64() > figures["requests"]["put"]["done"].as_u64());

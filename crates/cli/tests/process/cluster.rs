@@ -1,5 +1,5 @@
-//! Cluster: starts the nodes of a test as processes. They are killed when the test
-//! ends, even if it fails.
+//! Cluster: starts the nodes of a test as processes. The processes are killed when the test ends,
+//! even if the test fails.
 
 use std::io::{BufRead, BufReader, Read};
 use std::net::UdpSocket;
@@ -12,7 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-/// The timeout for each wait in a test. Every step takes less time, even on a busy machine.
+/// The timeout for each wait in a test. It is long enough even for a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A command for the `dui` binary. It does not inherit any `DUI_*` variables.
@@ -23,7 +23,7 @@ pub(crate) fn dui() -> Command {
             command.env_remove(name);
         }
     }
-    // The user who runs the tests may have contexts. Do not use them.
+    // Ignore any cluster addresses that the user has saved with `dui context`.
     command.env("XDG_CONFIG_HOME", "/nonexistent");
     command.stdin(Stdio::null());
     command
@@ -42,7 +42,7 @@ pub(crate) fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
 }
 
-/// Waits until `condition` returns a value, and returns that.
+/// Waits until `condition` returns a value, and returns that value.
 pub(crate) fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -139,8 +139,8 @@ impl Node {
     }
 
     /// The same as [`Node::start`], but SIGHUP makes the node read its files again, even if the
-    /// test runs in a terminal. To achieve this, the node is started like a process under nohup,
-    /// with SIGHUP set to be ignored.
+    /// test runs in a terminal. For this purpose, the node starts with SIGHUP ignored, as with
+    /// `nohup`.
     pub(crate) fn start_without_terminal(run: &Command) -> Self {
         let mut shell = Command::new("sh");
         shell.args(["-c", "trap '' HUP; exec \"$@\"", "sh"]);
@@ -202,7 +202,7 @@ impl Node {
         list["members"].as_array().unwrap().clone()
     }
 
-    /// Waits until the member list of this node has this member in this state.
+    /// Waits until this node lists the member `name` with the state `state`.
     pub(crate) fn sees(&self, name: &str, state: &str) {
         eventually(&format!("{name} is {state}"), || {
             let members = self.members();

@@ -14,8 +14,8 @@ use crate::cluster::{Cluster, Node, dui, stderr, stdout};
 /// Starts `dui recover --reset` with a pseudo-terminal. Also returns the master end of
 /// the terminal, to which the test writes the user's input.
 fn asked(node: &Node) -> (Child, PtyMaster) {
-    // With O_CLOEXEC, child processes do not inherit the master end. So when the test
-    // closes this end, the terminal is gone.
+    // With O_CLOEXEC, child processes do not inherit the master end of the pseudo-terminal. So the
+    // test can close the terminal by closing its own descriptor.
     let own = OFlag::O_RDWR | OFlag::O_NOCTTY | OFlag::O_CLOEXEC;
     let person = posix_openpt(own).unwrap();
     grantpt(&person).unwrap();
@@ -33,8 +33,8 @@ fn asked(node: &Node) -> (Child, PtyMaster) {
     (child, person)
 }
 
-/// Types `keys` after the prompt has appeared, and returns the output of the command.
-/// If `keys` is empty, the terminal is closed.
+/// Types `keys` after the prompt has appeared, and returns the output of the command. If `keys` is
+/// empty, closes the terminal instead.
 fn answered(node: &Node, keys: &[u8]) -> Output {
     let (mut child, mut person) = asked(node);
     let mut question = Vec::new();
@@ -76,7 +76,7 @@ fn a_reset_asks_and_everything_but_yes_is_no() {
         assert_eq!(stdout(&refused), "", "{keys:?}");
         assert!(!is_reset(&dir), "{keys:?}");
     }
-    // Without a terminal, an answer on stdin does not count.
+    // If stdin is not a terminal, the command does not accept "yes" from stdin.
     let yes = dirs.path().join("yes");
     fs::write(&yes, "yes\n").unwrap();
     let unasked = dui()

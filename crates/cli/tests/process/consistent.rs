@@ -123,8 +123,8 @@ fn an_entry_lives_as_long_as_its_lease_is_renewed() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    // `keep-alive` prints one line per renewal. Five renewals take longer than the TTL of the
-    // lease.
+    // `keep-alive` prints one line per renewal. Wait for five renewals, which take longer than the
+    // TTL of the lease. The entry must still exist afterwards.
     let lines = BufReader::new(keeper.stdout.take().unwrap()).lines();
     let renewed: Vec<String> = lines.take(5).map(Result::unwrap).collect();
     assert_eq!(renewed.len(), 5);
@@ -139,8 +139,8 @@ fn an_entry_lives_as_long_as_its_lease_is_renewed() {
     assert!(stderr(&late).contains("no such lease"), "{}", stderr(&late));
 }
 
-/// The test kills the watched node. The watch must continue on another node, and must not miss a
-/// change.
+/// The test kills the node to which the watch is connected. The watch must continue on another
+/// node, and must not miss a change.
 #[test]
 fn a_watch_shows_each_change_once_through_the_loss_of_a_node() {
     let cluster = Cluster::new("agreed-watch");

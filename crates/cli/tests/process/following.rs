@@ -1,5 +1,5 @@
-//! Following: tests that a command without an address finds a node on this host, and
-//! that a watch continues on another node when the watched node is killed.
+//! Following: tests that a command without an address finds a node on this host. Also tests that a
+//! watch switches to another node when its current node is killed.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};

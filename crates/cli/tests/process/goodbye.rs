@@ -37,8 +37,8 @@ fn the_second_signal_does_not_wait() {
     let mut ann = Cluster::new("second").start("ann", &["--drain", "1h"]);
     ann.signal(Signal::SIGTERM);
     ann.says("leaving", |_| true);
-    // A second signal is ignored if it arrives too soon after the first signal. So repeat it until
-    // the process exits.
+    // A second signal is ignored if it arrives too soon after the first signal. So send SIGINT
+    // repeatedly until the process exits.
     let status = eventually("a second signal ends it", || {
         ann.signal(Signal::SIGINT);
         ann.ended()

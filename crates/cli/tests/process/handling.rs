@@ -24,7 +24,7 @@ impl Watch {
         kill(Pid::from_raw(pid), signal).unwrap();
     }
 
-    /// Stops the watch with SIGTERM, like a user. Returns what the watch has written to stderr.
+    /// Stops the watch with SIGTERM, as a user would. Returns what the watch has written to stderr.
     fn stop(mut self) -> String {
         self.signal(Signal::SIGTERM);
         let mut stderr = self.0.stderr.take().unwrap();

@@ -1,9 +1,9 @@
-//! Impostor: a fake server that answers like a node, but has dangerous terminal control
-//! characters in all text fields.
+//! Impostor: a fake server that answers like a node. All text fields of its responses contain
+//! dangerous terminal control characters.
 //!
-//! Real nodes refuse most of this text, such as a name with an ESC. But commands must
-//! not rely on that. Another program can send such text if it has the cluster key, or
-//! if it listens on the port of a node.
+//! Real nodes refuse most of this text, such as a name with an ESC. But commands must not rely on
+//! this validation. Another program can send such text if it has the cluster key, or if it listens
+//! on the port of a node.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -19,7 +19,7 @@ pub(crate) const HOSTILE: &str = "x\x1b[2J\x1b]0;t\x07\r\nFORGED\t\u{9b}3J\u{202
 /// test terminal.
 pub(crate) const MEMBERS: usize = 30;
 
-/// Starts the server, and returns its address. It answers until the test ends.
+/// Starts the fake server, and returns its address. The server runs until the test ends.
 pub(crate) fn impostor() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -47,7 +47,8 @@ fn answer(stream: TcpStream) -> Option<()> {
         line.clear();
     }
     if is_chunked {
-        // These tests use chunked encoding only for empty files. So just skip the final chunk.
+        // These tests use chunked encoding only for empty files. So the body has only the empty
+        // final chunk. Skip that chunk.
         while reader.read_line(&mut line).ok()? > 2 {}
     }
     reader.read_exact(&mut vec![0; body_bytes]).ok()?;

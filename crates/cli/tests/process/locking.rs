@@ -220,8 +220,8 @@ fn nothing_of_a_command_runs_on_if_its_process_is_killed_or_stopped() {
     let sleep = format!("sleep 60 & echo $! >{}; wait", file.display());
     // `timeout` starts its own process group, so this child is outside the group of the command.
     let apart = format!("timeout 60 {sleep}");
-    // Each case uses its own lock. With a shared lock, a case would have to wait until the lease of
-    // the previous case has expired.
+    // Each case uses its own lock. If all cases used the same lock, each case would have to wait
+    // until the lease of the previous case has expired.
     for (name, script, signal) in [
         ("a", &sleep, Signal::SIGKILL),
         ("b", &sleep, Signal::SIGSTOP),
@@ -365,7 +365,8 @@ fn the_token_of_another_cluster_guards_no_write() {
     let arguments = ["lock", "db", "--", "sh", "-c", &write];
     let refused = command(&one, &arguments).output().unwrap();
     // Every new cluster begins with the same fencing token, so the locks of both clusters have
-    // equal tokens. The other cluster must still refuse the write.
+    // equal tokens. The cluster `other` must still refuse the write, because the writer's lock
+    // belongs to the cluster `one`.
     let token = &listed["locks"][0]["holders"][0]["token"];
     assert_eq!(stdout(&refused), token.to_string());
     assert_eq!(refused.status.code(), Some(1));

@@ -1,5 +1,6 @@
-//! Migrating: tests that entries move to another cluster while programs write. These
-//! tests need no etcd. They use two dui clusters, because dui has the same API as etcd.
+//! Migrating: tests that `dui migrate` copies entries to another cluster while programs continue to
+//! write. These tests need no etcd. They use two dui clusters, because dui also serves the API of
+//! etcd.
 
 use std::io::{BufRead, BufReader, Lines, Read};
 use std::process::{Child, ChildStdout, Stdio};

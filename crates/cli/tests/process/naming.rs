@@ -6,8 +6,9 @@ use serde_json::Value;
 use crate::cluster::{Cluster, Node, eventually, stderr, stdout};
 use crate::leading::json;
 
-/// Starts two nodes with the name bo, and a third node that sees both. Then kills the first bo.
-/// The second bo has a different address, because it starts while the first bo is still running.
+/// Starts two nodes with the name `bo`, and a third node that sees both. Then kills the first `bo`.
+/// The second `bo` has a different address, because it starts while the first `bo` is still
+/// running.
 fn two_called_bo(story: &str) -> (Cluster, Node, Node, String) {
     let cluster = Cluster::new(story);
     let ann = cluster.start("ann", &[]);

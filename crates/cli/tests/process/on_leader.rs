@@ -10,13 +10,14 @@ use nix::unistd::Pid;
 use crate::cluster::{Cluster, Node, dui, eventually};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/on-leader.sh");
-/// The command that the script runs. When the command starts, it appends the node's name and the
-/// fencing token to a file. When it gets SIGTERM, it appends the node's name and `ends`.
+/// The command that `on-leader.sh` runs on the leader's machine. When the command starts, it
+/// appends the node's name and the fencing token to a file. When it gets SIGTERM, it appends the
+/// node's name and `ends`.
 const WORK: &str = "echo \"$0 $DUI_FENCING_TOKEN\" >>work
     trap 'echo \"$0 ends\" >>work; exit' TERM
     while :; do sleep 0.05; done";
 
-/// The running script of one machine. It is stopped when the test ends.
+/// A running `on-leader.sh` for one node. The script is stopped when the test ends.
 struct Script(Child);
 
 impl Script {

@@ -1,5 +1,5 @@
-//! Outliving: tests that clients of consistent entries outlive the managers. The tests check what
-//! the clients notice when the managers are restarted, replaced, recovered or restored.
+//! Outliving: tests what happens to the clients of consistent entries when the managers are
+//! restarted, replaced, recovered or restored.
 //!
 //! All clients connect to one worker node, which runs during the whole test.
 
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::cluster::{Cluster, Node, dui, eventually, output, stderr, stdout};
 use crate::locking::{Running, command};
 
-/// The minimum jump of the revision when a new cluster is created by a recovery or a restore.
+/// A recovery or a restore increases the revision by at least this amount.
 const RAISE: u64 = 1 << 40;
 
 /// A cluster whose managers have data directories.
@@ -42,7 +42,8 @@ impl Managers {
     }
 }
 
-/// Runs a command with `--json`, and returns its output. `None` if it fails.
+/// Runs a command with `--json`, and returns its parsed output. Returns `None` if the output is not
+/// JSON.
 fn json(node: &Node, arguments: &[&str]) -> Option<Value> {
     let asked = node.ask(&[arguments, &["--json"]].concat());
     serde_json::from_slice(&asked.stdout).ok()
@@ -61,7 +62,8 @@ fn vote(node: &Node, names: &[&str]) {
     });
 }
 
-/// Waits until the queue for a lock has this many processes, and returns the queue.
+/// Waits until the queue of the lock `name` has `count` processes, including the holder. Returns
+/// the queue.
 fn queue(node: &Node, name: &str, count: u64) -> Value {
     eventually("the lock has its queue", || {
         let queue = json(node, &["locks", name])?["locks"].get(0)?.clone();
@@ -85,7 +87,7 @@ struct Clients {
     worker: Node,
     holder: Running,
     waiter: Running,
-    /// The queue entry of the first process, which holds the lock.
+    /// The entry of `holder` in the queue of the lock, as `dui locks` prints it.
     held: Value,
     /// The process of the watch. It is killed when the test ends.
     _watch: Running,
@@ -150,8 +152,8 @@ impl Clients {
         assert!(renewed.status.success(), "{value}: {}", stderr(&renewed));
     }
 
-    /// Stops the holder of the lock, and then the waiting process. Then a third process
-    /// gets the lock. Returns the token of that third process.
+    /// Stops `holder` and then `waiter`. After that, takes the lock with a new process, and returns
+    /// the fencing token of that process.
     fn next_token(self) -> u64 {
         let token = |holder: &Value| holder["token"].as_u64().unwrap();
         self.holder.signal(Signal::SIGTERM);

@@ -52,7 +52,7 @@ fn a_handler_that_fails_hangs_or_floods_costs_only_its_answer() {
     }
     assert!(asked.elapsed() < Duration::from_secs(20));
     assert!(ann.ask(&["query", "any"]).status.success());
-    // A node that leaves does not wait for the command of `--handler`.
+    // When a node leaves the cluster, it does not wait for a running `--handler` command.
     let hangs = std::thread::scope(|scope| {
         scope.spawn(|| ann.ask(&["query", "hang", "--timeout", "30s"]));
         std::thread::sleep(Duration::from_millis(500));

@@ -1,4 +1,5 @@
-//! Recovering: tests the commands for permanently lost managers and for backups.
+//! Recovering: tests the commands that recover a cluster after managers are permanently lost. Also
+//! tests backups.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -7,7 +8,7 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, Node, eventually, stderr, stdout};
 
-/// Waits until there is a leader that `wanted` accepts.
+/// Waits until `node` reports a leader for which `wanted` returns `true`. Returns that leader.
 fn leader(node: &Node, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
     eventually(what, || {
         let answer = node.ask(&["leader", "--json"]);

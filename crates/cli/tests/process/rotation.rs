@@ -25,7 +25,8 @@ fn keys(node: &Node) -> Option<Value> {
     (members.len() == 2 && known).then_some(list)
 }
 
-/// Whether the field `what` (`may_be_first` or `may_be_removed`) is true for this key in the list.
+/// Whether the field `what` is true for `key`. `list` is the output of `dui keys --json`, and
+/// `what` is `may_be_first` or `may_be_removed`.
 fn holds(list: &Value, what: &str, key: &Value) -> bool {
     let keys = list["keys"].as_array().unwrap();
     keys.iter().any(|it| it["key"] == *key && it[what] == true)
@@ -99,7 +100,7 @@ fn a_link_that_leads_to_another_file_is_noticed_without_a_signal() {
     );
     symlink(&old, &link).unwrap();
     let ann = cluster.start("ann", &["--key-file", link.to_str().unwrap()]);
-    // Kubernetes replaces a secret in this way.
+    // Replace the symbolic link atomically, as Kubernetes does when it updates a secret.
     symlink(&new, &next).unwrap();
     std::fs::rename(&next, &link).unwrap();
     ann.says("keys_changed", |line| {

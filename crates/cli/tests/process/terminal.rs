@@ -29,7 +29,8 @@ fn on_a_terminal(command: &mut Command) -> String {
         .stdout(Stdio::from(ends.slave.try_clone().unwrap()))
         .stderr(Stdio::from(ends.slave));
     let mut child = command.spawn().unwrap();
-    // Close this process's copies of the terminal. Otherwise, the read below would never return.
+    // Close this process's descriptors for the slave end of the terminal. Otherwise, the read below
+    // would never return.
     command.stdout(Stdio::null()).stderr(Stdio::null());
     let mut seen = Vec::new();
     // Ignore the error. On Linux, the read ends with EIO when no other process has the terminal
@@ -59,7 +60,7 @@ fn acts_on_a_terminal(c: char) -> bool {
     c != '\n' && (c.is_control() || marks.contains(&c))
 }
 
-/// All commands that print text from a node, with their arguments.
+/// The command lines to test. Each command prints text that it receives from a node.
 const ASKING: &[&[&str]] = &[
     &["status"],
     &["status", "--cluster"],
@@ -111,7 +112,8 @@ const ASKING: &[&[&str]] = &[
     &["recover", "--abandon-bootstrap"],
     &["restore", "/dev/null"],
     &["doctor"],
-    // The server refuses these requests, and its reason contains dangerous text.
+    // The fake server refuses the following requests. Its error message contains dangerous control
+    // characters.
     &["why", "refused"],
     &["put", "refused", "1"],
     &["get", "refused"],
@@ -122,9 +124,9 @@ const ASKING: &[&[&str]] = &[
     &["elect", "refused"],
 ];
 
-/// The commands that `ASKING` does not cover. Most of them print no text from other nodes. `bench`,
-/// `health` and `import` print such text only in error messages. `backup` does not write to a
-/// terminal.
+/// The commands that are not in the list `ASKING`. Most of them print no text that comes from a
+/// node. `bench`, `health` and `import` print such text only in error messages. `backup` does not
+/// write to a terminal.
 const OTHERS: &[&str] = &[
     "bench",
     "context",

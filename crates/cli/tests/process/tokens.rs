@@ -46,13 +46,14 @@ impl Tokens {
     }
 }
 
-/// Runs `dui COMMAND…` for this node, with the token in this file.
+/// Runs `dui COMMAND…` for this node, with the token from the file `token`.
 fn ask(node: &Node, token: &Path, arguments: &[&str]) -> Output {
     let token = ["--token-file", token.to_str().unwrap()];
     node.ask(&[arguments, &token].concat())
 }
 
-/// Sends a request without a body, with the token in this file. Returns the whole answer.
+/// Sends an HTTP request without a body, and returns the whole response. `token` is the path of a
+/// file with the token to send.
 fn send(node: &Node, token: Option<&Path>, request: &str) -> String {
     let token = token.map(|path| std::fs::read_to_string(path).unwrap());
     let token = token.map(|token| format!("authorization: Bearer {}\r\n", token.trim()));

@@ -1,9 +1,9 @@
 //! Judge: the rules that turn observations into findings.
 //!
-//! The peer's own report is the strongest evidence. For example, a peer can report by stream that
-//! our packets do not arrive. If a peer does not answer, this node can observe only three things: a
-//! reset, a refusal, or silence. If one problem makes other checks impossible, this module does not
-//! guess their results. It marks these checks as skipped.
+//! The peer's own report is the strongest evidence. For example, a peer can report over TCP that
+//! our UDP packets do not arrive. If a peer does not answer, this node can observe only three
+//! things: a TCP reset, an ICMP *port unreachable* message, or silence. If one problem makes other
+//! checks impossible, this module does not guess their results. It marks these checks as skipped.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::{PeerSeen, StreamSeen};
 use crate::types::{MemberState, Refusal};
 use crate::wire::{PACKET_BYTES_MAX, Way};
 
-/// Bytes of the headers of IPv4 and UDP.
+/// The total size of the IPv4 and UDP headers, in bytes.
 pub(super) const HEADER_BYTES: u32 = 28;
 /// The smallest MTU, in bytes, with which an interface can send the longest packets of dui.
 pub(super) const MTU_MIN: u32 = PACKET_BYTES_MAX as u32 + HEADER_BYTES;
@@ -49,8 +49,7 @@ pub(super) const HIDDEN: [&str; 7] = [
     "address",
 ];
 
-/// Finds problems in the examination results (`seen`) and in the facts that the shell has
-/// collected about this host (`local`).
+/// Finds problems in the examination results (`seen`) and in the facts about this host (`local`).
 pub fn diagnose(seen: &Examination, local: &Local) -> Diagnosis {
     let mut judge = Judge::default();
     for (check, why) in &local.skipped {
@@ -68,7 +67,7 @@ pub fn diagnose(seen: &Examination, local: &Local) -> Diagnosis {
     judge.verdict(seen)
 }
 
-/// A finding before equal findings are merged.
+/// A finding without its subjects. Equal points are merged into one finding.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Clone)]
 struct Point {
     code: Code,
@@ -218,8 +217,8 @@ impl Judge {
     fn strangers(&mut self, seen: &Examination) {
         let mut told = Vec::new();
         for refusal in &seen.refusals {
-            // A refusal without an address is about a wrong clock. The clock check
-            // handles that problem.
+            // If a refusal has no address, its cause is a wrong clock. The clock check handles that
+            // problem.
             let Some(from) = refusal.from() else {
                 continue;
             };
@@ -243,9 +242,10 @@ impl Judge {
         }
     }
 
-    /// Checks multicast and broadcast if no peer answers but this node has refused some nodes on
-    /// the local network. The refused nodes also send beacons. So if a link (multicast or
-    /// broadcast) delivers no beacon, that link does not work.
+    /// Checks whether multicast and broadcast work. The check applies if no peer answers, but this
+    /// node has refused some nodes on the local network. The refused nodes send beacons by
+    /// multicast and by broadcast. So if no beacon arrives by one of these methods, that method
+    /// does not work.
     fn silent_links(&mut self, seen: &Examination, local: &Local) {
         let strangers: Vec<&PeerSeen> = seen
             .peers
@@ -275,9 +275,8 @@ impl Judge {
         let ours = seen.peers.iter().filter(|peer| !seen.is_foreign(peer));
         let told = ours.filter_map(|peer| Some((peer, peer.clock_ahead_ms?)));
         let mut told: Vec<(&PeerSeen, i64)> = told.collect();
-        // If a node has a different cluster key, the time that it sends is not
-        // authenticated. So if any peers have answered our requests, use only the clocks of
-        // these peers.
+        // If a node has a different cluster key, the time that it sends is not authenticated. So
+        // prefer the clocks of the peers that have answered our requests, if there are such peers.
         if told.iter().any(|(peer, _)| peer.answered()) {
             told.retain(|(peer, _)| peer.answered());
         }
@@ -370,8 +369,8 @@ impl Judge {
         }
     }
 
-    /// Lists the causes that are ruled out: a closed port, a disconnected network, and the subject
-    /// of each passed check.
+    /// Lists the possible causes that the diagnosis has excluded: a closed port, a disconnected
+    /// network, and each problem whose check has passed.
     fn ruled_out(&self) -> String {
         let failed = |check: &str| self.points.iter().any(|(it, _)| it.code.check() == check);
         let mut out = vec!["a closed port there".to_owned(), "a cut network".to_owned()];
@@ -434,8 +433,8 @@ impl Judge {
     }
 }
 
-/// Adds `subject` to the finding `point`. So each finding is reported once, with all of
-/// its subjects.
+/// Adds `subject` to the finding `point`. Equal findings are merged, so the report shows each
+/// finding once, with all of its subjects.
 fn add(points: &mut Points, point: Point, subject: String) {
     match points.iter_mut().find(|(known, _)| *known == point) {
         Some((_, subjects)) if subjects.contains(&subject) => {}

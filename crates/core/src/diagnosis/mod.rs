@@ -1,8 +1,9 @@
 //! Diagnosis: turns the results of an examination into findings and remedies.
 //!
-//! An examination ([`crate::peer`]) sends packets of several lengths, streams and beacons to the
-//! known peers, and asks each peer to do the same. This module evaluates the results. It needs no
-//! clock and no network, so a test can check each rule separately.
+//! An examination ([`crate::peer`]) tests the connection to each known peer with streams, beacons,
+//! and packets of several lengths. It also asks each peer to test the opposite direction. This
+//! module evaluates the results. It needs no clock and no network, so a test can check each rule
+//! separately.
 
 mod judge;
 mod peers;
@@ -24,18 +25,17 @@ use crate::wire::{Way, Ways};
 pub struct Examination {
     /// Our own peer address, as advertised.
     pub own: SocketAddr,
-    /// `true` if a running node made the examination, and `false` if a standalone examiner
-    /// made it. If a peer answers a running node, that node should have the peer in its
-    /// member list.
+    /// `true` if a running node made the examination, and `false` if a separate diagnostic process
+    /// made it. A running node is expected to have every answering peer in its member list.
     pub member: bool,
     /// The examined peers.
     pub peers: Vec<PeerSeen>,
-    /// The number of peers left out because there were too many.
+    /// The number of peers that were omitted from `peers` because there were too many peers.
     pub left_out: usize,
     /// The reasons why recent messages from other dui nodes were refused.
     pub refusals: Vec<Refusal>,
-    /// The links (multicast, broadcast) on which any packet has arrived. Packets from
-    /// other clusters count, too.
+    /// The links (multicast, broadcast) on which any packet has arrived. This includes packets from
+    /// other clusters.
     pub heard: Ways,
 }
 
@@ -43,10 +43,10 @@ impl Examination {
     /// Whether a peer belongs to a cluster that is intentionally separate from
     /// ours.
     ///
-    /// Three conditions must hold: (1) The peer's cluster has a different name.
-    /// (2) The peer is in no member list, and no provider has found it.
-    /// (3) Another node of our own cluster answers. If no such node answers,
-    /// this node itself may have the wrong name or key.
+    /// Three conditions must hold: (1) The peer's cluster has a different name. (2) The peer is in
+    /// no member list, and no discovery provider has found the peer. (3) Another node of our own
+    /// cluster answers. The third condition is needed because the wrong name or key could be on
+    /// this node.
     pub fn is_foreign(&self, peer: &PeerSeen) -> bool {
         let other_name = match &peer.refusal {
             Some(Refusal::OtherCluster { .. }) => true,
@@ -58,8 +58,9 @@ impl Examination {
         other_name && !peer.expected && self.has_friends()
     }
 
-    /// Whether a node with a different key first appeared while the examination was running. To
-    /// find out whether its cluster is intentionally separate, that node must be examined, too.
+    /// Whether a node with a different key first appeared while the examination was running. Such a
+    /// node must also be examined, to find out whether its cluster is intentionally separate from
+    /// ours.
     pub fn has_late_stranger(&self) -> bool {
         let mut examined = vec![self.own.ip()];
         examined.extend(self.peers.iter().map(|peer| peer.address.ip()));
@@ -68,9 +69,10 @@ impl Examination {
         self.left_out == 0 && senders.any(|from| !examined.contains(&from.ip()))
     }
 
-    /// Drops each refusal that was caused by the key of an intentionally separate cluster.
-    /// The nodes of that cluster take turns to send beacons, so an examination cannot find
-    /// all of them. This method recognizes these nodes by their key instead.
+    /// Removes the expected refusals: messages that were refused because they use the key of an
+    /// intentionally separate cluster. An examination cannot find all nodes of that cluster,
+    /// because only some of them send beacons at a time. So this method identifies these messages
+    /// by their key.
     pub fn drop_explained(&mut self) {
         let foreign = self.peers.iter().filter(|peer| self.is_foreign(peer));
         let refusals = foreign.filter_map(|peer| peer.refusal.as_ref());
@@ -99,7 +101,7 @@ pub struct PeerSeen {
     pub name: Option<String>,
     /// The peer's state as this node sees it, if the peer is a member.
     pub state: Option<MemberState>,
-    /// Whether the peer is in a member list, or a provider has found it. Such a
+    /// Whether the peer is in a member list, or a discovery provider has found the peer. Such a
     /// peer should answer.
     pub expected: bool,
     /// The transports over which our messages reached the peer, as the peer reports.
@@ -109,7 +111,7 @@ pub struct PeerSeen {
     /// The links (multicast, broadcast) on which the peer listens. The set is empty until
     /// the peer has answered.
     pub links: Ways,
-    /// The result of our stream to the peer.
+    /// The result of our attempt to open a stream to the peer.
     pub stream: StreamSeen,
     /// Whether a packet was answered with the ICMP message *port unreachable*.
     pub refused: bool,
@@ -146,14 +148,14 @@ pub enum StreamSeen {
     Answered,
     /// The stream was connected, but the handshake or the answer is missing.
     Silent,
-    /// A reset: no process listens on the port, or a firewall rejects
-    /// connections.
+    /// The connection attempt received a TCP reset. Either no process listens on the port, or a
+    /// firewall rejects connections.
     Refused,
     /// The connection was not made in time.
     Broken,
 }
 
-/// Facts about this host that only the shell can find out.
+/// Facts about this host that the core cannot find out by itself, because the core does no I/O.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Local {
     /// The network of our interface.
@@ -164,7 +166,7 @@ pub struct Local {
     pub providers: Vec<Provider>,
     /// The ports that are already in use, so that a new node could not listen on them.
     pub taken: Vec<Taken>,
-    /// Other problems that would prevent a start, in settings or addresses.
+    /// Other problems with settings or addresses that would prevent a node from starting.
     pub unusable: Vec<String>,
     /// Checks that were not made, each with the reason.
     pub skipped: Vec<(&'static str, String)>,
@@ -224,7 +226,7 @@ pub struct Diagnosis {
     pub findings: Vec<Finding>,
     /// Facts that an operator may want to know. They are not problems.
     pub notes: Vec<Finding>,
-    /// The checks, also those that were skipped.
+    /// All checks, including the skipped checks.
     pub checks: Vec<Check>,
 }
 
@@ -233,9 +235,9 @@ pub struct Diagnosis {
 pub struct Finding {
     /// The kind of the problem.
     pub code: Code,
-    /// The subject: addresses, a name or a port.
+    /// What the finding is about: addresses, a name or a port.
     pub subject: String,
-    /// The observation behind the finding.
+    /// The observation that led to the finding.
     pub detail: String,
     /// The advice for the operator.
     pub remedy: String,
@@ -321,5 +323,6 @@ codes! {
     Unknown = "unknown", "answers": "Something is wrong, and it is none of the above.";
 }
 
-/// The transports that are links: multicast and broadcast.
+/// The transports that reach all hosts on the local network: multicast and broadcast. The code
+/// calls these transports *links*.
 pub(crate) const LINKS: [Way; 2] = [Way::Multicast, Way::Broadcast];

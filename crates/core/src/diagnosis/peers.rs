@@ -30,8 +30,9 @@ impl Judge {
         }
         if peer.answered() {
             self.pass("answers", label.clone());
-            // The peer has answered, so these three checks pass. (A peer of another cluster
-            // also answers, if our request contains the name of the peer's cluster.)
+            // The peer has answered, so the checks of its cluster name, key and version pass. (A
+            // peer of another cluster also answers if our request contains the name of that
+            // cluster.)
             for check in ["cluster", "key", "version"] {
                 self.pass(check, label.clone());
             }
@@ -85,8 +86,8 @@ impl Judge {
         self.find(code, label, detail, remedy);
     }
 
-    /// Evaluates a peer that has answered that its key is different. The answer
-    /// may also show other problems.
+    /// Diagnoses a peer that has refused this node because the cluster keys differ. The peer's
+    /// answer (`told`) can also reveal other problems.
     fn turned_away(&mut self, seen: &Examination, peer: &PeerSeen, told: TurnedAway, label: &str) {
         if told.same_name {
             self.pass("cluster", label);
@@ -105,8 +106,8 @@ impl Judge {
             let what = "it reports the key mismatch on streams, but does not answer packets";
             self.find(Code::UdpBlocked, label, what, udp_remedy(seen, peer));
         }
-        // A peer without a key reports the key mismatch only by packet. So expect this
-        // report on a stream only if the peer has a key.
+        // If the peer has no cluster key, it reports the key mismatch only in a UDP packet. So
+        // expect a report over a TCP stream only if the peer has a key.
         let keyed = matches!(peer.refusal, Some(Refusal::OtherKey { .. }));
         if keyed && !streams {
             let what = "it reports the key mismatch by packet, but does not answer on streams";
@@ -257,7 +258,7 @@ impl Judge {
         }
     }
 
-    /// Judges a peer that should answer, but does not answer in any way.
+    /// Diagnoses a peer that is expected to answer but is silent.
     fn silence(&mut self, peer: &PeerSeen, label: String) {
         match peer.stream {
             _ if peer.speaks => self.find(

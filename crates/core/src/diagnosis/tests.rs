@@ -176,8 +176,8 @@ fn who_turns_us_away_shows_by_which_ways_we_reached_it() {
     assert_eq!(found(no_packets), ["other_key", "udp_blocked"]);
     let no_streams = vec![outsider(2, &both[..1]), well(3)];
     assert_eq!(found(no_streams), ["other_key", "tcp_blocked"]);
-    // A peer without a key has no handshake that could refuse a stream. So the missing
-    // refusal on the stream does not mean that TCP is blocked.
+    // A peer without a key does no handshake on streams, so it cannot send a refusal over TCP. In
+    // this case, a missing refusal does not mean that TCP is blocked.
     let mut open = outsider(2, &both[..1]);
     open.refusal = Some(Refusal::NotSealed {
         ours: "07070707".into(),
@@ -223,7 +223,8 @@ fn a_peer_of_another_cluster_is_examined_under_its_own_name() {
     );
 }
 
-/// A peer of a foreign cluster. It is in no member list, and no provider has found it.
+/// A peer of a foreign cluster. The peer is in no member list, and no discovery provider has found
+/// the peer.
 fn foreign(n: u8) -> PeerSeen {
     let mut peer = outsider(n, &[Way::Packet, Way::Stream]);
     peer.expected = false;
@@ -259,8 +260,9 @@ fn a_foreign_cluster_beside_ours_is_a_note_and_nothing_wrong() {
     );
     assert!(diagnosis.notes[1].detail.contains("'blue'"));
 
-    // If a provider has found the peer, or no node of our cluster answers, our own
-    // cluster name may be wrong. Then the other name is a finding, not only a note.
+    // Our own cluster name might be wrong in two cases: a provider has found the peer, or no node
+    // of our cluster answers. In both cases, the different cluster name is reported as a problem,
+    // and not only as a note.
     same_key.expected = true;
     let named = diagnose(&seen(vec![well(2), same_key.clone()]), &here());
     assert!(codes(&named).contains(&"other_cluster"), "{named:?}");
@@ -374,8 +376,8 @@ fn whoever_answers_nothing_is_told_by_what_came_back_instead() {
     };
     assert_eq!(found(vec![refused]), ["not_running"]);
     assert_eq!(found(vec![mute(2, StreamSeen::Silent)]), ["unknown"]);
-    // The peer's packets arrive, so the peer is running. Its address is wrong, or the
-    // path to it is blocked.
+    // The peer's packets arrive, so the peer is running. Either the peer's address is wrong, or the
+    // network path to the peer is blocked.
     for stream in [StreamSeen::Refused, StreamSeen::Broken, StreamSeen::Silent] {
         let peer = PeerSeen {
             speaks: true,
@@ -383,8 +385,8 @@ fn whoever_answers_nothing_is_told_by_what_came_back_instead() {
         };
         assert_eq!(found(vec![peer]), ["unreachable"]);
     }
-    // If no member list or provider has the peer's address, a missing answer is not a
-    // finding.
+    // The peer's address comes neither from a member list nor from a discovery provider. So the
+    // diagnosis ignores the peer's silence.
     for stream in [StreamSeen::Refused, StreamSeen::Broken, StreamSeen::Silent] {
         let peer = PeerSeen {
             expected: false,
@@ -401,7 +403,8 @@ fn a_peer_that_answers_by_every_way_and_is_no_member_is_a_riddle() {
         ..well(2)
     };
     assert_eq!(found(vec![peer.clone()]), ["unknown"]);
-    // A standalone examiner has no member list, so it does not expect the peer to be a member.
+    // A diagnostic process that is not a running node has no member list, so it does not expect the
+    // peer to be a member.
     let examiner = Examination {
         member: false,
         ..seen(vec![peer])

@@ -1,9 +1,9 @@
-//! Discovery: finds addresses of other nodes, and decides when to greet them.
+//! Discovery: finds addresses of other nodes, and decides when to send a greeting (a first message)
+//! to each address.
 //!
-//! Addresses come from beacons, from providers and from the list of known
-//! peers. An address is only a hint: a node learns who is there when it greets
-//! the address. Discovery never ends. So the parts of a cluster find each other
-//! again after a partition of any length.
+//! Addresses come from beacons, from providers and from the list of known peers. An address is only
+//! a hint: only the answer to a greeting shows which node has that address. Discovery never ends.
+//! So the parts of a cluster find each other again after a partition of any length.
 
 mod plans;
 mod trickle;
@@ -26,11 +26,12 @@ use trickle::Trickle;
 pub(crate) const KNOWN_MAX: usize = 1_024;
 /// Average number of nodes that answer a newcomer's beacon.
 const ANSWERS: u64 = 3;
-/// Longest random delay before a node answers a newcomer's beacon. During this delay,
-/// another node may answer first.
+/// Longest random delay before a node answers a newcomer's beacon. The delay gives other nodes a
+/// chance to answer first.
 const ANSWER_DELAY: Duration = Duration::from_millis(10);
-/// The delay before this node compares views with a member whose beacon shows a different
-/// view. During the delay, a rumor may arrive and make the two views equal.
+/// How long this node waits after a member's beacon has shown that the two nodes have different
+/// member lists. Then this node compares the lists. During the delay, gossip can make the lists
+/// equal.
 const DIFFERENCE_OUTLASTS: Duration = Duration::from_millis(200);
 /// The wait before the first retry of an unanswered greeting. Each further wait is twice as
 /// long.
@@ -41,26 +42,25 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 const RETRY_ALONE: Duration = Duration::from_millis(250);
 /// A special retry delay, which means that the greeting is sent only once.
 const ONCE: Duration = Duration::MAX;
-/// The interval at which each node may try to reach one lost peer (a known address without
-/// a live member). The probability of an attempt is (number of lost peers) / (number of
+/// The interval between attempts to reach a lost peer (a known address without a live member). In
+/// each interval, a node makes one attempt with the probability (number of lost peers) / (number of
 /// live members).
 const LOST_INTERVAL: Duration = Duration::from_secs(1);
-/// On average, one in `STREAM_TRIES` attempts to reach a lost peer uses a stream in
-/// addition to a packet.
+/// On average, one in `STREAM_TRIES` attempts to reach a lost peer (a known address without a live
+/// member) uses a stream in addition to a packet.
 const STREAM_TRIES: u32 = 4;
-/// The duration of the first search for other nodes. The search ends even if it has found
-/// no node.
+/// The duration of the first search for other nodes after this node starts. The search ends even if
+/// it has found no node.
 pub(crate) const WINDOW: Duration = Duration::from_secs(1);
 /// Number of known peers to greet after a start or a change of address.
 const LATEST: usize = 8;
 /// Maximum number of addresses from one provider.
 const NAMED_MAX: usize = 1_024;
-/// Rate limits for the greetings and comparisons that packets of other nodes can trigger.
-/// The first limit is per address, and the second is for all addresses together. The
-/// limits are needed because anybody can trigger greetings by replaying a recorded
-/// beacon. Without a cluster key, forged beacons trigger greetings, too. The limits are
-/// high enough for a normal start: a newcomer sends three beacons, and thousands of nodes
-/// may start at once.
+/// Rate limits for the greetings and comparisons that this node starts in response to received
+/// packets. The first limit is per address, and the second is for all addresses together. The
+/// limits are needed because anybody can trigger greetings by replaying a recorded beacon. Without
+/// a cluster key, forged beacons trigger greetings, too. The limits are high enough for a normal
+/// start: a newcomer sends three beacons, and thousands of nodes can start at once.
 const CAUSED: [Rate; 2] = [
     Rate {
         per_second: 2,
@@ -90,7 +90,7 @@ pub(crate) enum Call {
     Beacon,
     /// Send a hello to this address.
     Greet(SocketAddr),
-    /// Send a hello by stream, because packets got no answer.
+    /// Send a greeting over a stream, because the greetings in UDP packets got no answer.
     GreetByStream(SocketAddr),
     /// Compare views with this member.
     Compare(NodeId),
@@ -98,11 +98,11 @@ pub(crate) enum Call {
 
 #[derive(Debug)]
 enum Plan {
-    /// A newcomer has sent a beacon. Greet it, unless it has become a member
-    /// meanwhile.
+    /// A newcomer has sent a beacon. Greet the newcomer, unless it has become a member in the
+    /// meantime.
     Newcomer,
-    /// A member's beacon showed a view that differs from ours. Compare the two views if
-    /// they still differ.
+    /// A member's beacon showed that its member list differs from ours. If the lists still differ
+    /// when this plan is due, compare them.
     Difference(NodeId),
     /// A provider reported the address. Repeat the greeting until a live member has this
     /// address.
@@ -114,8 +114,8 @@ struct Catch {
     found: BTreeSet<SocketAddr>,
     heard: u64,
     last_ms: Option<u64>,
-    /// Whether a live member had one of the addresses in `found`, or a beacon has arrived
-    /// through this provider.
+    /// Whether this provider has found another node. This is the case if a live member had an
+    /// address in `found`, or if a beacon arrived through this provider.
     answered: bool,
 }
 
@@ -131,8 +131,8 @@ pub(crate) struct Discovery {
     /// The addresses that each provider currently reports.
     named: BTreeMap<&'static str, BTreeSet<SocketAddr>>,
     lost_at: Mono,
-    /// A cached list of the lost addresses, and the value of the counter `departures` (see
-    /// `on_time`) for which the list is valid.
+    /// A cached result of `lost`: the known addresses without a live member. The number is the
+    /// value of `departures` (see `on_time`) when the list was computed.
     seen_lost: Option<(u64, Vec<SocketAddr>)>,
     caught: BTreeMap<&'static str, Catch>,
     caused: Quota,
@@ -232,8 +232,9 @@ impl Discovery {
 
     // --- inputs ---
 
-    /// Handles a beacon from another node. May schedule a greeting if the sender is
-    /// unknown, or a comparison if its view differs from ours.
+    /// Handles a beacon from another node. If the sender is unknown, this method can schedule a
+    /// greeting. If the sender's member list differs from ours, it can schedule a comparison of the
+    /// lists.
     pub(crate) fn sighted(
         &mut self,
         now: Now,
@@ -277,9 +278,9 @@ impl Discovery {
         }
     }
 
-    /// Whether the rate limits allow a greeting to `address` in response to another node's
-    /// packet. If so, the greeting counts toward the limits. The limits do not apply to
-    /// lost peers, or to addresses from an operator.
+    /// Whether the rate limits allow a greeting to `address`. If so, this call uses up a part of
+    /// the limits. The limits apply only to greetings that another node's packet triggers. They do
+    /// not apply to earlier peers, or to addresses from an operator.
     pub(crate) fn may_greet(&mut self, now: Mono, address: SocketAddr) -> bool {
         self.caused.admit(now, address)
     }
@@ -342,8 +343,9 @@ impl Discovery {
         }
         self.known.push_back(peer);
         self.known_changed = true;
-        // Adding a live peer does not change the cached list of lost addresses. But if an older
-        // peer was replaced or dropped, the list must be computed again.
+        // Adding a live peer does not change `seen_lost`, the cached addresses of known peers that
+        // are not alive. But if an older peer was replaced or dropped, this cache must be computed
+        // again.
         if again || full {
             self.seen_lost = None;
         }
@@ -360,8 +362,9 @@ impl Discovery {
 
     // --- time ---
 
-    /// Returns when to call [`Discovery::on_time`] next, and which timer is due then. If
-    /// no peer is lost, the timer for lost peers is ignored.
+    /// Returns when to call [`Discovery::on_time`] next, and which timer is due then. The timer
+    /// that retries lost peers (known addresses without a live member) is ignored if there are no
+    /// such peers.
     pub(crate) fn deadline(&self, departures: u64) -> (Mono, Timer) {
         let plan = self.plans.deadline().map(|at| (at, Timer::Greeting));
         let beacon = (self.trickle.deadline(), Timer::Beacon);
@@ -371,9 +374,8 @@ impl Discovery {
         plan.into_iter().chain(lost).fold(beacon, Ord::min)
     }
 
-    /// Returns the tasks that are due now. `departures` is a counter that grows whenever a live
-    /// member may have disappeared from its address. `lives` returns whether a live member has a
-    /// given address.
+    /// Returns the tasks that are due now. `departures` is a counter that grows whenever an address
+    /// might have lost its live member. `lives` returns whether a live member has a given address.
     pub(crate) fn on_time(
         &mut self,
         now: Mono,
@@ -419,9 +421,9 @@ impl Discovery {
             }
         }
         if now >= self.lost_at {
-            // Keep this node's random offset within the interval, even if the call is
-            // late. One beacon wakes up many nodes, and they must not all try lost peers
-            // at the same time.
+            // Keep this node's random offset within the interval, even if the call is late. A
+            // beacon can trigger this call on many nodes at once. Without their offsets, all these
+            // nodes would then greet lost peers at the same time.
             let late = (now - self.lost_at).as_nanos() % LOST_INTERVAL.as_nanos();
             self.lost_at = now + LOST_INTERVAL - Duration::from_nanos(late as u64);
             calls.extend(self.try_lost(departures, alive, lives, rng));
@@ -431,9 +433,10 @@ impl Discovery {
 
     // --- helpers ---
 
-    /// Chooses at most one lost peer to greet. `alive` is the number of live members. Each
-    /// member greets a random lost peer with probability (number of lost peers) / `alive`.
-    /// So each lost peer is tried about once a second, for any cluster size.
+    /// Chooses at most one lost peer (a known address without a live member) to greet. `alive` is
+    /// the number of live members. Each member greets a random lost peer with probability (number
+    /// of lost peers) / `alive`. So each lost peer is tried about once a second, for any cluster
+    /// size.
     fn try_lost(
         &mut self,
         departures: u64,
@@ -443,8 +446,8 @@ impl Discovery {
     ) -> Vec<Call> {
         let seen = self.seen_lost.take().filter(|(of, _)| *of == departures);
         let lost = match seen {
-            // No member has left or failed since the cached list was computed. So the list needs no
-            // new addresses.
+            // No member has left or failed since the cached list was computed. So there are no new
+            // lost addresses to add.
             Some((_, mut lost)) => {
                 lost.retain(|address| !lives(*address));
                 lost
@@ -456,8 +459,7 @@ impl Discovery {
         if chosen {
             let pick = lost[(rng.next_u64() % lost.len() as u64) as usize];
             calls.push(Call::Greet(pick));
-            // Sometimes try a stream, too: UDP packets may be blocked although streams
-            // work.
+            // Sometimes try a stream, too: a firewall might block UDP packets but allow streams.
             if rng.next_u32().is_multiple_of(STREAM_TRIES) {
                 calls.push(Call::GreetByStream(pick));
             }
@@ -518,7 +520,8 @@ mod tests {
             let lines = discovery.providers();
             lines.iter().map(|line| line.answered).collect()
         };
-        // Our own address does not count as an answer.
+        // A provider counts as `answered` only if it found another node, and not just our own
+        // address.
         discovery.candidates(now, "dns", vec![at(1), at(2)], |at| at == self::at(1));
         discovery.candidates(now, "file", vec![at(3)], |_| false);
         assert_eq!(answered(&discovery), [false, false]);
@@ -564,8 +567,8 @@ mod tests {
         assert!(wakes_for_lost(1, false) > 4);
     }
 
-    /// A join must not invalidate the cached list of lost peers. Otherwise every node would search
-    /// its whole view once a second while other nodes start.
+    /// A join must not invalidate the cached list of lost peers. Otherwise every node would scan
+    /// its whole member list once a second while other nodes are starting.
     #[test]
     fn members_that_join_cause_no_further_search_for_lost_peers() {
         let mut rng = ChaCha12Rng::seed_from_u64(1);

@@ -1,19 +1,18 @@
 //! Trickle: the algorithm that decides when a node sends a beacon. It keeps the total
 //! number of beacons low, even with many nodes.
 //!
-//! In each interval, a node sends one beacon, at a random moment in the second half of
-//! the interval. It skips the beacon if enough beacons from other nodes have arrived in
-//! this interval. Each interval is twice as long as the one before, up to a second. At
-//! startup, a node sends a burst of beacons. The burst ends when the node receives a
-//! beacon or meets a member.
+//! In each interval, a node sends one beacon, at a random moment in the second half of the
+//! interval. The node skips the beacon if enough beacons from other nodes have arrived in this
+//! interval. Each interval is twice as long as the one before, up to a second. At startup, a node
+//! sends a burst of beacons. The burst ends when the node receives a beacon or meets a member.
 //!
-//! A node does not wake up only to begin an interval. It begins the interval when the
-//! next beacon arrives, or at the earliest time at which its own beacon could be due.
+//! A node does not wake up only to begin an interval. Instead, the node updates its state when the
+//! next beacon arrives, or when its own beacon could first be due.
 //!
-//! Source: RFC 6206. In the RFC, a message with different content shortens the interval.
-//! In dui, a beacon with a different view does not shorten it, because the receivers
-//! greet the sender instead. Otherwise all nodes would send beacons all the time while
-//! hundreds of nodes join.
+//! Source: RFC 6206. In the RFC, a message with different content shortens the interval. In dui, a
+//! beacon that shows a different member list does not shorten the interval. Instead, the receivers
+//! contact the sender directly. Otherwise all nodes would send beacons all the time while hundreds
+//! of nodes join.
 
 use std::time::Duration;
 
@@ -23,12 +22,12 @@ use rand_core::Rng;
 use crate::clock::Mono;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
-/// Longest interval. If somebody connects two networks, their nodes find each
-/// other within about this time.
+/// The longest interval of the beacon timer. If somebody connects two networks, their nodes find
+/// each other within about this time.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// How late the beacon timer may fire. If it fires later than this, unread beacons may be waiting
-/// in the socket. The node then postpones its own beacon once, by this duration, and reads the
-/// waiting beacons first.
+/// The longest tolerated delay of the beacon timer. After a longer delay, unread beacons might be
+/// waiting in the socket. The node then postpones its own beacon once, by this duration, and reads
+/// the waiting beacons first.
 const LATE: Duration = Duration::from_millis(20);
 /// The number of beacons that this node must receive in an interval to skip its own beacon.
 const ENOUGH: u32 = 2;
@@ -220,7 +219,7 @@ mod tests {
         let mut now = trickle.ends_at - trickle.interval;
         for _ in 0..10 {
             (0..ENOUGH).for_each(|_| trickle.heard(now, &mut rng));
-            // The beacons of others arrive early in the next interval.
+            // Beacons from other nodes arrive early in the next interval.
             now = trickle.ends_at + INTERVAL_MIN / 2;
             assert!(trickle.deadline() > now);
         }
@@ -232,8 +231,8 @@ mod tests {
         assert!(trickle.on_time(trickle.deadline(), &mut rng));
     }
 
-    /// If a timer fires late, beacons from other nodes may still be waiting in the
-    /// socket. The node must read them before it decides whether to send its own beacon.
+    /// If a timer fires late, beacons from other nodes may still be waiting in the socket. The node
+    /// must read these beacons before it decides whether to send its own beacon.
     #[test]
     fn a_process_that_runs_late_reads_before_it_speaks() {
         let mut rng = ChaCha12Rng::from_seed([1; 32]);

@@ -1,8 +1,8 @@
 //! Answer: sends entries of this node to a peer.
 //!
-//! An answer has a limited size, and this node keeps no state about it. It ends with
-//! [`Given`], which says where the next answer continues. If an entry does not fit, the
-//! answer contains only the entry's name (its hash), or a range that includes this name.
+//! An answer has a limited size, and this node keeps no state about the answer. The answer ends
+//! with [`Given`], which says where the next answer continues. If an entry does not fit, the answer
+//! contains only the entry's name (its hash), or a range that includes this name.
 
 use std::collections::BTreeSet;
 
@@ -20,14 +20,14 @@ const ANSWER_FRAMES: usize = 4;
 /// Maximum number of frames with entries that a node sends without a request. If the peer
 /// needs more entries, it requests them.
 const PUSHED_FRAMES: usize = 1;
-/// Maximum number of packets with entries that answer one received packet.
+/// Maximum number of packets in which this node sends entries in response to one received packet.
 const ANSWER_PACKETS: usize = 24;
-/// Maximum number of entries in one frame. A list in a message can have at most 1,024
-/// items.
+/// Maximum number of entries in one frame. The value must not exceed 1,024, the limit for any list
+/// in a message.
 const FRAME_ENTRIES: usize = 1_000;
-/// Bytes in one part of a large entry.
+/// The size, in bytes, of the parts in which a large entry is sent.
 const PART_BYTES: usize = 60 * 1024;
-/// Bytes of one contact in a list.
+/// The encoded size of one `Contact` in a message, in bytes.
 const CONTACT_BYTES: usize = 32;
 
 /// The packets or frames of one answer. If some entries did not fit, `next` is the name
@@ -68,8 +68,8 @@ pub(super) fn give_ranges(
     }
     let says = !section.ranges.is_empty() || !section.offers.is_empty();
     if says || to.asks {
-        // Set `given` even if the answer is sent in packets and not on a stream. Without
-        // `given`, the receiver would treat the answer as the start of a new comparison.
+        // `given` marks the message as an answer. Set it for packets too, and not only for streams.
+        // Without `given`, the receiver would treat the answer as the start of a new comparison.
         section.given = Some(Given { next: None });
         state.send(to.path, to.from, section);
     }
@@ -115,7 +115,7 @@ pub(super) fn give_span(state: &mut State, now: Now, to: Source, span: Span) {
     give(state, now, to, load, true);
 }
 
-/// Sends parts of a large entry, from the requested offset on.
+/// Sends parts of a large entry, starting at the requested offset.
 pub(super) fn give_parts(state: &mut State, to: Source, from: PartOf) {
     let named = state.store.named(&from.name);
     let encoding = named.as_ref().map(wire::encode_entry);
@@ -153,7 +153,7 @@ pub(super) fn whole(state: &State) -> Range {
     describe(state, Span { lo, hi })
 }
 
-/// A range of names, with its fingerprint.
+/// Returns the range from `lo` to `hi`, with the fingerprint of our entries in that range.
 pub(super) fn describe(state: &State, Span { lo, hi }: Span) -> Range {
     let print = state.store.names().fingerprint(&lo, &hi);
     let body = RangeBody::Fingerprint(print);
@@ -170,7 +170,8 @@ pub(super) fn lacks_most_of(state: &State, range: &Range) -> bool {
 }
 
 /// Whether these ranges look like the first message of a comparison: one fingerprint of all
-/// entries. An answer can look the same, so the caller must rule that out.
+/// entries. A reply can have the same form, so the caller must check that the message is not a
+/// reply.
 pub(super) fn is_opening(ranges: &[Range]) -> bool {
     let [Range { lo, hi, body }] = ranges else {
         return false;

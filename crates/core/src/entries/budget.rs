@@ -3,15 +3,15 @@
 //!
 //! Values have one budget, and tombstones have another. A local write is checked against the budget
 //! for its kind, so tombstones never prevent a write of a value. A value with a ttl becomes a
-//! tombstone when it expires, even if memory is full. So such a value reserves the memory for its
-//! tombstone in advance.
+//! tombstone when it expires, even if memory is full. So the memory for that tombstone is reserved
+//! when the value is written.
 //!
-//! Writes from peers are treated differently, because they were already acknowledged. If this node
-//! refused them, its entries would differ from those of all other nodes. So this node accepts these
-//! writes even if both budgets are full, up to one overall limit. This limit is large enough to
-//! merge the two sides of a partition, even if each side has filled its tombstone budget. A
-//! tombstone that replaces a value frees memory, and is always accepted. So a lack of memory never
-//! keeps a deleted value in the store.
+//! Writes from peers are treated differently, because another node has already accepted them. If
+//! this node refused these writes, its entries would differ from those of all other nodes. So this
+//! node accepts these writes even if both budgets are full, up to one overall limit. This limit is
+//! large enough to merge the two sides of a partition, even if each side has filled its tombstone
+//! budget. A tombstone that replaces a value frees memory, and is always accepted. So a lack of
+//! memory never keeps a deleted value in the store.
 
 use std::time::Duration;
 
@@ -102,8 +102,8 @@ impl Budget {
         self.values_overfull(used) || used.total() > self.bound()
     }
 
-    /// Returns the event that reports that the tombstone budget is full. Returns `None`
-    /// if this was reported recently.
+    /// Returns the event that reports a full tombstone budget. Returns `None` if such an event was
+    /// sent recently.
     pub(super) fn tell_tombstones(&mut self, now: Mono, used: Cost) -> Option<Event> {
         is_due(now, &mut self.tombstones_told).then_some(Event::TombstonesFull {
             bytes: used.tombstones,
@@ -133,7 +133,8 @@ impl Budget {
     }
 }
 
-/// Whether another report is due. If so, stores `now` in `told`.
+/// Whether a full budget can be reported again. `told` is the time of the last report. If the
+/// result is `true`, sets `told` to `now`.
 fn is_due(now: Mono, told: &mut Option<Mono>) -> bool {
     let due = told.is_none_or(|at| now >= at + TELL_EVERY);
     if due {

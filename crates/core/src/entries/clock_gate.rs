@@ -1,8 +1,8 @@
 //! Clock gate: decides what time it is, and which timestamps are acceptable.
 //!
-//! The hybrid clock orders writes and events. A node refuses a timestamp that is too far
-//! ahead of its own clock and of its peers' clocks. Otherwise a write with this timestamp
-//! would win against all other writes until the clocks reach the timestamp. For
+//! Timestamps from the hybrid logical clock define the order of writes and events. A node refuses a
+//! timestamp that is too far ahead of its own clock and of its peers' clocks. Otherwise a write
+//! with this timestamp would win against all other writes until the clocks reach the timestamp. For
 //! irreversible decisions, the node uses the median of all clocks.
 
 use std::time::Duration;
@@ -23,17 +23,18 @@ const ASK_TIME_MAX: usize = 3;
 #[derive(Debug)]
 pub(crate) struct ClockGate {
     me: NodeId,
-    /// How far a clock may be ahead of the median of all clocks.
+    /// The largest allowed amount by which a clock is ahead of the median of all clocks.
     ahead_max: Duration,
     clock: HybridClock,
     clocks: Clocks,
     /// Detects jumps of the clock that is used for the expiry of entries.
     steady: Steady,
-    /// The time until which the expiry of loaded and received entries is suspended, because
-    /// our own clock may be wrong. The suspension ends early if a peer sends its time.
+    /// The end of the period in which loaded and received entries do not expire. Expiry is
+    /// suspended because our own clock might be wrong. The suspension ends early if a peer sends
+    /// its time.
     doubt_until: Option<Mono>,
-    /// The latest timestamp of this node's own writes that were loaded from the data
-    /// directory. Writes of this run have later timestamps.
+    /// The highest timestamp among this node's own writes in the data directory, read at startup.
+    /// All writes since the start have higher timestamps.
     loaded: Timestamp,
     started: Mono,
     /// Number of members that this node has asked for their time when it first met them.
@@ -67,7 +68,7 @@ impl ClockGate {
         now.saturating_sub(self.started)
     }
 
-    /// Whether no peer has sent its time yet.
+    /// Returns `true` if no peer has sent its time yet.
     pub(crate) fn is_alone(&self) -> bool {
         self.clocks.is_empty()
     }
@@ -77,7 +78,7 @@ impl ClockGate {
         self.clocks.median_ms(now)
     }
 
-    /// How far a clock may be ahead of the median of all clocks.
+    /// The largest allowed amount by which a clock is ahead of the median of all clocks.
     pub(crate) fn ahead_max(&self) -> Duration {
         self.ahead_max
     }
@@ -89,8 +90,8 @@ impl ClockGate {
         Some(Duration::from_millis(ahead_ms)).filter(|ahead| !ahead.is_zero())
     }
 
-    /// The same as [`Self::ahead`], but returns `None` unless the difference exceeds
-    /// `ahead_max`. With such a difference, this node must not create timestamps.
+    /// The same as [`Self::ahead`], but returns `None` unless the difference exceeds `ahead_max`.
+    /// While the difference is that large, this node must not create timestamps.
     pub(crate) fn too_far_ahead(&self, now: Now) -> Option<Duration> {
         self.ahead(now).filter(|ahead| *ahead > self.ahead_max)
     }
@@ -109,18 +110,17 @@ impl ClockGate {
             .saturating_add(self.ahead_max_ms())
     }
 
-    /// The current time in ms, for irreversible decisions. This time is at most `ahead_max` ahead
-    /// of the median of all clocks. Without this limit, a jump of our own clock could make this
-    /// node drop a month of tombstones, or stop exchanging entries with all other nodes.
+    /// Returns the current time in ms, for use in irreversible decisions. The result is capped at
+    /// the median of all clocks plus `ahead_max`. Without this limit, a jump of our own clock could
+    /// make this node drop a month of tombstones, or stop exchanging entries with all other nodes.
     pub(super) fn sober_ms(&self, now: Now) -> u64 {
         let median_ms = self.clocks.median_ms(now);
         let bound_ms = median_ms.map_or(u64::MAX, |ms| ms.saturating_add(self.ahead_max_ms()));
         self.clock.ms(now).min(bound_ms)
     }
 
-    /// Returns the time that decides when entries expire. If the clock has jumped
-    /// forward, the result does not include the jump until [`Self::jumped`] has handled
-    /// it.
+    /// Returns the time that decides when entries expire. If the clock has jumped forward, the
+    /// result does not include the jump until [`Self::jumped`] has handled the jump.
     pub(super) fn life_ms(&self, now: Now) -> u64 {
         let (at_ms, most_ms) = (self.sober_ms(now), self.jump_ms());
         self.steady.bound(now.mono, at_ms, most_ms)
@@ -135,9 +135,9 @@ impl ClockGate {
         if doubted { 0 } else { self.life_ms(now) }
     }
 
-    /// Returns the time for expiry processing, in ms. If a value has expired before this
-    /// time, it is replaced by an expiry marker (a stub). Returns 0 while the expiry of
-    /// loaded entries is suspended.
+    /// Returns the cutoff time for expiry, in ms. Each value that expires before the cutoff is
+    /// replaced by an expiry marker (a stub). Returns 0 while the expiry of loaded entries is
+    /// suspended.
     pub(super) fn running_out_ms(&self, now: Now) -> u64 {
         match self.doubts(now) {
             Some(_) => 0,
@@ -145,15 +145,15 @@ impl ClockGate {
         }
     }
 
-    /// If expiry is suspended because our clock may be wrong, returns the time until
-    /// which it is suspended.
+    /// Returns the time at which the expiry of entries resumes, or `None` if expiry is not
+    /// suspended. Expiry is suspended while this node cannot trust its own clock.
     pub(super) fn doubts(&self, now: Now) -> Option<Mono> {
         let until = self.doubt_until.filter(|until| now.mono < *until);
         until.filter(|_| self.clocks.median_ms(now).is_none())
     }
 
-    /// A reading of the monotonic clock, and the wall time in ms at that moment. The
-    /// caller persists this pair.
+    /// A reading of the monotonic clock, and the wall time in ms at that moment. The caller
+    /// persists this pair, to detect clock jumps after a restart.
     pub(super) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.steady.reckoning()
     }
@@ -210,17 +210,16 @@ impl ClockGate {
         asks
     }
 
-    /// Resets the hybrid clock to the wall clock, if the hybrid clock is too far ahead
-    /// and the wall clock is correct. After a reset, returns the latest acceptable time
-    /// in ms. If this node has given a later timestamp to any data, that data needs a new
-    /// timestamp.
+    /// If the hybrid clock is too far ahead and the wall clock is correct, resets the hybrid clock
+    /// to the wall clock. After a reset, returns the upper limit for timestamps, in ms. All data
+    /// that this node has written with a timestamp above this limit needs a new timestamp.
     pub(crate) fn rewind(&mut self, now: Now) -> Option<u64> {
         let bound_ms = self.bound_ms(now);
         if self.clock.ms(now) <= bound_ms {
             return None;
         }
-        // Without the time of a peer, this node cannot know whether its hybrid clock or its
-        // wall clock is wrong. So in that case, do not reset the hybrid clock.
+        // If no peer has sent its time, this node cannot know which clock is wrong: the hybrid
+        // clock or the wall clock. So in that case, do not reset the hybrid clock.
         let median_ms = self.clocks.median_ms(now)?;
         if now.wall_ms.abs_diff(median_ms) > self.ahead_max_ms() {
             return None;
@@ -229,8 +228,8 @@ impl ClockGate {
         Some(bound_ms)
     }
 
-    /// Returns the jump if the expiry clock has jumped since the last call. The expiry
-    /// clock decides when entries expire.
+    /// Checks whether the clock that decides when entries expire has jumped since the last call. If
+    /// so, returns the jump.
     pub(super) fn jumped(&mut self, now: Now) -> Option<Jump> {
         let (at_ms, most_ms) = (self.sober_ms(now), self.jump_ms());
         self.steady.jumped(now.mono, at_ms, most_ms)
@@ -242,21 +241,22 @@ impl ClockGate {
         self.loaded = last;
     }
 
-    /// Sets the current time to the known value `ms`, even if the clocks show a different
-    /// time.
+    /// Makes the detector of clock jumps assume that the true wall time is now `ms`, even if the
+    /// wall clock disagrees.
     pub(super) fn reckoned(&mut self, now: Mono, ms: u64) {
         self.steady = Steady::reckoned(now, ms);
     }
 
-    /// Suspends the expiry of loaded entries for `DOUBT`. Called after loading, because our clock
-    /// may be wrong and no peer has sent its time yet.
+    /// Suspends the expiry of loaded entries for the duration `DOUBT`. Called after the entries
+    /// were loaded from disk. At that time, our clock might be wrong, and no peer has sent its time
+    /// yet.
     pub(super) fn doubt(&mut self, now: Mono) {
         self.doubt_until = Some(now + DOUBT);
         self.steady = Steady::default();
     }
 
-    /// Suspends the expiry of entries from other nodes until `DOUBT` after the start of this node.
-    /// Called when such an entry arrives.
+    /// Suspends the expiry of entries from other nodes until this node has been running for the
+    /// duration `DOUBT`. Called when such an entry arrives.
     pub(super) fn doubt_foreign(&mut self) {
         self.doubt_until.get_or_insert(self.started + DOUBT);
     }
@@ -267,8 +267,9 @@ impl ClockGate {
         self.ahead_max.as_millis() as u64
     }
 
-    /// The largest clock change, in ms, that does not count as a jump. It is half of `ahead_max`,
-    /// so that a backward change and a forward change together stay within `ahead_max`.
+    /// The largest clock change, in ms, that does not count as a jump. The limit is half of
+    /// `ahead_max`. So the distance between the largest undetected backward change and the largest
+    /// undetected forward change is at most `ahead_max`.
     fn jump_ms(&self) -> u64 {
         self.ahead_max_ms() / 2
     }

@@ -3,11 +3,11 @@
 //! The version of a write contains the time of its writer's clock. If this clock is an hour ahead,
 //! the write would win against all other writes for an hour. So each node uses the median of all
 //! clocks, including its own. One wrong clock does not change the median. If there are only two
-//! clocks and they differ, the node cannot know which clock is right. It uses the earlier time,
-//! because that does less harm.
+//! clocks and they differ, the node cannot know which clock is right. The node then uses the
+//! earlier time, because a slow clock does less harm than a fast clock.
 //!
 //! The peers' clocks are stored as offsets from our monotonic clock. So a change of our wall clock
-//! does not affect them.
+//! does not affect these offsets.
 //!
 //! A peer's clock is used only if the peer is a live member and has sent its time in
 //! answer to our own probe. Otherwise anybody with the cluster key could move the median
@@ -24,7 +24,8 @@ use crate::id::NodeId;
 /// median.
 const CLOCKS_MAX: usize = 256;
 /// How long this node keeps a peer's clock after the peer has last sent its time. This node learns
-/// the time of one peer every 8 s. So in a large cluster it knows the clocks of about 75 peers.
+/// the time of one peer every 8 s. So in a large cluster, this node stores the clocks of about 75
+/// peers.
 const AGE_MAX: Duration = Duration::from_secs(600);
 
 /// See the [module](self).

@@ -5,13 +5,14 @@
 //! exchanges no entries with a lost node until an operator has chosen which side keeps its entries.
 //!
 //! If two nodes have never met, they do not consider each other lost. But a new node copies the
-//! entries of an existing member, so it also copies that member's list of lost nodes. While a node
-//! has no entries, it normally ignores this list.
+//! entries of an existing member, so it also copies that member's list of lost nodes. A node
+//! without entries has nothing to bring back, so it normally exchanges entries even with lost
+//! nodes.
 //!
-//! An operator can make a node drop its entries and join the other side. The nodes of its
-//! former side still hold these entries, and would send them all back. So the node treats
-//! the nodes of its former side as lost. Each of them stays lost until it also drops its
-//! entries, or until it holds the same entries as this node.
+//! An operator can make this node drop its entries and join the other side of a long partition. The
+//! nodes of the former side still hold the dropped entries, and would send them back. So this node
+//! treats those nodes as lost. Such a node stays lost until it also drops its entries, or until it
+//! holds the same entries as this node.
 
 use std::collections::BTreeMap;
 
@@ -19,15 +20,15 @@ use crate::entry::SharedChoice;
 use crate::id::NodeId;
 use crate::wire::Contact;
 
-/// Maximum number of contacts. The oldest ones are dropped first.
+/// Maximum number of nodes for which the time of the last contact is stored. The oldest contact is
+/// dropped first.
 const CONTACTS_MAX: usize = 4_096;
 /// Maximum number of nodes in one report to a peer. The report lists the nodes with which this node
 /// has had no contact for a long time.
 const LOST_MAX: usize = 16;
 
-/// A special value for the time of the last contact with a node. It means that this node has
-/// dropped its entries after a long partition, and that the other node was on the same side of the
-/// partition.
+/// A special contact time that marks the nodes of our former side of a long partition. It is set
+/// when an operator makes this node drop its entries and join the other side.
 const RENOUNCED_MS: u64 = 0;
 
 /// See the [module](self).
@@ -56,8 +57,8 @@ impl Contacts {
         last.is_some_and(|last| now_ms.saturating_sub(*last) >= self.life_ms)
     }
 
-    /// Whether this node has dropped its entries after a long partition, and node `id` was on the
-    /// same side of the partition.
+    /// Whether node `id` was on our side of a long partition, after which this node dropped its
+    /// entries.
     pub(crate) fn has_renounced(&self, id: NodeId) -> bool {
         self.at_ms.get(&id) == Some(&RENOUNCED_MS)
     }
@@ -79,10 +80,9 @@ impl Contacts {
         true
     }
 
-    /// Handles a report from the peer `by`: at the time `at_ms`, the peer's operator has
-    /// chosen which entries to keep. If that choice was made after our last contact with
-    /// `by`, it also settles the conflict for this node. Then `by` no longer counts as
-    /// lost.
+    /// Handles a report from the peer `by`. The report says that at `at_ms`, an operator chose
+    /// which entries to keep after a long partition. If `at_ms` is later than our last contact with
+    /// `by`, this node no longer treats `by` as lost.
     pub(crate) fn decided(&mut self, now_ms: u64, by: NodeId, at_ms: u64) {
         if self.at_ms.get(&by).is_some_and(|last| *last < at_ms) {
             self.at_ms.insert(by, now_ms);
@@ -97,16 +97,18 @@ impl Contacts {
         }
     }
 
-    /// Returns the contacts to send to our peers: the lost nodes, and the time of the
-    /// latest operator decision on this node.
+    /// Returns the contacts to send to our peers. The result lists the nodes that have been out of
+    /// contact for a long time. It also contains the time at which an operator last chose, on this
+    /// node, which entries to keep.
     pub(crate) fn lost(&self, now_ms: u64) -> Vec<Contact> {
         let lost = self.at_ms.iter().map(|(id, at_ms)| Contact {
             id: *id,
             at_ms: *at_ms,
         });
         let long_ago = |at_ms| now_ms.saturating_sub(at_ms) >= self.life_ms / 2;
-        // The item with our own id holds the time of our operator's last decision. Peers need this
-        // item only while it is recent. Send the other items only if they are old.
+        // The item with our own id holds the time at which an operator last chose which entries to
+        // keep. Send that item only while it is recent. Each other item holds the time of the last
+        // contact with a node. Send such an item only if the contact is old.
         lost.filter(|contact| (contact.id == self.me) != long_ago(contact.at_ms))
             .take(LOST_MAX)
             .collect()
@@ -117,9 +119,9 @@ impl Contacts {
         self.at_ms.iter().map(|(id, at_ms)| (*id, *at_ms)).collect()
     }
 
-    /// Applies an operator's choice of which entries to keep, and forgets all contacts.
-    /// After `Discard`, this node treats all members of its former side as lost. `live`
-    /// contains all members that are alive now.
+    /// Applies an operator's choice of which entries to keep, and forgets all contacts. After
+    /// `Discard`, this node stops exchanging entries with the members of its former side of the
+    /// partition. `live` contains all members that are alive now.
     pub(crate) fn settle(&mut self, now_ms: u64, choice: SharedChoice, live: &[NodeId]) {
         let known = self.at_ms.keys().chain(live).copied();
         let side: Vec<NodeId> = known.filter(|id| !self.is_lost(now_ms, *id)).collect();
@@ -174,7 +176,7 @@ mod tests {
         };
         ann.decided(2_010, id, at_ms);
         assert!(!ann.is_lost(2_010, NodeId(2)));
-        // If the two nodes later lose contact again, the old decision no longer applies.
+        // If the two nodes later lose contact again, the operator's old decision no longer applies.
         assert!(bo.lost(9_000).is_empty());
         ann.decided(9_000, id, at_ms);
         assert!(ann.is_lost(9_000, NodeId(2)));
@@ -189,8 +191,7 @@ mod tests {
         for lost in [friend, newcomer] {
             assert!(ann.is_lost(2_010, lost) && ann.has_renounced(lost));
         }
-        // The operator of `friend` also discards its entries, so `friend` is no longer
-        // lost.
+        // An operator makes `friend` discard its entries too, so `friend` is no longer lost.
         ann.decided(2_020, friend, 2_015);
         assert!(!ann.is_lost(2_030, friend) && !ann.has_renounced(friend));
     }

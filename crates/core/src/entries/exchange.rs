@@ -124,9 +124,9 @@ impl Exchange {
         self.large.extend(names.take(room));
     }
 
-    /// Returns the next request, unless a request is in flight. Requests for known names
-    /// have priority over a search, because a search would add even more names to the
-    /// queue.
+    /// Returns the next request, unless a request is in flight. Queued requests for specific
+    /// entries come before the search for more differences, because the search would make that
+    /// queue even longer.
     pub(crate) fn ask(&mut self, now: Mono) -> Option<Ask> {
         if self.asked.is_some() {
             return None;
@@ -190,10 +190,10 @@ impl Exchange {
         self.part.take().map(|(_, bytes)| bytes)
     }
 
-    /// Finishes the current request after its answer is complete. `next` is the name at
-    /// which the next request continues. If a requested span has now been received
-    /// completely, returns this span. The caller should then compare the span with the
-    /// peer again.
+    /// Finishes the current request after the whole answer has arrived. `next` is the entry name at
+    /// which the next request continues. If the request was for a span of names and all its entries
+    /// have now arrived, returns the span. The caller should then compare the span with the peer
+    /// again.
     pub(crate) fn given(&mut self, next: Option<Key>) -> Option<Span> {
         let (ask, _) = self.asked.take()?;
         match ask {
@@ -237,7 +237,8 @@ mod tests {
         assert_eq!(exchange.given(Some(name(4))), None);
         let rest = Span { lo: name(4), hi };
         assert_eq!(exchange.ask(Mono::ZERO), Some(Ask::Span(rest)));
-        // If the peer returns the same `next` twice, the span counts as complete.
+        // If the peer returns the same continuation point (`next`) twice, this node treats the span
+        // as completely fetched.
         assert_eq!(exchange.given(Some(name(4))), Some(rest));
         assert!(exchange.is_idle());
     }

@@ -1,11 +1,11 @@
 //! Gossip: spreads entries to all nodes, and returns acknowledgements.
 //!
-//! A write spreads as a rumor. The rumor contains a small entry in full, and only the name
-//! of a large entry. If a node receives an unknown name, it requests the entry over a
-//! stream. The node forwards the rumor after the entry has arrived. If the writer waits for
-//! acknowledgements, the rumor says so. Then every receiver sends an ack to the writer's
-//! node when the write is durable. If members have not acknowledged the write, the writer's
-//! node asks them again.
+//! A write spreads as a rumor. If the entry is small, the rumor contains the whole entry. If the
+//! entry is large, the rumor contains only the entry's name (a hash of its key and version). If a
+//! node receives an unknown name, it requests the entry over a stream. The node forwards the rumor
+//! after the entry has arrived. If the writer waits for acknowledgements, the rumor has a flag that
+//! requests them. Each receiver then stores the write durably, and sends an ack to the writer's
+//! node. If members have not acknowledged the write, the writer's node asks them again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,8 +21,8 @@ use crate::reconcile::Key;
 use crate::types::Output;
 use crate::wire::{self, EntryNews, ITEMS_MAX, NAME_BYTES, RUMOR_BYTES, Rumor, section};
 
-/// The shortest time between two sends of this node's writes. Writes that arrive during
-/// this time are batched into one rumor.
+/// After this node has sent its own writes, it waits at least this long before it sends more. New
+/// writes during the wait are batched into one rumor.
 const BATCH: Duration = Duration::from_micros(500);
 /// The number of extra members to ask for an acknowledgement. If n acknowledgements are
 /// missing, this node asks n + `ASK_SPARE` members.
@@ -68,8 +68,8 @@ impl Gossip {
             }
             let len = wire::entry_len(&entry);
             let large = len > room;
-            // A large entry gets its own rumor. Receivers forward that rumor only after
-            // they have fetched the entry, and other entries should not wait for that.
+            // A large entry gets its own rumor. Receivers forward that rumor only after they have
+            // fetched the entry, and this fetch should not delay other entries.
             let fits = !large && used.saturating_add(len) <= room;
             let joins = news.last().is_some_and(|last| last.confirm == confirm) && fits;
             if !joins {
@@ -94,10 +94,10 @@ impl Gossip {
     }
 }
 
-/// Handles a rumor with entries from a member that is not parted from this node. Returns
-/// whether the rumor contained a new entry. Also returns the names of the entries that
-/// must be requested from that member. A rumor about a large entry is forwarded only
-/// after the entry has arrived.
+/// Handles a member's rumor that contains entries. The caller has checked that this node is allowed
+/// to exchange entries with that member. Returns whether the rumor contained a new entry. Also
+/// returns the names of the entries that must be requested from that member. A rumor about a large
+/// entry is forwarded only after the entry has arrived.
 pub(super) fn handle_rumor(
     state: &mut State,
     at: Moment<'_>,
@@ -132,8 +132,8 @@ pub(super) fn handle_stored(state: &mut State, from: NodeId, stored: &[Key]) {
     }
 }
 
-/// Sends acknowledgements to the writers' nodes for writes that are now durable on this
-/// node.
+/// Acknowledges writes that are now durable on this node. Each ack is sent to the node that made
+/// the write.
 pub(super) fn confirm(state: &mut State, durable: Vec<(NodeId, Key)>) {
     let mut by_origin: BTreeMap<NodeId, Vec<Key>> = BTreeMap::new();
     for (origin, name) in durable {
@@ -160,8 +160,9 @@ pub(super) fn tend_tickets(state: &mut State, at: Moment<'_>, rng: &mut ChaCha12
                 continue;
             }
         };
-        // Ask about the current version of the key, which may be newer than the write. If
-        // a member has stored a newer version, that also counts as an ack for the write.
+        // Ask about the current version of the key, which can be newer than the write that waits
+        // for acks. If a member has stored a newer version, that also counts as an ack for the
+        // write.
         let current = state.store.get(&missing.key);
         let Some(name) = current.as_ref().map(Entry::name) else {
             continue;

@@ -1,11 +1,11 @@
-//! Held: the in-memory form of an entry. Tombstones and stubs are packed, so they take
-//! less space than values.
+//! Held: the in-memory form of an entry. Tombstones and stubs (the markers for deleted and expired
+//! values) are stored in a compact form.
 //!
-//! Tombstones exist longer than values. For example, if programs write and delete entries all day,
-//! the store holds all tombstones of the last month.
+//! A store can contain many more tombstones than values. For example, if programs write and delete
+//! entries all day, the store holds all tombstones of the last month.
 //!
-//! A tombstone contains its full key. A hash is not enough, because the previous version of dui and
-//! all data directories need the key.
+//! A tombstone contains its full key. A hash is not enough, because the format on disk contains the
+//! key, and the previous version of dui also needs the key.
 //!
 //! There are many tombstones, but only a few nodes write them. So the id of each writing node (the
 //! *origin*) is stored once in a table, and a tombstone contains only an index into this table.
@@ -25,21 +25,21 @@ use crate::clock::Timestamp;
 use crate::entry::{Entry, HEAD, Kind, Version, Write};
 use crate::id::NodeId;
 
-/// Memory overhead of a value, in addition to its bytes and a second copy of its key. It
-/// consists of the value's nodes in both trees, and the overhead of the allocations.
-/// Measured with a million values of 133 bytes (`bench/shows/entries-memory`): each value
-/// takes 304 bytes in total, or 330 after loading.
+/// The memory overhead of a value, in bytes. The overhead is the memory for the value's nodes in
+/// the store's two trees, and for the allocator's bookkeeping. It excludes the encoded entry and
+/// the second copy of the key. Measured with a million values of 133 bytes
+/// (`bench/shows/entries-memory`): each value takes 304 bytes in total, or 330 after loading.
 const VALUE_OVERHEAD_BYTES: u64 = 160;
 
-/// Memory overhead of a tombstone, in addition to its key. It consists of the timestamp
-/// and ttl, the node in the tree, and the overhead of the allocation. Measured in
+/// The memory that a tombstone needs in addition to its key, in bytes. This memory holds the
+/// timestamp, the ttl, the tombstone's tree node, and the allocator's bookkeeping. Measured in
 /// `entries/store/tests.rs`.
 const TOMBSTONE_OVERHEAD_BYTES: u64 = 80;
 
-/// Memory for one origin in the table of origins.
+/// The memory, in bytes, for one writing node (origin) in the `Origins` table.
 const ORIGIN_BYTES: u64 = 96;
 
-/// One entry in the tree; see the [module](self).
+/// The in-memory form of one entry in the store; see the [module](self).
 #[derive(Clone, Debug)]
 pub(crate) enum Held {
     Value(Entry),
@@ -75,8 +75,9 @@ pub(crate) struct Origins {
 pub(crate) struct Cost {
     /// Memory of values.
     pub(crate) values: u64,
-    /// Memory of tombstones. It includes a reserve for each value with a ttl, because the value
-    /// becomes a tombstone when it expires, even if memory is full.
+    /// The memory for tombstones, in bytes. This number includes reserved memory for each value
+    /// with a ttl, because such a value becomes a tombstone when it expires, even if memory is
+    /// full.
     pub(crate) tombstones: u64,
 }
 
@@ -105,8 +106,9 @@ impl Held {
         }
     }
 
-    /// When the entry is due, in ms of the hybrid clock. A value with a ttl is due when
-    /// it expires. A tombstone or stub is due to be dropped when it is `life_ms` old.
+    /// The time at which the store must next change this entry, in ms of the hybrid clock. For a
+    /// value with a ttl, this is the expiry time. A tombstone or stub must be dropped when it is
+    /// `life_ms` old.
     pub(crate) fn due_ms(&self, life_ms: u64) -> Option<u64> {
         match self {
             Held::Value(entry) => entry.expires_ms(),
@@ -141,7 +143,8 @@ impl Gone {
     }
 }
 
-/// Bytes before the key of a tombstone or stub.
+/// The number of bytes that hold times at the start of a stored tombstone or stub (the marker for
+/// an expired value). The key follows these bytes.
 const fn times_bytes(kind: Kind) -> usize {
     match kind {
         Kind::Expired => 16,

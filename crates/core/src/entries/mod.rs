@@ -9,9 +9,8 @@
 //! comparison ───▶ sync ────┘
 //! ```
 //!
-//! `writes` makes the writes of this node durable. `gossip` spreads them.
-//! `sync` finds and repairs differences between nodes. All three change the
-//! same [state].
+//! `writes` makes the writes of this node durable. `gossip` spreads them. `sync` finds and repairs
+//! differences between nodes. These three modules change the same [state].
 
 mod answer;
 mod budget;
@@ -132,8 +131,8 @@ impl Entries {
         self.state.parting.contacts()
     }
 
-    /// A reading of the monotonic clock, and the wall time in ms at that moment. The
-    /// caller persists this pair.
+    /// A reading of the monotonic clock, and the wall time in ms at that moment. The caller
+    /// persists this pair, to detect clock jumps after a restart.
     pub(crate) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.state.gate.reckoning()
     }
@@ -154,8 +153,8 @@ impl Entries {
         let (store, gate) = (&self.state.store, &self.state.gate);
         let due = store.due_ms().map(|due_ms| {
             let wait_ms = due_ms.saturating_sub(gate.life_ms(now));
-            // If the due time is more than an hour away, wake up after an hour and
-            // compute it again.
+            // If the due time is more than an hour away, wake up after an hour and compute the due
+            // time again.
             let at = now.mono + Duration::from_millis(wait_ms.min(3_600_000));
             gate.doubts(now).map_or(at, |until| at.max(until))
         });
@@ -258,12 +257,12 @@ impl Entries {
 
     // --- inputs ---
 
-    /// Handles the shell's report that this batch and all earlier batches are durable.
+    /// Called when `batch` and all earlier batches of disk writes have become durable.
     pub(crate) fn handle_stored(&mut self, at: Moment<'_>, batch: u64) {
         writes::handle_stored(&mut self.state, &mut self.gossip, at, batch);
     }
 
-    /// Handles the shell's report that it could not store a batch.
+    /// Called when a batch of entries could not be written to disk.
     pub(crate) fn handle_store_failed(&mut self, now: Now, batch: u64, reason: &str, full: bool) {
         writes::handle_failed(&mut self.state, now.mono, batch, reason, full);
     }
@@ -328,7 +327,7 @@ impl Entries {
         self.state.compares(at, from, equal);
     }
 
-    /// Whether this node may exchange entries with node `id`.
+    /// Whether this node is allowed to exchange entries with node `id`.
     pub(crate) fn shares_with(&mut self, at: Moment<'_>, id: NodeId) -> bool {
         self.state.shares_with(at, id)
     }

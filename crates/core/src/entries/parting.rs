@@ -1,4 +1,4 @@
-//! Parting: decides which nodes this node may exchange entries with.
+//! Parting: decides whether this node is allowed to exchange entries with a peer.
 //!
 //! If the last contact with a peer was too long ago, the peer could bring deleted entries
 //! back. So this node does not exchange entries with that peer. The two nodes are then
@@ -18,7 +18,7 @@ pub(super) struct Parting {
     /// The nodes with which this node exchanges no entries. Each of these nodes has
     /// already been reported to the application.
     parted: BTreeSet<NodeId>,
-    /// The parted nodes whose latest digest was equal to ours.
+    /// The nodes in `parted` whose latest digest was equal to ours.
     seemed_equal: BTreeSet<NodeId>,
 }
 
@@ -43,8 +43,9 @@ impl Parting {
         &self.parted
     }
 
-    /// Returns the contacts to send to our peers: the lost nodes, and the time of the
-    /// latest operator decision on this node.
+    /// Returns the `Contact` records to send to our peers. The result lists the nodes that have
+    /// been out of contact for a long time. It also contains the time at which an operator last
+    /// chose, on this node, which entries to keep.
     pub(super) fn lost(&self, at_ms: u64) -> Vec<Contact> {
         self.contacts.lost(at_ms)
     }
@@ -57,12 +58,13 @@ impl Parting {
 
     // --- inputs ---
 
-    /// Marks node `id` as no longer parted.
+    /// Marks node `id` as no longer parted, so that this node exchanges entries with it again.
     pub(super) fn meet(&mut self, id: NodeId) {
         self.parted.remove(&id);
     }
 
-    /// Marks node `id` as parted. Returns `true` if it was not parted before.
+    /// Marks node `id` as parted, so that this node exchanges no entries with it. Returns `true` if
+    /// node `id` was not parted before.
     pub(super) fn part(&mut self, id: NodeId) -> bool {
         self.parted.insert(id)
     }
@@ -78,8 +80,8 @@ impl Parting {
         self.seemed_equal.remove(&id);
     }
 
-    /// Records that the digest of node `id` is equal to ours. Returns `true` if its
-    /// previous digest was equal, too.
+    /// Records that the digest of node `id` is equal to ours. Returns `true` if the previous digest
+    /// of node `id` was also equal to ours.
     pub(super) fn is_equal_again(&mut self, id: NodeId) -> bool {
         !self.seemed_equal.insert(id)
     }
@@ -90,8 +92,8 @@ impl Parting {
         self.parted.remove(&id);
     }
 
-    /// Handles a peer's report that its operator has chosen which entries to keep; see
-    /// [`Contacts::decided`].
+    /// Handles a peer's report that an operator has chosen which entries to keep after a long
+    /// partition; see [`Contacts::decided`].
     pub(super) fn decided(&mut self, at_ms: u64, by: NodeId, decided_ms: u64) {
         self.contacts.decided(at_ms, by, decided_ms);
     }

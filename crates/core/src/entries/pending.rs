@@ -1,9 +1,9 @@
 //! Pending: writes that are not durable on this node yet.
 //!
-//! A write of this node is invisible, even to local readers, until the shell reports that
-//! the write is durable. So a write that fails has no effect. A write of a peer is already
-//! durable on another node, so readers see it at once. This node also writes the peer's
-//! entry to disk, and retries if the disk write fails.
+//! A write of this node is invisible, even to local readers, until the write is durable on this
+//! node. So a write that fails has no effect. A write of a peer is already durable on another node,
+//! so readers see it at once. This node also writes the peer's entry to disk, and retries if the
+//! disk write fails.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,13 +50,13 @@ pub(crate) struct Pending {
     batches: u64,
     next: Batch,
     stored: BTreeMap<u64, Batch>,
-    /// The memory of this node's own writes that are not durable yet. The next field,
-    /// `bytes`, also includes the entries of other nodes.
+    /// The memory used by this node's own writes that are not durable yet. In contrast, `bytes`
+    /// covers all entries that are not durable yet, including entries from other nodes.
     own: Cost,
     bytes: u64,
     retry_at: Option<Mono>,
-    /// Entries that could not be stored, by name. `failed_gone` has the entries
-    /// that could not be removed.
+    /// The entries that could not be written to disk, indexed by name. `failed_gone` has the
+    /// entries that could not be removed from disk.
     failed: BTreeMap<Key, Entry>,
     failed_gone: Vec<Entry>,
 }
@@ -108,8 +108,9 @@ impl Pending {
         self.next.foreign.push(entry);
     }
 
-    /// Queues an ack to node `to` for the write `name`. The ack is sent when the next
-    /// batch is durable, because all earlier batches are durable by then.
+    /// Queues an ack to node `to` for the write `name`. The ack is sent when the next batch is
+    /// durable. At that time all earlier batches are durable too, including the batch with this
+    /// write.
     pub(crate) fn confirm(&mut self, to: NodeId, name: Key) {
         self.next.confirm.push((to, name));
     }
@@ -121,9 +122,8 @@ impl Pending {
     }
 
     /// Returns the next batch, if there is one: its sequence number, the entries to store, and the
-    /// entries to remove. A failed disk write is retried only if its entry is still in the
-    /// in-memory store, because the retry could otherwise overwrite a newer entry. The function
-    /// `held` checks this condition.
+    /// entries to remove. A failed disk write is retried only if `held` reports that the entry is
+    /// still in the in-memory store. Otherwise the retry could overwrite a newer entry.
     pub(crate) fn next_batch(
         &mut self,
         now: Mono,
@@ -162,8 +162,8 @@ impl Pending {
             durable.own.extend(done.own);
             durable.confirm.extend(done.confirm);
         }
-        // Do not acknowledge entries that failed in an earlier batch. The nodes that wait
-        // for these acks will ask again.
+        // Do not acknowledge entries that could not be written to disk in an earlier batch. The
+        // nodes that wait for these acks will ask again.
         let failed = &self.failed;
         durable
             .confirm

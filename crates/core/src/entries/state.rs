@@ -28,7 +28,7 @@ const LARGE_MAX: usize = 1_024;
 /// A task for the caller of this module.
 #[derive(Debug)]
 pub(crate) enum Act {
-    /// Forward this output to the shell or the application.
+    /// Forward this output to the code that runs the core, or to the application.
     Output(Output),
     /// Report to the application that this node is now parted from this member: the two
     /// nodes exchange no more entries.
@@ -248,9 +248,9 @@ impl State {
 
     // --- which nodes share entries ---
 
-    /// Whether this node may exchange entries with node `id`. The result is `false` if
-    /// the last contact with that node was too long ago, because deleted entries could
-    /// come back.
+    /// Whether this node is allowed to exchange entries with node `id`. The result is `false` if
+    /// the last contact with that node was too long ago. In that case, an exchange could restore
+    /// deleted entries.
     pub(super) fn shares_with(&mut self, at: Moment<'_>, id: NodeId) -> bool {
         if !self.is_parted_from(self.gate.sober_ms(at.now), id) {
             self.parting.meet(id);
@@ -270,10 +270,11 @@ impl State {
         }
     }
 
-    /// Handles the comparison of the digest of node `id` with ours. Equal digests show that
-    /// both nodes have the same entries and tombstones. In that case, node `id` cannot
-    /// bring deleted entries back, even after a long absence. A digest is short and may be
-    /// equal by chance, so a parted node needs two equal digests in a row.
+    /// Handles the result of comparing our digest with the digest of node `id`. Equal digests show
+    /// that both nodes have the same entries and tombstones. In that case, node `id` cannot bring
+    /// deleted entries back, even after a long absence. But digests are short, and can be equal by
+    /// chance. So if this node has stopped exchanging entries with `id`, it resumes only after two
+    /// matches in a row.
     pub(super) fn compares(&mut self, at: Moment<'_>, id: NodeId, equal: bool) {
         if !equal {
             return self.parting.differs(id);
@@ -285,7 +286,8 @@ impl State {
         }
     }
 
-    /// Returns the list of lost nodes that this node sends to its peers.
+    /// Returns a report for our peers. It lists the nodes that have been out of contact for a long
+    /// time.
     pub(super) fn lost_contacts(&self, now: Now) -> Vec<crate::wire::Contact> {
         self.parting.lost(self.gate.sober_ms(now))
     }

@@ -12,12 +12,12 @@
 //!     0 h               1 h ──┘ 49 h                          72 h
 //! ```
 //!
-//! Entries that are written after the jump expire by the new time.
+//! Entries that are written after the jump expire according to the changed clock.
 //!
 //! A node does not persist the postponed expiry times. Instead it persists a
-//! [reckoning](Steady::reckoning), which is a pair of monotonic time and wall time. If a
-//! monotonic clock keeps running between two runs of the node, the next run uses this pair
-//! to detect the jump again.
+//! [reckoning](Steady::reckoning), which is a pair of monotonic time and wall time. After a
+//! restart, the node uses this pair to detect the jump again. This works only if a monotonic clock
+//! kept running while the node was stopped.
 
 use crate::clock::Mono;
 
@@ -28,7 +28,8 @@ pub(crate) struct Steady {
     /// A reading of the monotonic clock, and the wall time in ms at that moment. The pair
     /// is updated at each jump.
     seen: Option<(Mono, u64)>,
-    /// The same kind of pair as `seen`. Forward jumps do not update this pair.
+    /// A reading of the monotonic clock, and the wall time in ms at that moment. Unlike `seen`,
+    /// this pair is not updated when the wall clock jumps forward.
     reckoned: Option<(Mono, u64)>,
 }
 
@@ -41,7 +42,8 @@ pub(crate) struct Jump {
 }
 
 impl Steady {
-    /// Starts with the known time `ms`, even if the clocks show a different time.
+    /// Creates a detector that assumes that the wall time was `ms` at the monotonic time `at`, even
+    /// if the wall clock disagrees.
     pub(crate) fn reckoned(at: Mono, ms: u64) -> Self {
         Self {
             seen: Some((at, ms)),
@@ -55,8 +57,8 @@ impl Steady {
     }
 
     /// Returns a reading of the monotonic clock, and the wall time at that moment. Normally this
-    /// pair is the first reading. If the wall clock jumps back to before the time that the pair
-    /// predicts, the pair is replaced with a new reading.
+    /// pair is the first one that the detector saw. The pair is replaced only after a backward jump
+    /// that leaves the wall clock behind the time that the pair predicts.
     pub(crate) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.reckoned
     }
@@ -83,8 +85,8 @@ impl Steady {
         })
     }
 
-    /// Limits `ms` to at most `most_ms` above the expected time. This hides a jump until
-    /// [`Self::jumped`] has detected it.
+    /// Returns the clock reading `ms`, capped at the expected time plus `most_ms`. So a forward
+    /// jump has almost no effect until [`Self::jumped`] has detected it.
     pub(crate) fn bound(&self, now: Mono, ms: u64, most_ms: u64) -> u64 {
         let expected = self.expected(now);
         expected.map_or(ms, |expected| ms.min(expected.saturating_add(most_ms)))

@@ -1,10 +1,10 @@
 //! Sync: finds the entries that differ between two nodes, and sends them.
 //!
-//! One packet in each direction shows whether two nodes differ. Packets are also enough to repair a
-//! few entries. For more entries, one node opens a stream and sends one request at a time (see
-//! [`Exchange`]). The other node answers from the entries that it holds at that moment. A node
-//! searches for differences with one peer at a time. Otherwise a new node would receive all entries
-//! from every peer that it meets.
+//! One packet in each direction shows whether two nodes have different entries. If only a few
+//! entries differ, the nodes send these entries in packets. If many entries differ, one node opens
+//! a stream and sends one request at a time (see [`Exchange`]). The other node answers from the
+//! entries that it holds at that moment. A node searches for differences with one peer at a time.
+//! Otherwise a new node would receive all entries from every peer that it meets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,8 +23,8 @@ use crate::wire::{self, Contact, Part, Path, Span, section};
 const EXCHANGES_MAX: usize = 8;
 /// Maximum length of the encoding of a large entry.
 const ENCODING_MAX: usize = VALUE_BYTES_MAX + KEY_BYTES_MAX + 1_024;
-/// The limit, in bytes, for entries that are not durable yet. Above this limit, the node
-/// sends no further requests on its open exchanges.
+/// The maximum total size, in bytes, of entries that are not yet stored on disk. Above this limit,
+/// the node sends no further requests on its open exchanges.
 const UNSTORED_MAX: u64 = 16 << 20;
 /// Minimum time between the starts of two reconciliations with the same peer.
 const OPEN_AGAIN: Duration = Duration::from_millis(800);
@@ -32,7 +32,8 @@ const OPENED_MAX: usize = 256;
 /// The interval at which a node without free memory still requests entries.
 const ASK_OVERFULL: Duration = Duration::from_secs(5);
 
-/// The exchanges that this node has open.
+/// This node's open exchanges. An exchange is a sequence of requests that fetches entries from one
+/// peer.
 #[derive(Debug, Default)]
 pub(super) struct Sync {
     open: BTreeMap<StreamId, Exchange>,
@@ -131,14 +132,14 @@ impl Sync {
             && let Some(exchange) = self.open.get_mut(&stream)
             && let Some(span) = exchange.given(given.next)
         {
-            // This node has now received the whole span. Compare the span again to find
-            // the few differences that may remain.
+            // This node has now received all entries in `span`. Compare `span` again to find any
+            // remaining differences.
             exchange.compare([answer::describe(state, span)]);
         }
     }
 
-    /// Handles names and ranges of entries that a peer has announced. These entries may
-    /// be new to this node.
+    /// Handles names and ranges of entries that a peer has announced. This node might not have
+    /// these entries yet.
     fn handle_names(
         &mut self,
         state: &mut State,
@@ -154,8 +155,8 @@ impl Sync {
             self.ask_for(state, at, from, |exchange| {
                 // The peer has sent only the names of these entries, because the entries are too
                 // large. If the names came on an exchange stream, the entries do not fit into a
-                // frame, so request them in parts. Otherwise the entries may only be too large for
-                // a packet, so request them whole.
+                // frame, so request them in parts. Otherwise request the whole entries, because an
+                // entry that is too large for a packet might still fit into a frame.
                 if on_exchange {
                     exchange.want_large(lacking);
                 } else {
@@ -182,7 +183,8 @@ impl Sync {
     ) {
         let (Source { from, path, asks }, now) = (source, at.now);
         let asked_by_us = self.is_ours(path);
-        // `by_packet` is also true for a stream that is used instead of packets.
+        // `by_packet` is also true if the message came over a stream that serves as a replacement
+        // for UDP packets.
         let by_packet = !asked_by_us && !asks;
         if by_packet && opens {
             // If both nodes started a comparison at the same time, only the request of
@@ -285,7 +287,7 @@ impl Sync {
         self.opening.push(exchange);
     }
 
-    /// Attaches the waiting exchange with `peer` to its newly opened stream. If `stream`
+    /// Assigns a newly opened stream to the exchange that waits for a stream to `peer`. If `stream`
     /// is `None`, the stream could not be opened, and the exchange is dropped.
     pub(super) fn handle_opened(&mut self, peer: NodeId, stream: Option<StreamId>) {
         let opening = self.opening.iter().position(|one| one.peer() == peer);
@@ -315,8 +317,9 @@ impl Sync {
         if state.pending.bytes() > UNSTORED_MAX {
             return;
         }
-        // Without free memory, this node refuses most entries. It still sends a request
-        // now and then, because some entries (such as tombstones) may free memory.
+        // Without free memory, this node refuses most entries. The node still requests entries
+        // occasionally, because some entries free memory. For example, a tombstone can replace a
+        // value.
         if state.is_overfull() && !self.asks_overfull(now) {
             return;
         }
@@ -360,7 +363,8 @@ impl Sync {
         (now < *at + OPEN_AGAIN).then_some(*by_us)
     }
 
-    /// Whether to ask a peer now, although this node has no free memory.
+    /// Whether to request entries from a peer now, although this node has no free memory. Returns
+    /// `true` at most once per `ASK_OVERFULL`.
     fn asks_overfull(&mut self, now: Mono) -> bool {
         let asks = self
             .asked_overfull

@@ -61,12 +61,12 @@ struct Waiting {
 pub(super) enum Due {
     /// Ask members whether they have stored the write.
     Ask(Missing),
-    /// The ticket has timed out and is closed. `acked` is the number of members that have
-    /// stored the write. It is 0 if even this node has not stored it.
+    /// The ticket has timed out and is closed. `acked` is the number of members that have stored
+    /// the write. The number is 0 if the write is not yet durable on this node.
     Over { ticket: Ticket, acked: usize },
 }
 
-/// A write of this node, and the members to ask about it.
+/// A write of this node, and the members that must be asked whether they have stored the write.
 #[derive(Debug)]
 pub(super) struct Missing {
     pub(super) ticket: Ticket,

@@ -1,5 +1,5 @@
-//! Writes: makes the writes of this node durable, then visible, and then
-//! spreads them.
+//! Writes: stores each write of this node durably. The write then becomes visible to readers, and
+//! is sent to the other nodes.
 //!
 //! ```text
 //! put ─▶ Store ─▶ (shell) ─▶ Stored ─▶ readers, watchers, Written, rumor
@@ -39,8 +39,8 @@ pub(super) fn accept(
     let before = replaced_entry_matters(state, write).then(|| state.store.get(key));
     let before = before.flatten();
     check(state, now, write, acks, before.as_ref())?;
-    // The version must be higher than that of the replaced entry, even if the
-    // wall clock is behind.
+    // The version must be higher than the version of the replaced entry, even if the wall clock is
+    // behind.
     if let Some(version) = before.as_ref().map(Entry::version) {
         state.gate.resume(now, version.timestamp);
     }
@@ -60,7 +60,7 @@ pub(super) fn accept(
 }
 
 /// Whether the node must look up the key's existing entry before it accepts a write. This is needed
-/// in two rare cases: (1) The existing entry may have a timestamp that is ahead of the clock. (2)
+/// in two rare cases: (1) The existing entry might have a timestamp that is ahead of the clock. (2)
 /// The write fits only if it frees the memory of the existing entry.
 fn replaced_entry_matters(state: &State, write: &Write<'_>) -> bool {
     let used = state.store.cost() + state.pending.own();
@@ -196,7 +196,7 @@ pub(super) fn expire(state: &mut State, now: Now) {
     }
 }
 
-/// Asks the shell to store new entries.
+/// Requests that the next batch of new entries is written to disk.
 pub(super) fn store_next(state: &mut State, now: Mono) {
     let store = &state.store;
     let held = |entry: &Entry| store.get(entry.key()).as_ref() == Some(entry);

@@ -1,14 +1,13 @@
 //! Entry: one item of shared data, and the order of its writes.
 //!
-//! Each write has a [`Version`]: the hybrid time of the write, and the id of the node
-//! that made it. If a key has two writes, the one with the higher version wins, in any
-//! order of arrival. So merging takes the maximum, which is commutative, associative and
-//! idempotent. A delete is a write, too. It leaves a tombstone. The tombstone is kept
-//! until no node can hold an older write any more.
+//! Each write has a [`Version`]: a timestamp from the hybrid logical clock, and the id of the
+//! writing node. If a key has two writes, the write with the higher version wins, regardless of
+//! which write arrives first. So merging is commutative, associative and idempotent. A delete is a
+//! write, too. It leaves a tombstone. The tombstone is kept until no node can hold an older write
+//! any more.
 //!
-//! An entry is one allocation, with the same layout as on disk, and all clones
-//! share it. So a million small entries need almost no memory besides their
-//! bytes.
+//! An entry is stored in one allocation, with the same layout as on disk. All clones share this
+//! allocation. So a million small entries need almost no memory besides their bytes.
 //!
 //! ```text
 //! layout 1 │ kind 1 │ timestamp 8 │ origin 16 │ ttl ms 8 │ key length 2 │ type length 1 │ key │ type │ value
@@ -40,19 +39,21 @@ pub const CONTENT_TYPE_BYTES_MAX: usize = 254;
 const LAYOUT: u8 = 1;
 /// The length in bytes of an entry's header, which comes before the key.
 pub(crate) const HEAD: usize = 37;
-/// How many bytes of an entry's name are a hash of its key.
+/// The length, in bytes, of the first part of an entry's name. This part is a hash of the key. The
+/// rest of the name is a hash of the version.
 const NAME_OF_KEY: usize = 16;
 
 /// The key of an entry: 1 to 1,024 bytes of UTF-8, ordered by its bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct EntryKey(Box<str>);
 
-/// Orders the writes of one key. The write with the higher version wins.
+/// The version of a write. If a key has two writes, the write with the higher version wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Version {
     /// The time of the write, by the writer's hybrid clock.
     pub timestamp: Timestamp,
-    /// The node that made the write. It breaks the tie if two timestamps are equal.
+    /// The node that made the write. If two timestamps are equal, the write with the higher node id
+    /// wins.
     pub origin: NodeId,
 }
 
@@ -79,11 +80,12 @@ pub enum Kind {
     Expired = 2,
 }
 
-/// One write of one key. Cloning is cheap.
+/// An entry: the result of one write to one key. Cloning is cheap.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Entry(Arc<[u8]>);
 
-/// The lowest and the highest name that a write of this key can have.
+/// The lowest and the highest name that an entry with this key can have. A name is a hash of the
+/// key, followed by a hash of the version.
 pub(crate) fn names_of(key: &[u8]) -> (reconcile::Key, reconcile::Key) {
     let hash = blake3::hash(key);
     let within = |mut name: reconcile::Key| {
@@ -144,8 +146,8 @@ pub enum KeyProblem {
     NotUtf8,
 }
 
-/// Why bytes are not an entry. They are damaged, or a later version of dui
-/// wrote them.
+/// The reason why bytes could not be decoded as an entry. Either the bytes are damaged, or a later
+/// version of dui wrote them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not an entry: its {0} is out of bounds")]
 pub struct BadEntry(pub &'static str);
@@ -175,7 +177,7 @@ impl Entry {
         Self::expired_of(self.key(), self.version(), self.ttl_ms())
     }
 
-    /// Makes the stub of a write that has expired.
+    /// Creates a stub: the marker that replaces an expired value.
     pub(crate) fn expired_of(key: &str, version: Version, ttl_ms: u64) -> Self {
         Self::lay_out(Kind::Expired, key, version, ttl_ms, None, &[])
     }

@@ -12,26 +12,26 @@ pub struct SharedConfig {
     /// that does not fit is refused with [`WriteError::Full`]. For values that come from
     /// peers, the limit is 25% higher.
     pub bytes_max: u64,
-    /// Maximum memory for tombstones, including the future tombstones of values with a
-    /// ttl. Default 128 MiB, which is enough for 1.2 million keys of 32 bytes. If the
-    /// tombstone of a write does not fit, the write is refused with
-    /// [`WriteError::TombstonesFull`]. For tombstones that come from peers, another limit
-    /// applies: all entries together may take 5/4 of `bytes_max` plus twice
-    /// `tombstone_bytes_max`.
+    /// Maximum memory for tombstones, including the future tombstones of values with a ttl. Default
+    /// 128 MiB, which is enough for 1.2 million keys of 32 bytes. If the tombstone of a write does
+    /// not fit, the write is refused with [`WriteError::TombstonesFull`]. For tombstones that come
+    /// from peers, another limit applies: all entries together can use up to
+    /// `5/4 * bytes_max + 2 * tombstone_bytes_max` bytes.
     pub tombstone_bytes_max: u64,
     /// How long a tombstone is kept. If two nodes have no contact for this
     /// time, an operator has to decide which entries stay. Default 30 days.
     pub tombstone_life: Duration,
-    /// How far a clock may be ahead. The limit applies when this node compares its clock with the
-    /// median of its peers' clocks, and when it checks a received timestamp. Default 60 s. The
-    /// value must be some seconds larger than the differences between the clocks in the cluster.
+    /// The largest allowed amount by which a clock is ahead. Default 60 s. This node uses the limit
+    /// in two checks: it compares its own clock with the median of its peers' clocks, and it checks
+    /// each received timestamp. The value must be a few seconds larger than the differences between
+    /// the clocks in the cluster.
     pub ahead_max: Duration,
-    /// For each other node, the time at which an earlier run of this node last exchanged
-    /// entries with that node. The times are in ms of the hybrid clock.
+    /// For each other node, the time of the last exchange of entries with that node before this
+    /// node restarted. The times are in ms of the hybrid clock.
     pub contacts: Vec<(NodeId, u64)>,
-    /// The current time in ms, computed from the [reckoning](crate::Record::reckoning) that
-    /// an earlier run has persisted. Set this field only if a monotonic clock has kept
-    /// running since that run. Default `None`.
+    /// The current time in ms, computed from the [reckoning](crate::Record::reckoning) that the
+    /// node persisted before its restart. Set this field only if a monotonic clock kept running
+    /// while the node was stopped. Default `None`.
     pub reckoned_ms: Option<u64>,
 }
 
@@ -96,8 +96,8 @@ pub enum Acks {
     /// Only this node.
     #[default]
     Here,
-    /// This number of members, including this node. If there are fewer members,
-    /// the write is never acknowledged.
+    /// This number of members, including this node. If the cluster has fewer members, the write is
+    /// never acknowledged.
     Count(usize),
     /// All members that are alive now.
     All,
@@ -121,8 +121,7 @@ impl From<Acks> for Wanted {
     }
 }
 
-/// The id of a write. The core and the shell use this id until the caller of the write gets
-/// an answer.
+/// The id of a write. The id is in use until the caller of the write gets an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
@@ -136,7 +135,7 @@ pub struct PendingWrite {
     pub version: Version,
 }
 
-/// A finished write. It is durable on this node and on as many others as
+/// A finished write. The write is durable on this node, and on as many other nodes as the caller
 /// requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
@@ -149,12 +148,12 @@ pub struct Written {
     pub acked: usize,
 }
 
-/// A write that could not be made durable. No other node has received it, and
-/// nothing has changed. The caller may try again.
+/// A write that could not be made durable. No other node has received the write, and nothing has
+/// changed. The caller can try again.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the write could not be stored: {reason}")]
 pub struct Lost {
-    /// A human-readable reason from the shell.
+    /// A human-readable description of the disk error.
     pub reason: String,
     /// `true` if the disk is full. `false` if the disk has failed or is gone.
     pub full: bool,
@@ -201,7 +200,7 @@ pub enum WriteError {
         /// Limit in bytes.
         max: u64,
     },
-    /// This node's clock is too far ahead. Its writes would win against all other writes.
+    /// This node's clock is too far ahead. This node's writes would win against all other writes.
     #[error(
         "this node's clock is {} s ahead of its peers', and at most {} s are allowed: correct \
          the clock",
@@ -277,19 +276,20 @@ pub struct SharedInfo {
 
 const _: () = assert!(KEY_BYTES_MAX <= u16::MAX as usize && VALUE_BYTES_MAX <= u32::MAX as usize);
 
-/// The operator's choice of which entries to keep, after two sides had no contact for
-/// longer than the lifetime of a tombstone.
+/// The operator's choice of which entries to keep, after a network partition that lasted longer
+/// than the lifetime of a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharedChoice {
-    /// The entries of both sides stay. An entry that only one side has deleted
-    /// comes back.
+    /// Keeps the entries from both sides of the partition. If only one side has deleted an entry,
+    /// that entry reappears.
     Keep,
-    /// The entries of the other side stay. This side drops its own.
+    /// This side of the partition drops its own entries, and uses the entries from the other side.
     Discard,
 }
 
-/// An operator has chosen which entries to keep, but no choice is needed. This node already
-/// exchanges entries with every member that it has met. Nothing has changed.
+/// The error if an operator chooses which entries to keep after a partition, but no choice is
+/// needed. This node already exchanges entries with every member that it has met. Nothing has
+/// changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("nothing to recover: this node exchanges shared entries with every member that it has met")]
 pub struct NotParted;

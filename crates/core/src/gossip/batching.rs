@@ -6,8 +6,8 @@
 //! - A *storm* is many rumors of any kind. All rumors wait a short time.
 //! - A *wave* is many arrivals, one after another. (An *arrival* is the first rumor of a
 //!   node that has just started.) The larger the cluster is, the longer arrivals wait.
-//! - In a *mass start*, hundreds of nodes start each second. This does not count as a wave:
-//!   packets are full without a long wait, and the wait would only delay the last members.
+//! - In a *mass start*, hundreds of nodes start each second. A mass start is not treated as a wave,
+//!   because packets fill up without a long wait. The wait would only delay the last members.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,12 +20,13 @@ use crate::id::Incarnation;
 const MANY: usize = 8;
 const STORM_SPAN: Duration = Duration::from_millis(100);
 const WAVE_SPAN: Duration = Duration::from_secs(1);
-/// The number of members per step of the batching delay. When many nodes join one after another,
-/// arrival rumors are delayed by `batch * (members / MEMBERS_FOR_BATCH)`, up to a limit.
+/// The divisor that scales the batching delay with the size of the cluster. When many nodes join
+/// one after another, arrival rumors are delayed by `batch * (members / MEMBERS_FOR_BATCH)`, up to
+/// a limit.
 const MEMBERS_FOR_BATCH: usize = 40;
 pub(super) const BATCHES_MAX: usize = 15;
-/// How long a newcomer may be busy reading the whole view while many nodes join. The value
-/// is a multiple of the batching delay for arrival rumors.
+/// The time that a new node might need to process the whole member list while many nodes join. The
+/// unit is the batching delay for arrivals (the first rumors of new nodes).
 const BUSY_WAITS: u32 = 32;
 /// The number of nodes that must start within [`MASS_SPAN`] to count as a mass start. The
 /// mass start then lasts for another `MASS_SPAN`.
@@ -44,7 +45,8 @@ pub(super) struct Batching {
     starts: usize,
     starts_since: Mono,
     mass_start_until: Mono,
-    /// The time of the last arrival in a wave, and how long that arrival was delayed.
+    /// When this node last delayed a new node's first rumor during a wave of joins, and the length
+    /// of that delay.
     last_wave: (Mono, Duration),
 }
 
@@ -61,8 +63,9 @@ impl Batching {
         }
     }
 
-    /// Returns how long arrivals are delayed for batching. Returns `None` if there is no
-    /// wave, or if the last arrival is older than twice this delay.
+    /// Returns the batching delay for arrivals (the first rumors of new nodes). The delay applies
+    /// only during a wave, in which many nodes join one after another. Returns `None` if there is
+    /// no wave, or if the last arrival is older than twice this delay.
     pub(super) fn wave(&self, now: Mono, members: usize) -> Option<Duration> {
         let wait = self.batch * BATCHES_MAX.min(members / MEMBERS_FOR_BATCH) as u32;
         let last = self.arrivals.back();
@@ -71,32 +74,33 @@ impl Batching {
         (goes_on && is_wave).then_some(wait)
     }
 
-    /// Whether many nodes are starting now, but fewer than hundreds per second. A new node has
-    /// received few arrival rumors, so it also counts the recent starts in the member records that
-    /// it receives.
+    /// Whether nodes are now starting at a medium rate: from about eight to about 250 nodes per
+    /// second. The result is based on two counts: the first rumors of new nodes (arrivals), and the
+    /// recently started members in received member records. The second count is for a new node,
+    /// which has received few arrivals.
     pub(super) fn many_start(&self, now: Mono) -> bool {
         let many_named = self.starts >= MANY && now < self.starts_since + WAVE_SPAN;
         (many_named || are_many(&self.arrivals, now, WAVE_SPAN)) && now >= self.mass_start_until
     }
 
-    /// Whether `many_start` may be true on another node. That node can know of
-    /// more starts than this node, so the threshold here is half as high.
+    /// Whether `many_start` might return `true` on another node. The other node can know of more
+    /// started nodes than this node. So this method uses half the threshold of `many_start`.
     pub(super) fn several_start(&self, now: Mono) -> bool {
         let named = self.starts * usize::from(now < self.starts_since + MASS_SPAN);
         let arrived = self.arrivals.iter().filter(|at| now < **at + MASS_SPAN);
         named + arrived.count() >= MANY / 2
     }
 
-    /// How long a newcomer may be too busy to answer after its start. Zero if there was no
-    /// recent wave of joining nodes.
+    /// The time after its start during which a new node might be too busy to answer. Zero if there
+    /// was no recent wave of joining nodes.
     pub(super) fn busy_start(&self, now: Mono) -> Duration {
         let (at, wait) = self.last_wave;
         let busy = wait * BUSY_WAITS;
         busy * u32::from(now < at + busy)
     }
 
-    /// Counts a new rumor, and returns how long to delay it. `arrives` is true if the
-    /// rumor is an arrival.
+    /// Counts a new rumor, and returns how long to delay it. `arrives` is true if the rumor is an
+    /// arrival (the first rumor of a new node).
     pub(super) fn wait(&mut self, now: Mono, arrives: bool, members: usize) -> Duration {
         note(&mut self.rumors, now);
         let in_storm = self.batch * u32::from(are_many(&self.rumors, now, STORM_SPAN));
@@ -111,9 +115,9 @@ impl Batching {
         wave.unwrap_or(in_storm)
     }
 
-    /// Counts a new member if its incarnation, which contains its start time, shows a recent start.
-    /// If the member's clock differs from ours, the start may be missed. This only makes the
-    /// joining of many nodes slower.
+    /// Counts a new member if the member has started recently. The start time is read from
+    /// `incarnation`. If the member's clock differs from ours, this method can miss a recent start.
+    /// The only effect is that many nodes join more slowly.
     pub(super) fn appeared(&mut self, now: Now, incarnation: Incarnation) {
         if !incarnation.is_within(MASS_SPAN, now.wall_ms) {
             return;
@@ -152,8 +156,8 @@ mod tests {
         wall_ms: 1_000_000,
     };
 
-    /// Adds 600 members that started `age_ms` ago. After the time `later`, starts a wave
-    /// and returns the delay for an arrival.
+    /// Adds 600 members that started `age_ms` ago. After the time `later`, simulates many nodes
+    /// that join one after another. Returns the batching delay for the first rumor of such a node.
     fn wait_after(age_ms: u64, later: Duration) -> Duration {
         let mut batching = Batching::new(BATCH);
         for _ in 0..600 {

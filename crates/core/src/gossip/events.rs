@@ -5,10 +5,10 @@
 //! the events' hashes is part of the digest in probes, and shows whether two nodes have
 //! different events.
 //!
-//! After its start, a node also receives events that were published before the start. It recognizes
-//! these events by their age. The age is sent with the event. It cannot be computed from the
-//! timestamp, because wall clocks differ between nodes. While a node stores an event, the node
-//! increases the age according to its monotonic clock.
+//! A node also receives events that were published before the node started. The node recognizes
+//! these events by their age, which is sent with each event. The age cannot be computed from the
+//! timestamp, because wall clocks differ between nodes. So each node uses its monotonic clock to
+//! add the time for which it has stored the event.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,19 +1,20 @@
-//! Gossip: sends rumors to all nodes quickly, and repairs lost ones.
+//! Gossip: sends rumors to all nodes quickly, and resends lost rumors.
 //!
-//! A node immediately sends a complete rumor to its neighbours on three rings. A node that receives
-//! the rumor for the first time does the same. Later (after 10 ms, 20 ms, 40 ms and so on), each
-//! node sends the id of the rumor to its successors on six further rings. If a successor lacks the
-//! rumor, it requests (*pulls*) the rumor. This second phase is called *repair*. There is no
-//! periodic gossip, so an idle cluster sends only probes.
+//! The members form several rings, each in a different pseudo-random order. A node immediately
+//! sends a complete rumor to its neighbours on three rings. A node that receives the rumor for the
+//! first time does the same. Later (after 10 ms, 20 ms, 40 ms and so on), each node sends the id of
+//! the rumor to its successors on six further rings. If a successor lacks the rumor, it requests
+//! (*pulls*) the rumor. This second phase is called *repair*. There is no periodic gossip, so an
+//! idle cluster sends only probes.
 //!
-//! An *arrival* is the first rumor of a node that has just started. It goes to fewer
-//! neighbours, and gossip does not repair it. Each node still gets several copies, and a
-//! probe shows if a node has missed an arrival. While members join one after another,
-//! several arrivals [share a packet](batching).
+//! An *arrival* is the first rumor of a node that has just started. An arrival is sent to fewer
+//! neighbours, and has no repair phase. Each node still gets several copies. If a node misses an
+//! arrival, a later probe reveals the difference. While members join one after another, several
+//! arrivals [share a packet](batching).
 //!
-//! Sources: Kermarrec, Massoulié, Ganesh (TPDS 2003), for flooding on random
-//! regular graphs. Leitão, Pereira, Rodrigues (SRDS 2007), for the later
-//! sending of ids, which Plumtree calls lazy push.
+//! Sources: Kermarrec, Massoulié, Ganesh (TPDS 2003), for flooding on random regular graphs.
+//! Leitão, Pereira, Rodrigues (SRDS 2007), for the later sending of ids, which Plumtree calls lazy
+//! push.
 
 mod batching;
 mod events;
@@ -35,20 +36,20 @@ use rings::Rings;
 pub(crate) use window::JUMP_MAX;
 use window::Windows;
 
-/// How long a node keeps a rumor, so that others can pull it.
+/// How long a node keeps a rumor, so that other nodes can request the rumor.
 const KEPT: Duration = Duration::from_secs(5);
 /// Maximum number of kept rumors, and their maximum total size in bytes. The oldest
 /// rumors are dropped first.
 const KEPT_MAX: usize = 1_024;
 const KEPT_BYTES_MAX: usize = 8 << 20;
 /// How many times an unanswered request for a rumor (a pull) is repeated. The node that did not
-/// answer may be blocked, or reachable only by stream. So each repetition goes to the next node
-/// that has announced the rumor's id.
+/// answer might be behind a firewall, or reachable only by stream. So each repeated request goes to
+/// the next node that has announced the rumor's id.
 const PULLS_AGAIN: u32 = 4;
-/// Maximum number of further nodes that are remembered as sources for one missing rumor.
+/// Maximum number of alternative nodes from which this node can request one missing rumor.
 const NAMERS_MAX: usize = 6;
 /// The timeout for a pull (a request for a missing rumor) that is sent by stream. After the
-/// timeout, the node may pull the rumor from another node.
+/// timeout, the node can pull the rumor from another node.
 const PULL_BY_STREAM: Duration = Duration::from_millis(500);
 const PULLS_MAX: usize = 4_096;
 /// The rate limit for sending complete rumors: bytes per second, and the maximum bytes in
@@ -56,7 +57,7 @@ const PULLS_MAX: usize = 4_096;
 const BUDGET_PER_SECOND: f64 = 8e6;
 const BUDGET_MAX: f64 = 2e6;
 
-/// A rumor that is kept because other nodes may still pull it.
+/// A rumor that is kept because other nodes might still request it.
 #[derive(Debug)]
 struct Held {
     rumor: Rumor,
@@ -84,7 +85,7 @@ pub(crate) enum What {
     Pull,
 }
 
-/// A pull that has no answer yet.
+/// A request for a missing rumor (a *pull*) that has no answer yet.
 #[derive(Debug)]
 struct Pull {
     of: NodeId,
@@ -172,19 +173,21 @@ impl Gossip {
         self.batching.wave(now, self.rings.members())
     }
 
-    /// How long a newcomer may be too busy to answer. This is zero unless many nodes have recently
-    /// joined one after another. Such nodes may share one machine, and each of them has to read the
-    /// whole member list.
+    /// The time after its start during which a new node might be too busy to answer. The time is
+    /// zero unless many nodes have recently joined one after another. Such nodes are slow if they
+    /// share one machine, because each node must process the whole member list.
     pub(crate) fn busy_start(&self, now: Mono) -> Duration {
         self.batching.busy_start(now)
     }
 
-    /// Whether many nodes are starting now, but fewer than hundreds per second.
+    /// Whether nodes are now starting at a medium rate: from about eight to about 250 nodes per
+    /// second.
     pub(crate) fn many_start(&self, now: Mono) -> bool {
         self.batching.many_start(now)
     }
 
-    /// Whether `many_start` may be true on another node.
+    /// Whether so many nodes are starting now that `many_start` might return `true` on another
+    /// node.
     pub(crate) fn several_start(&self, now: Mono) -> bool {
         self.batching.several_start(now)
     }
@@ -196,7 +199,7 @@ impl Gossip {
         self.rings.joined(id);
     }
 
-    /// Called when another node has sent us the record of an unknown member. `incarnation` is the
+    /// Called when this node learns of a new member from another node. `incarnation` is the
     /// incarnation of that member.
     pub(crate) fn named(&mut self, now: Now, incarnation: Incarnation) {
         self.batching.appeared(now, incarnation);
@@ -238,8 +241,8 @@ impl Gossip {
         self.drop_outdated(id);
         self.fresh.push(id);
         self.schedule_flush(now, arrives);
-        // The first rumor of a new node (an arrival) needs no repair. If a node has missed
-        // this rumor, the next probe shows that the views differ.
+        // The first rumor of a new node (an arrival) is not resent. If a node has missed this
+        // rumor, the next probe shows that the member lists differ.
         if !arrives {
             self.repairs.insert((now + self.tuning.repair_first, id), 0);
         }
@@ -257,8 +260,8 @@ impl Gossip {
     }
 
     /// Whether the caller must request (pull) this rumor now. That is the case if the rumor is
-    /// missing and was not requested yet. An unanswered pull is repeated after `wait`. If `wait` is
-    /// `None`, the pull uses a stream, so it is not repeated.
+    /// missing and was not requested yet. An unanswered pull is repeated after `wait`. `wait` is
+    /// `None` for a pull over a stream. Streams are reliable, so such a pull is not repeated.
     pub(crate) fn wants(
         &mut self,
         now: Mono,
@@ -325,8 +328,8 @@ impl Gossip {
 
     // --- helpers ---
 
-    /// The send queue may contain several `Alive` or `Left` rumors of the same member. If
-    /// `newer` is such a rumor, this method drops the older ones from the queue.
+    /// The send queue can contain several `Alive` or `Left` rumors of the same member. If `newer`
+    /// is such a rumor, this method drops the older ones from the queue.
     fn drop_outdated(&mut self, newer: RumorId) {
         let about_itself = |id: RumorId| {
             let body = self.held.get(&id).map(|held| &held.rumor.body);
@@ -352,8 +355,8 @@ impl Gossip {
         self.repairs.retain(|(_, id), _| !outdated.contains(id));
     }
 
-    /// Schedules the sending of a new rumor, together with all other queued rumors.
-    /// `arrives` is true if the new rumor is an arrival.
+    /// Schedules the sending of a new rumor, together with all other queued rumors. `arrives` is
+    /// true if the new rumor is an arrival (the first rumor of a new node).
     fn schedule_flush(&mut self, now: Mono, arrives: bool) {
         let at = now + self.batching.wait(now, arrives, self.rings.members());
         self.flush_at = Some(self.flush_at.map_or(at, |planned| planned.min(at)));
@@ -367,8 +370,8 @@ impl Gossip {
         let fresh = std::mem::take(&mut self.fresh);
         for (place, id) in fresh.iter().enumerate() {
             if self.budget <= 0.0 {
-                // The byte budget is used up. The remaining rumors stay in the queue for
-                // the next flush.
+                // The rate limit allows no more bytes now. The remaining rumors stay in the queue,
+                // and are sent later.
                 self.fresh = fresh[place..].to_vec();
                 self.flush_at = Some(now + self.tuning.storm_batch);
                 break;
@@ -419,8 +422,8 @@ impl Gossip {
             let Some(mut pull) = self.pulls.remove(&id) else {
                 continue;
             };
-            // If no repetitions are left, the pull ends. If another node announces the
-            // rumor's id later, this node pulls the rumor from that node.
+            // If no retries are left, stop requesting the rumor. If another node announces the
+            // rumor's id later, this node requests the rumor from that node.
             if pull.left > 0 {
                 pull.left -= 1;
                 if let Some(next) = pull.others.pop_front() {
@@ -537,7 +540,8 @@ mod tests {
             let (mut gossip, live) = gossip_among(members);
             let mut now = Mono::ZERO;
             let mut times = 0;
-            // The first seven arrivals are too few to count as a wave, so each is sent separately.
+            // Batching begins with the eighth new member, so the rumors of the first seven members
+            // are sent separately.
             for n in 0..7 + 78 {
                 now += Duration::from_millis(25);
                 gossip.spread(now, arrival(1_000 + n), None);

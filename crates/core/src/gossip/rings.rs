@@ -1,16 +1,16 @@
 //! Rings: choose the members to which a node sends a rumor.
 //!
-//! Every member has a position on several rings. Each ring sorts the ids by a
-//! different hash function. A node sends a rumor to both neighbours on three
-//! rings, but not back to the sender. So each node sends the rumor five times.
-//! The neighbours form a random regular graph of degree six. The graph stays
-//! connected even if some members are dead, and its diameter is about log5 N.
-//! There are six further rings. On these, a node later sends the id of the
-//! rumor to its successor. A successor that lacks the rumor pulls it.
+//! Every member has a position on several rings. Each ring sorts the ids by a different hash
+//! function. A node sends a rumor to both neighbours on three rings, but not back to the sender. So
+//! each node sends the rumor five times. The neighbours form a random regular graph of degree six.
+//! The graph stays connected even if some members are dead, and its diameter is about log(N) to
+//! base 5, for N members. There are six further rings. On each of these rings, a node later sends
+//! only the id of the rumor to its successor. If the successor lacks the rumor, it requests the
+//! rumor.
 //!
-//! A node stores only its own neighbours on each ring. For each new member, it
-//! checks whether the member is nearer than a neighbour. When a neighbour is
-//! gone, the node searches the whole view for a replacement.
+//! A node stores only its own neighbours on each ring. When a member joins, the node checks whether
+//! this member is nearer than a current neighbour. When a neighbour is gone, the node searches the
+//! whole member list for a replacement.
 
 use crate::id::NodeId;
 use crate::tuning::Tuning;
@@ -22,8 +22,9 @@ const FEW_RINGS: usize = 2;
 #[derive(Debug)]
 pub(crate) struct Rings {
     me: NodeId,
-    /// The first rings are for complete rumors, which go to both neighbours.
-    /// The remaining rings are for rumor ids, which go only to the successor.
+    /// This node's neighbours on each ring. The first `full_rings` rings are for complete rumors,
+    /// which go to both neighbours. The remaining rings are for rumor ids, which go only to the
+    /// successor.
     next: Vec<Next>,
     full_rings: usize,
     /// Number of live members at the last call of [`Rings::look`].
@@ -62,8 +63,8 @@ impl Rings {
         }
     }
 
-    /// Records that a member is no longer alive. If it was a neighbour, the next call of
-    /// `look` replaces it.
+    /// Records that a member is no longer alive. If the member was a neighbour, the next call of
+    /// `look` finds a replacement.
     pub(crate) fn gone(&mut self, id: NodeId) {
         self.outdated |= self.next.iter().any(|next| next.has(id));
     }
@@ -97,14 +98,14 @@ impl Rings {
         &self.full
     }
 
-    /// The neighbours on the first two rings, at most four. Arrival rumors are sent only
-    /// to these neighbours.
+    /// The neighbours on the first two rings, at most four. The first rumor of a new node is sent
+    /// only to these neighbours.
     pub(crate) fn few(&self) -> &[NodeId] {
         &self.full[..self.few]
     }
 
-    /// Returns the member that gets a rumor's id in the given repair step. Each step uses
-    /// another ring. The first step is 0.
+    /// Returns the member that receives a rumor's id in step `step` of the repair phase, which
+    /// resends missed rumors. Each step uses a different ring. The first step is 0.
     pub(crate) fn repair(&self, step: usize) -> Option<NodeId> {
         self.next
             .get(self.full_rings + step)?

@@ -1,15 +1,16 @@
-//! Window: detects duplicate rumors. The node that creates a rumor (its *origin*) numbers it with a
-//! counter.
+//! Window: detects duplicate rumors. The node that creates a rumor (its *origin*) gives the rumor a
+//! sequence number, called the *counter*.
 //!
-//! A window is a bitmap of 256 counters of one origin, up to the highest received counter. Any
-//! lower counter counts as received. If the node has missed a rumor with such a low counter,
-//! reconciliation finds the missing data. Each run of a node counts from 1 again, so each run has
-//! its own window. Otherwise the first rumors of a restarted node would seem old.
+//! A *window* is a bitmap that records which of an origin's latest 256 counters were received. The
+//! window ends at the highest received counter. A rumor with a counter below the window is treated
+//! as a duplicate. If the node has missed a rumor with such a low counter, reconciliation finds the
+//! missing data. After a restart, a node counts from 1 again, so it gets a new window. Otherwise
+//! the first rumors of a restarted node would seem old.
 //!
-//! Any member can forge a rumor of another node. A forged rumor with a very high counter
-//! would make all later rumors of the real origin seem old. So a node drops a rumor whose
-//! counter is higher than any origin can reach. If a forged counter is below this limit,
-//! the real origin continues to count from the forged counter.
+//! Any member can forge a rumor of another node. A forged rumor with a very high counter would make
+//! all later rumors of the real origin seem old. So a node drops a rumor whose counter is higher
+//! than any origin can reach. If a forged counter is below this limit, the real origin raises its
+//! own counter above the forged value.
 
 use std::collections::BTreeMap;
 
@@ -22,13 +23,13 @@ use crate::wire::RumorId;
 const RECENT: u64 = u64::BITS as u64;
 const OLDER_WORDS: usize = 3;
 const WIDTH: u64 = RECENT * (1 + OLDER_WORDS as u64);
-/// Maximum number of windows. If there are more, the least recently used eighth
-/// of the windows is dropped.
+/// Maximum number of windows. Above this limit, one eighth of the windows is dropped, starting with
+/// the least recently used.
 const WINDOWS_MAX: usize = 16_384;
 /// The largest accepted increase of a node's rumor counter. If a counter exceeds the highest
 /// received counter by more than this, the rumor is dropped.
 pub(crate) const JUMP_MAX: u64 = 1 << 32;
-/// The highest valid rumor counter in one run of a node.
+/// The highest valid rumor counter of a node. The counter starts again when the node restarts.
 const COUNTER_MAX: u64 = 1 << 61;
 
 #[derive(Debug, Default)]
@@ -36,8 +37,8 @@ struct Window {
     highest: u64,
     /// Bit `n` is for the counter `highest - n`.
     recent: u64,
-    /// The bits for the counters below those in `recent`. The array is allocated when one
-    /// of its bits is set for the first time.
+    /// The bits for the older rumors, which `recent` no longer covers. The array is allocated when
+    /// one of its bits is set for the first time.
     older: Option<Box<[u64; OLDER_WORDS]>>,
     last_use: u64,
 }
@@ -91,7 +92,8 @@ impl Window {
 #[derive(Debug, Default)]
 pub(crate) struct Windows {
     by_voice: BTreeMap<u128, Window>,
-    /// Counts the rumors, to find the least recently used windows.
+    /// The number of rumors so far. It serves as a logical clock, to find the least recently used
+    /// windows.
     uses: u64,
     bugs: Bugs,
 }
@@ -150,8 +152,8 @@ impl Windows {
     }
 }
 
-/// Combines origin and run into one short map key. Each of them has 128 random bits. A
-/// 128-bit mix of the two is as unique as the pair, and takes half the memory.
+/// Combines the rumor's `origin` and `run` into one 128-bit map key. Both fields have 128 random
+/// bits. So the mixed key is unique in practice, and takes half the memory of the pair.
 fn voice(id: RumorId) -> u128 {
     const ODD: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
     id.run.0.wrapping_mul(ODD).wrapping_add(id.origin.0)

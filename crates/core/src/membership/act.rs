@@ -1,5 +1,5 @@
-//! Act: the actions that membership asks its caller to carry out, and the
-//! results of handling a message.
+//! Act: the actions that the membership module asks its caller to carry out, and the results of
+//! handling a message.
 
 use std::net::SocketAddr;
 
@@ -63,25 +63,27 @@ pub(crate) enum Act {
     Tell(Event),
 }
 
-/// How a received message has changed the view.
+/// How a received message has changed the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Heard {
-    /// The message changed our view, or may change it soon. The caller forwards the message.
+    /// The message changed our member list, or might change the list soon. The caller forwards the
+    /// message.
     News,
     /// The message changed nothing.
     Old,
     /// An operator has removed this id permanently. The caller must inform the node that
     /// uses the id.
     Forgotten,
-    /// The incarnation is too far ahead of our clock.
+    /// The incarnation in the message is too far ahead of our clock. (An incarnation is based on
+    /// the start time of its node.)
     Ahead,
 }
 
 /// How the cluster knows that a member has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// No node got an answer before the suspicion timed out. The member may be
-    /// cut off or stopped, and may come back.
+    /// No node got an answer before the suspicion timed out. The member might only be unreachable
+    /// or paused, so it can come back.
     Silence,
     /// Several nodes have checked the member and agree that its process is dead: its
     /// address refused packets, or its streams ended.

@@ -1,9 +1,10 @@
 //! Addresses: finds the members that are listed at an address.
 //!
 //! A node uses this index for each packet from or to an unknown address, and once a second for each
-//! lost peer. An index entry has 8 bytes: a 32-bit hash of the address, and the first 32 bits of an
-//! id. The entries are sorted. Two addresses may have the same hash, and two ids may begin with the
-//! same bytes. So the caller has to check that each result really has the address.
+//! known peer that is no longer alive. An index entry has 8 bytes: a 32-bit hash of the address,
+//! and the first 32 bits of an id. The entries are sorted. Two addresses can have the same hash,
+//! and two ids can begin with the same bytes. So the caller must check that each returned member
+//! really has the address.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
@@ -32,8 +33,8 @@ impl Addresses {
         }
     }
 
-    /// Returns ranges of ids that contain the members at this address. The ranges are in
-    /// ascending order and do not overlap.
+    /// Returns ranges of ids. The id of each member at this address is in one of these ranges. The
+    /// ranges are in ascending order and do not overlap.
     pub(crate) fn at(&self, address: SocketAddr) -> impl Iterator<Item = (NodeId, NodeId)> {
         let hash = hash(address);
         let first = self.sorted.partition_point(|(other, _)| *other < hash);

@@ -1,10 +1,11 @@
-//! Awareness: a score of this node's own health.
+//! Awareness: a score of this node's own health. A higher score means worse health.
 //!
-//! If a node gets too little CPU time, its peers seem slow. Three events raise the score:
-//! (1) A probe failed, and no relay sent a nack. (2) The node had to refute a suspicion of
-//! itself. (3) A timer of the node fired late, by more than the normal wait for an answer.
-//! Each answered probe lowers the score. Probe timeouts are multiplied by `1 + score`, so
-//! an unhealthy node waits longer before it accuses a member.
+//! If a node gets too little CPU time, its peers seem slow. Three events raise the score: (1) A
+//! probe failed, and no relay reported the target's silence (with a *nack*), so the relays seem
+//! unreachable too. (2) The node had to refute a suspicion of itself. (3) A timer of the node fired
+//! late, by more than the normal wait for an answer. Each answered probe lowers the score. Probe
+//! timeouts are multiplied by `1 + score`, so an unhealthy node waits longer before it accuses a
+//! member.
 //!
 //! Source: Lifeguard (Dadgar et al., arXiv:1707.00788), section IV-A, "Local
 //! Health Aware Probe". The third event is not from this paper.
@@ -15,7 +16,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct Awareness {
     score: u32,
-    /// The highest score. Probe timeouts are at most `1 + max` times as long.
+    /// The highest score. At this score, probe timeouts are `1 + max` times their normal length.
     max: u32,
 }
 

@@ -28,7 +28,7 @@ struct Claim {
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     newcomers: BTreeMap<NodeId, Claim>,
-    /// Another node that may have the same id as this one, at another address.
+    /// A node at another address that seems to have the same id as this node.
     rival: Option<MemberInfo>,
 }
 
@@ -45,12 +45,12 @@ impl Claims {
         true
     }
 
-    /// Whether this newcomer has a claim to an address.
+    /// Whether this newcomer has claimed the address of a listed member.
     pub(super) fn has(&self, id: NodeId) -> bool {
         self.newcomers.contains_key(&id)
     }
 
-    /// Whether the claim of this newcomer is still valid.
+    /// Whether this newcomer has a claim to an address that has not expired.
     pub(super) fn is_open(&self, now: Mono, id: NodeId) -> bool {
         let claim = self.newcomers.get(&id);
         claim.is_some_and(|claim| claim.expires > now)
@@ -66,7 +66,7 @@ impl Claims {
         self.newcomers.retain(|_, claim| claim.expires > now);
     }
 
-    /// Records that another node may have our id. Returns the address of that node.
+    /// Records that another node seems to use our id. Returns the address of that node.
     pub(super) fn set_rival(&mut self, info: MemberInfo) -> SocketAddr {
         self.rival.insert(info).address
     }

@@ -1,13 +1,14 @@
 //! Confirm: checks with other nodes whether a member has crashed.
 //!
-//! If an idle stream closes without a goodbye, or a port refuses packets, the member may have
-//! crashed. But the fault may also be on this node. So this node pings the member, and asks min(2,
-//! N - 2) other nodes (*witnesses*) to do the same. The member counts as crashed when all of these
-//! nodes agree. A node agrees in two cases: (1) The member's address refused the node's ping. (2)
-//! The node's own stream to the member was lost, and its ping got no answer. The member is alive if
-//! it answers any of these nodes. If the nodes do not agree in time, an ordinary suspicion begins.
+//! If an idle stream closes without a goodbye message, or a port refuses packets, the member might
+//! have crashed. But the problem could also be on this node. So this node pings the member, and
+//! asks up to two other nodes (*witnesses*) to do the same. The member counts as crashed when all
+//! of these nodes agree. A node agrees in two cases: (1) The member's address refused the node's
+//! ping. (2) The node's own stream to the member was lost, and its ping got no answer. The member
+//! is alive if it answers any of these nodes. If the nodes do not agree in time, an ordinary
+//! suspicion begins.
 //!
-//! Source of the idle streams: FD_SOCK in JGroups.
+//! Source of the idea to detect crashes with idle streams: FD_SOCK in JGroups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::id::NodeId;
 use crate::wire::{Subject, Verdict};
 
 /// The time after which a crash check asks more nodes to ping the member. The nodes that were asked
-/// first may have crashed, too.
+/// first might have crashed too.
 const ASK_MORE_AFTER: Duration = Duration::from_millis(150);
 /// The timeout of a crash check. If the check has no result after this time, an ordinary
 /// suspicion begins.
@@ -32,8 +33,8 @@ pub(crate) enum Outcome {
     Alive,
     /// All needed witnesses agree that the member has crashed.
     Crashed,
-    /// The check has timed out. If our own ping got no answer, this node
-    /// accuses the member.
+    /// The check has timed out. If our own ping got no answer, this node reports the member as
+    /// suspect.
     Undecided,
 }
 
@@ -180,8 +181,8 @@ mod tests {
         assert_eq!(crash.outcome(Mono::ZERO), Outcome::Alive);
     }
 
-    /// A router may reject the packets of half the cluster although the member is alive. So a
-    /// missing answer is evidence of a crash only if the same node has also lost its stream to the
+    /// A router can block the pings from half the cluster to a live member. So an unanswered ping
+    /// is evidence of a crash only if the sender of the ping has also lost its stream to the
     /// member.
     #[test]
     fn silence_alone_is_left_to_suspicion() {

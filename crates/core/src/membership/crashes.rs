@@ -1,8 +1,8 @@
-//! Crashes: tracks the members that may have crashed, and the witnesses that are asked to check
-//! each member.
+//! Crashes: tracks the members that might have crashed. Also tracks the *witnesses*: the other
+//! nodes that this node asks to check such a member.
 //!
-//! Each of these members has a [`Confirmation`]. This module chooses the
-//! witnesses, and passes each report on to the right confirmation.
+//! Each member that is being checked has a [`Confirmation`]. This module chooses the witnesses, and
+//! passes each report on to the right confirmation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,11 +17,11 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::wire::{Subject, Verdict};
 
-/// Maximum number of members that are checked for a crash at the same time. If more
-/// members stop answering, they become ordinary suspects.
+/// Maximum number of members that are checked for a crash at the same time. If more members stop
+/// answering, the additional members are only suspected, without a crash check.
 const OPEN_MAX: usize = 128;
 
-/// The current result for a member that may have crashed.
+/// The current result of the check whether a member has crashed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Judgement {
     pub(super) subject: Subject,
@@ -36,7 +36,7 @@ pub(super) struct Crashes {
     /// Number of other members that have to confirm a crash.
     witnesses: usize,
     open: BTreeMap<NodeId, Confirmation>,
-    /// Members whose idle stream to this node has ended without a goodbye.
+    /// Members whose idle stream to this node has ended without a goodbye message.
     streams_lost: BTreeSet<NodeId>,
 }
 
@@ -78,7 +78,7 @@ impl Crashes {
 
     // --- evidence ---
 
-    /// Records that a member's idle stream to this node has closed without a goodbye.
+    /// Records that a member's idle stream to this node has closed without a goodbye message.
     pub(super) fn stream_lost(&mut self, id: NodeId) {
         self.streams_lost.insert(id);
     }
@@ -166,9 +166,9 @@ impl Crashes {
         self.open.clear();
     }
 
-    /// Cancels all checks and discards the lost streams. Call this when this node has a
-    /// new address. The address change has closed the streams, so their loss is not
-    /// evidence of a crash.
+    /// Cancels all crash checks, and forgets which streams were lost. Call this when this node has
+    /// a new address. The address change has closed the streams, so their loss is not evidence of a
+    /// crash.
     pub(super) fn clear(&mut self) {
         self.open.clear();
         self.streams_lost.clear();
@@ -189,10 +189,11 @@ impl Crashes {
     }
 }
 
-/// Chooses the witnesses to ask about a crash. Witnesses are nodes that also ping the
-/// member. The member's neighbours in the sorted list of ids are chosen first, because they
-/// have an idle stream to the member. If the member's whole host is gone, only a lost
-/// stream proves the crash. If more witnesses are needed, they are chosen at random.
+/// Chooses the witnesses to ask about a crash. Witnesses are nodes that also ping the member. The
+/// member's neighbours in the sorted list of ids are chosen first, because they have an idle stream
+/// to the member. Such a stream matters if the member's whole host is gone. In that case, no ping
+/// is refused, and a lost stream is the only evidence of the crash. Any further witnesses are
+/// chosen at random.
 fn witnesses(
     table: &Table,
     crash: &Confirmation,

@@ -1,11 +1,11 @@
-//! Damping: ignores evidence that a member is dead, if such evidence against
-//! this member has been wrong before.
+//! Damping: ignores evidence that a member is dead, if such evidence against this member has been
+//! wrong before.
 //!
-//! Some members can send packets, but receive none at their address. The address may be
-//! wrong, or a NAT or firewall may block incoming packets. Other nodes then declare the
-//! member failed. The member learns this from the nodes that it probes, and refutes the
-//! failure. The next packet to its address starts the cycle again. Without damping, the
-//! cycle would repeat without a pause.
+//! Some members can send packets, but receive none at their address. Either the address is wrong,
+//! or a NAT or firewall blocks incoming packets. Other nodes then declare the member failed. The
+//! member learns of this decision from the nodes that it probes, and announces that it is alive.
+//! But the next packet to its address fails too, so the member is declared failed again. Without
+//! damping, this cycle would repeat without a pause.
 //!
 //! So this module counts how often a member has contradicted evidence. There are two kinds of
 //! contradiction: the member refutes a suspicion, or it answers after its address has refused a
@@ -16,12 +16,12 @@
 //! without a contradiction, the counter is reset to zero. Evidence is never ignored if the member
 //! has had no contradiction since its last start.
 //!
-//! A packet counts only if this node has received it from the member itself.
-//! Reports of other nodes do not count. Otherwise two nodes could keep a dead
-//! member alive through each other's reports.
+//! Only a packet that comes directly from the member ends the member's silence. Reports from other
+//! nodes are ignored. Otherwise two nodes could keep a dead member alive through each other's
+//! reports.
 //!
-//! Source: route flap damping (RFC 2439). There, too, a penalty grows with each
-//! change and decreases with time.
+//! Source: route flap damping (RFC 2439). In that mechanism, a penalty also grows with each change
+//! and decreases with time.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -30,20 +30,20 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// The initial silence period. If a member has once disproved evidence of its death, such evidence
-/// is ignored until the member has been silent for this long. For comparison: in a cluster of ten,
-/// each member probes this node every nine seconds.
+/// The shortest time for which a member must be silent before this node trusts evidence of the
+/// member's death again. It applies after such evidence was wrong once. The value exceeds the usual
+/// gap between a member's probes of this node in a cluster of ten (9 s).
 const WAIT_MIN: Duration = Duration::from_secs(10);
-/// The longest silence period. Evidence of a member's death is ignored until the member has been
-/// silent for that period. The period doubles whenever the member disproves such evidence. In a
-/// cluster of thousands, a member is often silent for longer. So this node may still suspect a
-/// member with a wrong address once a minute.
+/// The longest time for which a member must be silent before this node trusts evidence of the
+/// member's death again. The time doubles up to this limit whenever such evidence was wrong. In a
+/// cluster of thousands, a live member is often silent for longer than this limit. So this node can
+/// still suspect a member with a wrong address once a minute.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// How long a `Damper` keeps its count of contradictions after the latest contradiction.
-/// The value is a multiple of `Damper::wait`.
+/// A `Damper` resets its count if the member has contradicted no evidence for this many periods of
+/// `Damper::wait`.
 const WAITS_KEPT: u32 = 4;
-/// How long this node remembers that a member's address has refused a packet. If the member
-/// proves within this time that it is alive, the member has contradicted the refusal.
+/// How long this node remembers that a member's address has refused a packet. If the member proves
+/// within this time that it is alive, the refusal is recorded as wrong evidence of a crash.
 const REFUSAL_KEPT: Duration = Duration::from_secs(60);
 
 /// A sign that a member may be dead.
@@ -55,7 +55,8 @@ pub(super) enum Evidence {
     Silence,
 }
 
-/// Counts how often one member has contradicted one kind of evidence.
+/// Counts how often one kind of evidence of a member's death turned out to be wrong. Each such case
+/// is called a *contradiction*.
 #[derive(Debug, Default)]
 struct Damper {
     /// Number of contradictions.
@@ -83,13 +84,14 @@ impl Damper {
     }
 }
 
-/// The damping state for one process at one address.
+/// The damping state for one member. The state is dropped when the member restarts or changes its
+/// address.
 #[derive(Debug, Default)]
 struct Voice {
-    /// When this node last received a packet from the process. This time is recorded only
-    /// after a refusal or a contradiction.
+    /// When this node last received a packet from the member's process. Recording begins when the
+    /// member's address first refuses a packet, or when the member refutes a suspicion.
     heard: Option<Mono>,
-    /// The source address of the process's packets.
+    /// The source address of the member's packets.
     from: Option<SocketAddr>,
     refused: Option<Mono>,
     refusals: Damper,
@@ -125,8 +127,9 @@ impl Damping {
         self.voices.entry(id).or_default().refused = Some(now);
     }
 
-    /// Counts a contradiction, because a suspected process has announced a higher
-    /// incarnation. Only the process itself can raise its incarnation, so it is alive.
+    /// Records that the evidence of a member's death was wrong. Call this when a suspected member
+    /// has announced a higher incarnation. Only the member itself can raise its incarnation, so the
+    /// member is alive.
     pub(super) fn came_back(&mut self, now: Mono, id: NodeId) {
         let voice = self.voices.entry(id).or_default();
         voice.heard = Some(now);
@@ -136,8 +139,8 @@ impl Damping {
         }
     }
 
-    /// Call this if a crash check has found the member alive. If the member's address has
-    /// recently refused a packet, the member has now contradicted that refusal.
+    /// Call this if a crash check has found the member alive. If the member's address has recently
+    /// refused a packet, this method records that the refusal was wrong evidence of a crash.
     pub(super) fn survived(&mut self, now: Mono, id: NodeId) {
         if let Some(voice) = self.voices.get_mut(&id)
             && voice.was_refused(now)
@@ -162,9 +165,9 @@ impl Damping {
         }
     }
 
-    /// Whether to ignore new evidence of this kind, because the member still sends packets.
-    /// If the evidence is ignored, this method also restarts the expiry timer of the
-    /// member's contradiction count.
+    /// Whether to ignore new evidence of this kind, because the member still sends packets. If the
+    /// evidence is ignored, this method also postpones the reset of the member's `Damper`, which
+    /// counts how often such evidence was wrong.
     pub(super) fn dismisses(&mut self, now: Mono, id: NodeId, evidence: Evidence) -> bool {
         let Some(voice) = self.voices.get_mut(&id) else {
             return false;
@@ -208,8 +211,8 @@ impl Damping {
         self.voices.clear();
     }
 
-    /// Drops the state of each member whose contradiction counts and latest refusal have
-    /// expired.
+    /// Drops the state of a member if all its records have expired: the counts of wrong evidence,
+    /// and the time of the latest refusal.
     pub(super) fn tidy(&mut self, now: Mono) {
         self.voices.retain(|_, voice| {
             let over = voice.refusals.is_over(now) && voice.silences.is_over(now);

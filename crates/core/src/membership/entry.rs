@@ -22,12 +22,12 @@ pub(crate) struct Entry {
     pub(crate) since_ms: u64,
     story: Story,
     /// The smoothed round-trip time in microseconds, or 0 if it was not measured yet. If the bit
-    /// [`GUESSED`] is set, the value may be far too high, because several pings were sent and it is
-    /// unknown which ping was answered.
+    /// [`GUESSED`] is set, the value is an estimate and can be far too high. This happens if
+    /// several pings were sent and it is unknown which ping was answered.
     rtt_us: u32,
-    /// The id of our encryption salt that this member already knows, or 0 if it knows none. The
-    /// member knows a salt if it has a replay window for packets with that salt. The `peer` module
-    /// assigns the ids.
+    /// Identifies which of our encryption salts this member already knows. The value is 0 if the
+    /// member knows none of them. A member knows a salt if it tracks our packets with that salt for
+    /// replay protection. The `peer` module assigns the ids of the salts.
     pub(crate) introduced: u16,
     pub(crate) state: MemberState,
     mark: Mark,
@@ -38,8 +38,8 @@ pub(crate) struct Entry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mark {
     None,
-    /// The member has joined, and nothing else has happened. So its history is not
-    /// stored, but derived from `info` and `since_ms`.
+    /// The member has joined, and nothing else has happened. So the member's history is not stored.
+    /// The history is computed from `info` and `since_ms`.
     Arrived,
     /// See [`Entry::is_crashed`].
     Crashed,
@@ -65,13 +65,13 @@ impl Entry {
         }
     }
 
-    /// Whether the member has failed and its process is proven dead.
+    /// Whether the member has failed and there is proof that its process has ended.
     pub(crate) fn is_crashed(&self) -> bool {
         self.mark == Mark::Crashed
     }
 
-    /// Marks a failed member as crashed, because its process is proven dead. Returns `true`
-    /// if the mark is new.
+    /// Marks a failed member as crashed, because there is proof that its process has ended. Returns
+    /// `true` if the mark is new.
     pub(crate) fn prove_crash(&mut self) -> bool {
         self.state == MemberState::Failed
             && std::mem::replace(&mut self.mark, Mark::Crashed) != Mark::Crashed
@@ -98,7 +98,8 @@ impl Entry {
         self.rtt_us & GUESSED != 0
     }
 
-    /// The round-trip time, if it was measured exactly. A guessed value may be far too long.
+    /// The round-trip time, if it was measured exactly. An estimated value is not returned, because
+    /// it can be far too long.
     pub(crate) fn exact_rtt(&self) -> Option<Duration> {
         self.rtt().filter(|_| !self.is_guessed())
     }
@@ -146,8 +147,9 @@ impl Entry {
         }
     }
 
-    /// Stores the member's join event in the history. Until now, this event was derived
-    /// from `info` and `since_ms`. So call this method before these fields change.
+    /// Stores the member's join event in the member's history. Before this call, the event is not
+    /// stored, but is computed from `info` and `since_ms`. So call this method before these fields
+    /// change.
     fn keep_arrival(&mut self) {
         if self.mark == Mark::Arrived {
             self.mark = Mark::None;

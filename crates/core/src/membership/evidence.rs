@@ -159,8 +159,8 @@ impl Membership {
         }
     }
 
-    /// Called when an address has refused a packet or stream of this node. `pause` is how
-    /// long a live member at that address may wait before it reads a ping.
+    /// Called when an address has refused a packet or stream of this node. `pause` is the longest
+    /// expected delay before a live member at that address reads a ping.
     pub(crate) fn refused(
         &mut self,
         now: Now,
@@ -188,14 +188,14 @@ impl Membership {
                 self.question(now, id, rng);
             }
         } else if let Some(id) = self.table.silent_at(address) {
-            // A failed member may be running behind a network partition. If its address now
-            // refuses our packets, a crash check may prove that the process is dead.
+            // A failed member might still be running behind a network partition. If its address now
+            // refuses our packets, a crash check can prove that the process is dead.
             self.question(now, id, rng);
         }
     }
 
-    /// Starts a crash check, because a member's idle stream to this node has closed
-    /// without a goodbye.
+    /// Starts a crash check, because a member's idle stream to this node has closed without a
+    /// goodbye message.
     pub(crate) fn stream_lost(&mut self, now: Now, id: NodeId, rng: &mut ChaCha12Rng) {
         if self.is_live(id) {
             self.crashes.stream_lost(id);
@@ -224,8 +224,8 @@ impl Membership {
         address: SocketAddr,
         rng: &mut ChaCha12Rng,
     ) {
-        // If this node is the only accuser of the target, it probes the target again and
-        // again at full speed. These probes add no new accusation.
+        // If only this node suspects the target, this node probes the target repeatedly, and does
+        // not lengthen the timeouts. These probes add no new accusation.
         let target = reason.target();
         let hurried = target.is_some_and(|target| self.suspects.is_ours(target));
         let table = &self.table;
@@ -250,8 +250,8 @@ impl Membership {
         rng: &mut ChaCha12Rng,
     ) {
         let target = self.detector.begin_round(now.mono, round_ms, &self.table);
-        // If only this node suspects a member, probe that member again. The earlier probe may have
-        // been cancelled, because this process was suspended or its address changed.
+        // If only this node suspects a member, probe that member again. The earlier probe might
+        // have been cancelled when this process was suspended or its address changed.
         for id in self.suspects.ours() {
             self.look_at(now, id, rng);
         }
@@ -300,7 +300,8 @@ impl Membership {
                 self.report(asker, seq, verdict);
             }
             Reason::Relay { .. } => {}
-            // No node answers at this address yet. Repeat the probe until the claim expires.
+            // A newcomer has claimed this address, but no node answers at the address yet. Repeat
+            // the probe until the newcomer's claim expires.
             Reason::Claim(newcomer) => {
                 if self.claims.is_open(now.mono, newcomer) {
                     self.start_probe(now, silence.reason, silence.address, rng);
@@ -321,16 +322,16 @@ impl Membership {
 
     // --- suspicions ---
 
-    /// Accuses a member that did not answer our probe, unless `is_dismissed` ignores the
-    /// missing answer.
+    /// Reports a member as suspect because it did not answer our probe. Does nothing if
+    /// `is_dismissed` decides to ignore the missing answer.
     fn suspect(&mut self, now: Now, subject: Subject, silence: Silence, rng: &mut ChaCha12Rng) {
         let id = subject.id;
         self.probes_failed += 1;
         if self.is_dismissed(now, id, Evidence::Silence) {
             return;
         }
-        // Healthy relays send a nack if the target does not answer. If no nack has
-        // arrived, the fault may be on this node.
+        // Healthy relays send a nack if the target does not answer. If no nack has arrived, this
+        // node itself might have the problem.
         if silence.nacks == 0 && !self.suspects.is_ours(id) {
             self.detector.note_own_fault();
         }
@@ -342,8 +343,8 @@ impl Membership {
         self.table.note(now, id, fact);
         self.suspects.looked(now.mono, id, false);
         self.accuse(now, subject);
-        // Probe the suspect again, because it sends its refutation with the ack. If only a few
-        // packets reach this node, the refutation might not arrive in any other way.
+        // Probe the suspect again, because a live suspect includes its refutation in its ack. If
+        // only a few packets reach this node, the refutation might not arrive in any other way.
         if self.suspects.is_ours(id) {
             self.look_at(now, id, rng);
         }
@@ -359,7 +360,7 @@ impl Membership {
         }
     }
 
-    /// Declares suspects failed if they did not refute in time.
+    /// Marks a suspected member as failed if it has not refuted the suspicion in time.
     pub(super) fn judge_suspects(&mut self, now: Now) {
         let expired = self.suspects.expired(now.mono).into_iter();
         let expired = expired.filter_map(|id| self.table.get(id).map(Entry::subject));
@@ -371,8 +372,8 @@ impl Membership {
         }
     }
 
-    /// Whether to ignore this evidence that a member is dead. The evidence is ignored if
-    /// the member still sends packets and has disproved such evidence before. In that case,
+    /// Whether to ignore this evidence that a member is dead. The evidence is ignored if the member
+    /// still sends packets and earlier evidence of this kind turned out to be wrong. In that case,
     /// the member's address is probably wrong or blocked.
     fn is_dismissed(&mut self, now: Now, id: NodeId, evidence: Evidence) -> bool {
         if self.bugs.has(Bug::Undamped) || !self.damping.dismisses(now.mono, id, evidence) {
@@ -467,8 +468,8 @@ impl Membership {
 
     // --- our own id ---
 
-    /// Handles an answer from a node that may have our id. If it really has our id and has a higher
-    /// incarnation, this node stops.
+    /// Handles an answer from a node that seems to have our id. If that node really has our id and
+    /// has a higher incarnation, this node stops.
     fn meet_rival(&mut self, from: NodeId) {
         let Some(rival) = self.claims.take_rival() else {
             return;

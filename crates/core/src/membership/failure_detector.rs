@@ -1,9 +1,9 @@
 //! Failure detector: probes members, and records which of them answer.
 //!
-//! In each round, the node probes one member. If the member does not answer,
-//! the probe escalates: it sends another ping, then it tries relays and a
-//! stream, and then it ends with a verdict. The parent module decides what an
-//! answer or a missing answer means for the member.
+//! In each round, the node probes one member. If the member does not answer, the node sends another
+//! ping. Next, it asks other members (*relays*) to ping the member, and also tries a stream. If
+//! there is still no answer, the probe fails. The parent module decides what an answer or a missing
+//! answer means for the member.
 //!
 //! Source: SWIM (Das et al., DSN 2002); Lifeguard (arXiv:1707.00788).
 
@@ -50,8 +50,8 @@ pub(super) struct Ack {
 pub(super) struct Silence {
     pub(super) reason: Reason,
     pub(super) address: SocketAddr,
-    /// Number of members that were asked to relay, and how many of them sent a
-    /// nack.
+    /// The number of members that were asked to ping the target for this node. `nacks` is how many
+    /// of these members reported that the target did not answer.
     pub(super) relays: usize,
     pub(super) nacks: usize,
     /// Whether the address refused our packets.
@@ -66,8 +66,8 @@ pub(super) struct FailureDetector {
     /// at this offset.
     phase: Duration,
     round_at: Mono,
-    /// The shortest time between two steps of a probe. A long round-trip time makes the
-    /// steps longer.
+    /// The shortest time between two steps of a probe. A long round-trip time increases the time
+    /// between the steps.
     unit: Duration,
     /// Number of members to ask for an indirect probe.
     relays: usize,
@@ -76,7 +76,7 @@ pub(super) struct FailureDetector {
     awareness: Awareness,
     /// The round-trip time of the latest probe that needed only one ping.
     last_rtt: Option<Duration>,
-    /// The round trips of all probes that needed only one ping.
+    /// The round-trip times of all probes that needed only one ping.
     round_trips: Histogram,
     /// Whether our probes ask members for their wall clock.
     asks_time: bool,
@@ -123,7 +123,7 @@ impl FailureDetector {
         self.probes.len()
     }
 
-    /// The round trips of all probes that needed only one ping.
+    /// The round-trip times of all probes that needed only one ping.
     pub(super) fn round_trips(&self) -> Histogram {
         self.round_trips
     }
@@ -171,8 +171,9 @@ impl FailureDetector {
         by_packet: bool,
     ) -> Option<Ack> {
         let Some(probe) = self.probes.get_mut(seq) else {
-            // The probe may have timed out. A late ack does not change the verdict. But
-            // it shows that the link is slow, so measure its round-trip time.
+            // The ack might belong to a probe that has timed out. A late ack does not change the
+            // result of the probe. But a late ack shows that the link is slow, so measure the
+            // round-trip time.
             let probe = self.probes.too_late(seq, from)?;
             self.measure(now, table, from, &probe, by_packet);
             return Some(Ack {
@@ -237,10 +238,10 @@ impl FailureDetector {
     }
 
     /// Called when `address` has refused a packet or stream. `member` is the live member at this
-    /// address, if any. The refusal may be forged, or come from a firewall. So the member gets one
-    /// more ping before the refusal confirms a crash. Returns the pings to send, or `None` if no
-    /// probe is checking this address for a crash. `pause` is added to the wait for the answer,
-    /// because the member may read its socket with a delay.
+    /// address, if any. The refusal could be forged, or come from a firewall. So this node pings
+    /// the member once more before it accepts the refusal as evidence of a crash. Returns the pings
+    /// to send, or `None` if no probe is checking this address for a crash. `pause` is extra time
+    /// to wait for the answer, because the member can be slow to read its socket.
     pub(super) fn handle_refusal(
         &mut self,
         now: Mono,
@@ -268,8 +269,8 @@ impl FailureDetector {
 
     /// Gives each probe more time, because this node woke up later than planned.
     pub(super) fn was_late(&mut self, by: Duration) {
-        // This node seems to get too little CPU time. Then its peers seem slow, so raise
-        // the awareness score to lengthen the timeouts.
+        // This node seems to get too little CPU time. In that case, healthy peers appear slow to
+        // this node. So raise the awareness score to lengthen the timeouts.
         if by > self.unit {
             self.awareness.worse();
         }
@@ -384,8 +385,8 @@ impl FailureDetector {
         Some(ping_again(now, table, seq, probe))
     }
 
-    /// Asks relays to ping the target, and tries a stream. If this node is
-    /// itself the relay, it sends a nack to the node that asked.
+    /// Asks relays to ping the target, and tries a stream. If this node runs the probe on behalf of
+    /// another node, it instead reports to that node that the target has not answered (a nack).
     pub(super) fn go_indirect(
         &mut self,
         table: &Table,
@@ -402,8 +403,8 @@ impl FailureDetector {
             return Vec::new();
         };
         let address = probe.address;
-        // Do not choose a relay that is listed at the target's address. Its own ack could be
-        // mistaken for an ack of the target.
+        // Do not choose a relay that is listed at the target's address. An ack from such a relay
+        // could be mistaken for an ack of the target.
         let there = table.others_at(address, target);
         probe.relays = table.sample(self.relays, rng, |id| id == target || there.contains(&id));
         let ask = |via: &NodeId| Act::Relay {
@@ -422,8 +423,8 @@ impl FailureDetector {
         acts
     }
 
-    /// Ends a probe that got no answer. The probe is remembered for a while,
-    /// because a late ack may come.
+    /// Ends a probe that got no answer. The probe is remembered for a while, because its ack can
+    /// still arrive late.
     pub(super) fn judge(&mut self, seq: u32) -> Option<Silence> {
         let probe = self.probes.judge(seq)?;
         Some(Silence {

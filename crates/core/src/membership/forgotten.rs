@@ -1,12 +1,12 @@
 //! Forgotten: the ids that an operator has removed permanently.
 //!
-//! A node refuses a forgotten id at every incarnation, so it must never drop an id from
-//! this list. Operators can forget up to [`ASKED_MAX`] ids. After that, their requests
-//! fail. A node still accepts more ids from other nodes, up to [`HELD_MAX`]. This reserve
-//! is needed because two operators may send requests to two nodes at the same time.
+//! A node refuses a forgotten id at every incarnation, so it must never drop an id from this list.
+//! Operators can forget up to [`ASKED_MAX`] ids. Requests to forget more ids fail. A node still
+//! accepts more ids from other nodes, up to [`HELD_MAX`]. This reserve is needed because two
+//! operators may send requests to two nodes at the same time.
 //!
-//! The ids are sorted by their keys, because [reconciliation](crate::reconcile) needs this order.
-//! If a node has missed the rumor about a forgotten id, it learns the id by reconciliation.
+//! The list is sorted in the order that [reconciliation](crate::reconcile) needs. If a node has
+//! missed the rumor about a forgotten id, it learns the id by reconciliation.
 
 use crate::id::{Incarnation, NodeId};
 use crate::reconcile::{Fingerprint, Key};
@@ -62,9 +62,9 @@ impl Forgotten {
         self.print
     }
 
-    /// The contribution of these ids to the digest in probes. The result is 0 if there are
-    /// no ids. The result is also 0 if the list is full, because two nodes with different
-    /// full lists would otherwise reconcile forever.
+    /// A hash of the forgotten ids. Nodes compare such hashes to detect that their lists differ.
+    /// The result is 0 if there are no ids. The result is also 0 if the list is full, because two
+    /// nodes with different full lists would otherwise reconcile forever.
     pub(crate) fn fingerprint(&self) -> u64 {
         if self.keys.len() < HELD_MAX {
             self.print.sum

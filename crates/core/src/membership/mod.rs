@@ -222,22 +222,24 @@ impl Membership {
         (member, Subject { id, incarnation })
     }
 
-    /// Records that a member has a replay window for this node's encryption salt with the
-    /// id `salt`. The value 0 means that the member has no such window.
+    /// Records that the member `id` has a replay window for one of this node's encryption salts.
+    /// `salt` identifies that salt. If `salt` is 0, the member has no such window.
     pub(crate) fn set_introduced(&mut self, id: NodeId, salt: u16) {
         if let Some(entry) = self.table.get_mut(id) {
             entry.introduced = salt;
         }
     }
 
-    /// Updates the message counter in this node's own record.
+    /// Updates the message counter (the number of rumors that this process has created) in this
+    /// node's own record.
     pub(crate) fn set_messages(&mut self, messages: MessageCounter) {
         if let Some(entry) = self.table.get_mut(self.table.me()) {
             entry.info.messages = messages;
         }
     }
 
-    /// Raises the message counter in a member's record to the counter of a received rumor.
+    /// Records that the member `id` has created the rumor with the number `counter`. The member's
+    /// record keeps the highest such number.
     pub(crate) fn counted(&mut self, id: NodeId, run: RunId, counter: MessageCounter) {
         if let Some(entry) = self.table.get_mut(id)
             && entry.info.run == run
@@ -246,8 +248,8 @@ impl Membership {
         }
     }
 
-    /// Updates the cookie in this node's own record. Other nodes have to echo the cookie
-    /// in their first packet.
+    /// Updates the cookie in this node's own record. Another node has to echo this cookie in the
+    /// first packet that it sends to this node.
     pub(crate) fn set_cookie(&mut self, cookie: u64) {
         if let Some(entry) = self.table.get_mut(self.table.me()) {
             entry.info.cookie = cookie;
@@ -271,10 +273,10 @@ impl Membership {
         self.claims.take_rival();
         self.suspects.be_quiet(now.mono);
         self.suspects.postpone(gap);
-        // Announce a higher incarnation only if the suspension was long enough for a suspicion to
-        // expire. After a shorter suspension, no other node can have declared this node failed, and
-        // this node refutes an accusation as usual. Avoiding the rumor matters on an overloaded
-        // machine: if many delayed nodes sent rumors, they would delay each other even more.
+        // Announce a higher incarnation only if this process was suspended so long that a suspicion
+        // could expire. Otherwise no other node can have declared this node failed. Needless
+        // announcements harm an overloaded machine: many delayed nodes would send them, and would
+        // delay each other even more.
         if !self.leaving && self.suspects.can_end_within(gap) {
             let mine = self.myself().incarnation;
             self.raise_incarnation(now, mine);
@@ -334,8 +336,9 @@ impl Membership {
         first
     }
 
-    /// Runs the timers that are due. `round_ms` is the time of the hybrid clock, from which the
-    /// round number is computed. Probe rounds skip members that started less than `spared` ago.
+    /// Runs the timers that are due. `round_ms` is the time of the hybrid logical clock, and
+    /// determines the number of the probe round. A round skips a member if that member started less
+    /// than `spared` ago.
     pub(crate) fn on_time(
         &mut self,
         now: Now,

@@ -5,16 +5,15 @@
 //!   ping ──▶ ping again ─▶ 3 indirect + stream ─▶ ping again ─▶ verdict
 //! ```
 //!
-//! Only a silent member gets more than one ping. So the extra pings cost
-//! nothing if all members answer. If a quarter of the packets is lost, five
-//! pings cause only a tenth as many false suspicions as two pings.
+//! A member gets more than one ping only if it does not answer. So the extra pings cost nothing if
+//! all members answer. With 25% packet loss, five pings instead of two reduce false suspicions by a
+//! factor of ten.
 //!
-//! A unit is 100 ms. It is longer if the measured round trip is long, and it is
-//! multiplied by one plus this node's awareness score. While a member is
-//! checked for a crash, the second ping follows after a tenth of a unit. The
-//! timer for each step starts only when the previous step has run. So even if
-//! this node gets too little CPU time, the target has the full time to answer,
-//! and no healthy member is accused.
+//! A unit is normally 100 ms. The unit is longer if the measured round-trip time is long. It is
+//! also multiplied by one plus Lifeguard's awareness score, which grows when this node itself seems
+//! unhealthy. If the probe checks for a crash, the second ping follows after a tenth of a unit. The
+//! timer for each step starts only when the previous step has run. So the member has the full time
+//! to answer, even if this node gets too little CPU time.
 //!
 //! Sources: SWIM (Das et al., DSN 2002), section 3.1. Lifeguard, section IV-A,
 //! for nacks. memberlist, for the attempt by stream.
@@ -27,16 +26,16 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::wire::Subject;
 
-/// Number of steps of a probe between its first ping and its verdict. The time between two
-/// steps is `Probe::unit`.
+/// Number of steps in a probe after the first ping and before the final timeout. The time between
+/// two steps is `Probe::unit`.
 const STEPS: u32 = 4;
 /// Maximum number of open probes. Further probes do not start.
 const PROBES_MAX: usize = 1_024;
-/// Maximum number of open probes on request of other nodes. Without this limit, a
+/// Maximum number of open probes that this node runs for other nodes. Without this limit, a
 /// thousand requests would leave no room for this node's own probes.
 const FOR_OTHERS_MAX: usize = PROBES_MAX / 2;
-/// Maximum number of probes that are remembered after their verdict. An ack may still
-/// arrive for such a probe, and shows that the link is slow.
+/// Maximum number of timed-out probes that this node remembers. If an ack still arrives for such a
+/// probe, the network path is slow.
 const JUDGED_MAX: usize = 64;
 /// The shortest and the longest wait for an ack after the target's address has refused a probe.
 /// Within these bounds, the wait depends on the round-trip time.
@@ -51,16 +50,16 @@ pub(crate) enum Reason {
     /// The member is next in the schedule, or it is a suspect. If it does not
     /// answer, this node accuses it.
     Round(Subject),
-    /// The member may have crashed. The result goes to the crash check that
-    /// this node has started.
+    /// This node checks whether the member has crashed, and uses the result itself.
     Confirm(Subject),
-    /// The same as `Confirm`, on request of another node.
+    /// Another node (`asker`) has asked this node to check whether the member has crashed.
     ConfirmFor {
         subject: Subject,
         asker: NodeId,
         seq: u32,
     },
-    /// An indirect probe of SWIM. The ack goes to the node that asked for it.
+    /// An indirect probe, as in SWIM: this node pings `target` for `asker`, and forwards the ack to
+    /// `asker`.
     Relay {
         target: NodeId,
         asker: NodeId,
@@ -74,7 +73,8 @@ pub(crate) enum Reason {
 }
 
 impl Reason {
-    /// The member that has to answer. Returns `None` if any node at the address may answer.
+    /// The member that has to answer. Returns `None` if the probe accepts an answer from any node
+    /// at the probed address.
     pub(crate) fn target(&self) -> Option<NodeId> {
         match *self {
             Reason::Round(subject)
@@ -109,8 +109,8 @@ impl Reason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     PingAgain,
-    /// If this is our own probe in a round, this node asks relays and tries a stream. If
-    /// this node is the relay, it sends a nack to the requesting node.
+    /// In a regular probe, this node now asks other members to ping the target, and also tries a
+    /// stream. If this node probes for another node, it sends a nack to that node.
     Indirect,
     Verdict,
 }
@@ -121,13 +121,14 @@ pub(crate) struct Probe {
     pub(crate) reason: Reason,
     pub(crate) address: SocketAddr,
     pub(crate) sent_at: Mono,
-    /// The times of the second ping and the last ping.
+    /// The times at which the second ping and the latest ping were sent.
     pub(crate) again_at: Option<(Mono, Mono)>,
-    /// Members that were asked to relay. An ack from any of them shows that the target is alive.
+    /// Members that were asked to ping the target for this node. An ack from any of these members
+    /// shows that the target is alive.
     pub(crate) relays: Vec<NodeId>,
     pub(crate) nacks: usize,
-    /// Whether the address refused the probe. If the target answers later, the refusal is
-    /// ignored.
+    /// Whether the target's host has refused the probe, for example with *port unreachable*. If the
+    /// target answers later, the refusal is ignored.
     pub(crate) refused: bool,
     step: Step,
     /// Number of steps so far.
@@ -137,15 +138,16 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
-    /// The round-trip time for an ack that arrives now by packet. After several pings, it is
-    /// unclear which ping the ack answers (see Karn's algorithm).
+    /// Returns the round-trip time for an ack that has just arrived in a packet. After several
+    /// pings, it is unclear which ping the ack answers (see Karn's algorithm).
     ///
     /// If the time since the last ping is close to the `known` round-trip time, this method
     /// measures from the last ping. Otherwise it measures from the second ping, so that a lost
     /// first ping does not make a fast link seem slow.
     ///
-    /// If `known` is `None`, it measures from the first ping. That result may be too long. But then
-    /// the next probe waits long enough for its ack, and measures the correct value.
+    /// If `known` is `None`, this method measures from the first ping. The result may be too long.
+    /// That error is harmless: the next probe then waits long enough for its ack, and measures the
+    /// correct value.
     pub(crate) fn round_trip(&self, now: Mono, known: Option<Duration>) -> Duration {
         let (Some(rtt), Some((second, last))) = (known, self.again_at) else {
             return now.saturating_sub(self.sent_at);
@@ -165,7 +167,7 @@ impl Probe {
     }
 
     fn advance(&mut self, now: Mono) {
-        // Only round and relay probes escalate to indirect probes.
+        // Only `Reason::Round` and `Reason::Relay` have the step `Indirect` and the later pings.
         let accuses = matches!(self.reason, Reason::Round(_) | Reason::Relay { .. });
         self.steps += 1;
         let (step, units) = match self.steps {
@@ -270,7 +272,8 @@ impl Probes {
         self.judged.back().map(|(_, probe)| probe)
     }
 
-    /// Finds and removes the probe for an ack that has arrived after the verdict.
+    /// Called for an ack that has arrived too late. Removes and returns the matching timed-out
+    /// probe.
     pub(crate) fn too_late(&mut self, seq: u32, from: NodeId) -> Option<Probe> {
         let is_it =
             |(judged, probe): &(u32, Probe)| *judged == seq && probe.reason.target() == Some(from);
@@ -278,9 +281,9 @@ impl Probes {
         self.judged.remove(place).map(|(_, probe)| probe)
     }
 
-    /// Records that the address has refused this probe. The probe sends one more ping,
-    /// and ends after 1.5 times the round-trip time `rtt`. Returns `None` if this probe
-    /// was already refused before.
+    /// Records that the target's host has refused the probe `seq`. The probe sends one more ping,
+    /// and ends after 1.5 times the round-trip time `rtt`. Returns `None` if this probe was already
+    /// refused before.
     pub(crate) fn refuse(&mut self, now: Mono, seq: u32, rtt: Duration) -> Option<&mut Probe> {
         let probe = self.flying.get_mut(&seq).filter(|probe| !probe.refused)?;
         probe.refused = true;

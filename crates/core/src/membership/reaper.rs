@@ -30,7 +30,7 @@ impl Reaper {
         self.next
     }
 
-    /// Whether the search is due. If so, schedules the next search one interval later.
+    /// Whether it is time to search for members to remove. If so, schedules the next search.
     pub(super) fn is_due(&mut self, now: Mono) -> bool {
         let due = now >= self.next;
         if due {

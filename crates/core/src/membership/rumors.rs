@@ -103,9 +103,9 @@ impl Membership {
         }
     }
 
-    /// Handles a report that the node `by` has declared this member failed. If the member
-    /// is already listed as failed, a later proof of a crash still counts as news,
-    /// because it shows that the process cannot come back.
+    /// Handles a report that the node `by` has declared this member failed. A report that proves a
+    /// crash counts as new even if the member is already listed as failed. The proof adds the fact
+    /// that the process cannot come back.
     pub(crate) fn hear_failed(
         &mut self,
         now: Now,
@@ -135,7 +135,8 @@ impl Membership {
     /// Handles a member's announcement that it leaves.
     pub(crate) fn hear_left(&mut self, now: Now, subject: Subject) -> Heard {
         if subject.id == self.table.me() {
-            // This is our own announcement, or one from an earlier run.
+            // This node has sent the announcement itself, either from this process or before a
+            // restart.
             return Heard::Old;
         }
         if is_ahead(now, subject.incarnation) {
@@ -246,14 +247,14 @@ impl Membership {
     /// delayed rumor that lists A at this address would remove B.
     fn verify_claim(&mut self, now: Now, info: MemberInfo, rng: &mut ChaCha12Rng) {
         let (reason, address) = (Reason::Claim(info.id), info.address);
-        // One probe is enough, even if several messages repeat the claim.
+        // One probe is enough, even if several messages report the new node at this address.
         if self.claims.add(now.mono, info) && !self.detector.is_probing_at(reason, address) {
             self.start_probe(now, reason, address, rng);
         }
     }
 
-    /// Admits a newcomer that has answered at the address that it claims. Drops the other
-    /// members at that address, unless they may have moved.
+    /// Adds the new node `id` to the member list, because it has answered at the address that it
+    /// announced. Removes each other member at that address, unless that member may have moved.
     pub(super) fn grant_claim(&mut self, now: Now, id: NodeId) {
         let Some(info) = self.claims.take(id) else {
             return;
@@ -323,8 +324,8 @@ impl Membership {
         Heard::News
     }
 
-    /// Handles a record that has our own id. It may come from an earlier run or from a
-    /// copy of this node.
+    /// Handles a member record that has this node's id. The record may date from before a restart,
+    /// or come from a copy of this node.
     fn handle_rival(&mut self, now: Now, info: MemberInfo, rng: &mut ChaCha12Rng) -> Heard {
         let mine = self.myself();
         // A node that is leaving must not raise its incarnation, because a higher
@@ -334,8 +335,9 @@ impl Membership {
             return Heard::Old;
         }
         if info.address == mine.address {
-            // The record comes from our previous run. Our incarnation is derived from the clock, so
-            // it is usually higher than the record's incarnation. If it is not higher, raise it.
+            // The record dates from before this node's restart. Our incarnation is derived from the
+            // clock, so it is usually higher than the record's incarnation. Otherwise, raise our
+            // incarnation.
             if info.incarnation >= mine.incarnation {
                 self.raise_incarnation(now, info.incarnation);
             }

@@ -12,7 +12,8 @@
 //! Source: SWIM (Das et al., DSN 2002), section 4.3, with a common order for
 //! all members.
 
-/// The offsets for the current cycle of rounds.
+/// Chooses the member to probe in each round. In one *cycle* of rounds, this node probes each other
+/// member once.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
     cycle: u64,

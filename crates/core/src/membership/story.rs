@@ -1,10 +1,8 @@
-//! Story: the history of a member, which `dui why` shows. It is stored as a list of facts.
+//! Story: stores the history of a member as a list of facts. `dui why` shows this history.
 //!
-//! In a cluster of thousands, each node stores the histories of thousands of members.
-//! Nearly all histories have one fact: the member joined. So this module stores compact
-//! facts, and formats them as strings only when they are requested. If the join is the only
-//! fact, no history is stored, because this fact can be derived from the member's entry in
-//! the table.
+//! In a large cluster, each node stores thousands of histories. To save memory, the facts are
+//! compact, and are formatted as text only on request. For most members, the only fact is that the
+//! member joined. Such a history is not stored, because it can be derived from the member list.
 
 use std::net::SocketAddr;
 
@@ -36,16 +34,16 @@ pub(crate) enum Fact {
     Unreachable(Option<SocketAddr>),
     /// The member's stream to us ended without a goodbye.
     StreamEnded,
-    /// A probe got no answer on any path. `relays` members were asked to relay,
-    /// and `nacks` of them sent a nack.
+    /// A probe got no answer on any path. `relays` is the number of members that were asked for an
+    /// indirect probe. `nacks` is the number of these members that reported no answer.
     ProbeTimeout {
         address: SocketAddr,
         relays: u8,
         nacks: u8,
     },
-    /// The member answered while it was being checked for a crash.
+    /// This node checked whether the member had crashed, and the member answered.
     Answered,
-    /// All necessary witnesses agree that the member has crashed.
+    /// Enough nodes have confirmed that the member has crashed.
     Crashed,
 }
 

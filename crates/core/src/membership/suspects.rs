@@ -51,7 +51,7 @@ impl Suspects {
         suspicion.is_some_and(|suspicion| suspicion.is_of(self.me))
     }
 
-    /// The suspects that only this node accuses.
+    /// Returns each member for which this node is the only accuser.
     pub(super) fn ours(&self) -> Vec<NodeId> {
         let all = self.suspicions.iter();
         let ours = all.filter(|(_, suspicion)| suspicion.is_of(self.me));
@@ -71,7 +71,8 @@ impl Suspects {
 
     // --- commands ---
 
-    /// Makes this node quiet for the duration `QUIET`.
+    /// Stops this node from accusing members for the duration `QUIET`. No suspicion expires during
+    /// that time.
     pub(super) fn be_quiet(&mut self, now: Mono) {
         self.quiet_until = now + QUIET;
     }

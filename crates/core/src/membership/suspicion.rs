@@ -1,12 +1,12 @@
-//! Suspicion: computes how much time a silent member gets to refute the suspicion. After
-//! this time, the member is declared failed.
+//! Suspicion: computes how much time a suspected member has to prove that it is alive. After this
+//! time, the member is declared failed.
 //!
 //! Each independent accuser shortens the wait, logarithmically, from `max` toward `min`.
 //! A single accuser may just have a bad link. Four accusers are strong evidence.
 //!
-//! If a node is the only accuser, the real fault may be that this node receives no packets. So the
-//! node probes the suspect again and again. Each answer restarts the wait, even if the answer comes
-//! through a relay. Until enough probes in a row have failed, the wait is twice `max`.
+//! If this node is the only accuser, the real fault may be that this node receives no packets. So
+//! this node probes the suspect repeatedly. Each answer restarts the wait, even if another member
+//! has relayed the answer. The wait is twice `max` until `LOOKS` probes in a row have failed.
 //!
 //! Source: Lifeguard (Dadgar et al., arXiv:1707.00788), section IV-B.
 
@@ -17,8 +17,8 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// The number of probes of a suspect that must fail in a row if this node is the only
-/// accuser. Until that many have failed, the suspicion timeout is doubled.
+/// If this node is the only accuser of a member, the suspicion timeout is doubled until this number
+/// of probes in a row have failed.
 const LOOKS: u32 = 8;
 
 /// A suspicion of one member in one incarnation.

@@ -1,15 +1,13 @@
 //! Table: the member list of this node, and the state of each member.
 //!
-//! If there are two records for one id, the record with the higher incarnation
-//! wins at once. Within one incarnation, a state can change only from alive to
-//! suspect, and from there to failed or left. Only the member itself can undo
-//! that, with a higher incarnation. The view fingerprint is a sum of hashes:
-//! one hash of (id, incarnation) for each member that has neither failed nor
-//! left. The fingerprint does not depend on suspicions. It is the same on all
-//! nodes with the same view.
+//! If there are two records for one id, the record with the higher incarnation wins at once. Within
+//! one incarnation, a state can change only from alive to suspect, and from there to failed or
+//! left. Only the member itself can make its state alive again, by announcing a higher incarnation.
 //!
-//! Live members are in lists sorted by id. Probing, rings and reconciliation
-//! use these lists.
+//! A member is *live* if it is alive or suspect. The live members form the *view*, and are sorted
+//! by id. The fingerprint of the view is the sum of one hash of (id, incarnation) per live member.
+//! So suspicions do not change the fingerprint, and nodes with the same view have the same
+//! fingerprint.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -28,8 +26,8 @@ use crate::reconcile::{self, Fingerprint, Key};
 use crate::types::MemberState;
 use crate::wire::{MemberInfo, MemberRecord, member_key, member_of_key};
 
-/// Maximum number of interned version strings. This is enough, because even
-/// during an upgrade the cluster runs fewer versions.
+/// Maximum number of interned version strings. Even during an upgrade, a cluster runs fewer
+/// different versions of dui than this limit.
 const VERSIONS_SHARED: usize = 8;
 
 /// All members, including this node.
@@ -133,9 +131,8 @@ impl Table {
         &self.live
     }
 
-    /// A counter that grows whenever an address may have lost its live member.
-    /// This happens when a member moves or is no longer alive. While the
-    /// counter stays the same, members only join.
+    /// A counter that grows whenever a member changes its address or is no longer alive. If the
+    /// counter is unchanged, no address has lost its live member.
     pub(crate) fn departures(&self) -> u64 {
         self.departures
     }

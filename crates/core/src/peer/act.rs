@@ -1,4 +1,4 @@
-//! Act: the actions that a component asks the peer to carry out.
+//! Act: the actions that a component of `Peer` cannot perform itself. `Peer` performs them.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use crate::wire::{Body, Packet, Path};
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) enum Act {
-    /// Send this packet on a path. The `NodeId` is the receiver. If its cookie is known,
+    /// Send this packet on a path. The `NodeId` is the receiver. If the receiver's cookie is known,
     /// the packet echoes the cookie.
     Send(Path, Option<NodeId>, Packet),
     /// Open a stream to a member, and ask for something that is too large for a
@@ -25,5 +25,5 @@ pub(super) enum Act {
     RefuseAhead(NodeId, Timestamp),
 }
 
-/// The acts of one component, in their order.
+/// The actions that one component has requested, the oldest first.
 pub(super) type Acts = VecDeque<Act>;

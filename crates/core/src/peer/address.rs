@@ -1,9 +1,8 @@
 //! Address: how a node changes its address and keeps its identity.
 //!
-//! The id of the node stays the same. Its incarnation grows, so all nodes
-//! accept the new address at once. All state about the path to the old address
-//! is discarded: round-trip times, detours and idle streams. This happens on
-//! the node that moved, and on every node that learns of the change.
+//! The id of the node stays the same. Its incarnation grows, so all nodes accept the new address at
+//! once. Both the moved node and the other nodes discard their state about the old network path:
+//! round-trip times, idle streams, and fallbacks from UDP to TCP.
 
 use std::net::SocketAddr;
 

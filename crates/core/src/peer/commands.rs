@@ -78,13 +78,11 @@ impl Peer {
         Ok(record)
     }
 
-    /// Removes a member permanently: every node refuses its id at every
-    /// incarnation. Returns the last known state of the member, or `None` if it
-    /// is not listed.
+    /// Removes a member permanently: every node refuses its id at every incarnation. Returns the
+    /// last known state of the member, or `None` if the id is not in the member list.
     ///
-    /// An id that is not listed may be a typing error, so it is refused unless `force` is set.
-    /// `force` is not needed if the id is already forgotten, or if the leader news lists it as a
-    /// voter.
+    /// An id that is not in the member list may be a typing error, so such an id needs `force`.
+    /// There are two exceptions: an id that is already forgotten, and the id of a voter.
     ///
     /// # Errors
     /// See [`ForgetError`]. After an error, nothing has changed.
@@ -142,15 +140,15 @@ impl Peer {
         self.leading.news()
     }
 
-    /// Whether the leader news of this node is confirmed. News is confirmed if a manager
-    /// has confirmed it, or if it is a plausible successor of confirmed news.
+    /// Whether this node's information about the leader (the *leader news*) is confirmed. Either a
+    /// manager has confirmed this news, or the news is a plausible update of confirmed news.
     pub fn leader_is_confirmed(&self) -> bool {
         self.leading.is_confirmed()
     }
 
-    /// The leader news that a manager still has to confirm. Such news is called a claim. If
-    /// this node uses unconfirmed news, that news is the first item. The other claims
-    /// follow, the oldest first.
+    /// Returns all *claims*: announcements of a leader that no manager has confirmed yet. If this
+    /// node already uses one of the claims, that claim comes first. The other claims follow, the
+    /// oldest first.
     pub fn leader_claims(&self) -> impl Iterator<Item = &LeaderNews> {
         self.leading.claims()
     }
@@ -162,15 +160,15 @@ impl Peer {
         self.leading.denied()
     }
 
-    /// Sets the leader news that this node has learned from the managers. If it
-    /// is newer than the current leader news, the node reports it to the
-    /// application ([`Event::LeaderNews`](crate::Event::LeaderNews)) and
-    /// gossips it to all nodes. A node that is leaving does not gossip it.
+    /// Passes on the information about the leader that this node has received from the managers. If
+    /// `news` is newer than the stored news, the node emits
+    /// [`Event::LeaderNews`](crate::Event::LeaderNews). It also gossips `news` to all nodes, unless
+    /// it is leaving the cluster.
     ///
-    /// Voters may be in any order. If there are more than [`VOTERS_MAX`], only those with the
-    /// lowest ids are sent. This method ignores news that some dui versions cannot decode (see
-    /// [`LeaderNews::is_decodable`]). Nodes with these versions would drop every packet that
-    /// contains the news.
+    /// The order of `news.voters` does not matter. If there are more than [`VOTERS_MAX`] voters,
+    /// only the voters with the lowest ids are sent. This method ignores news that some dui
+    /// versions cannot decode (see [`LeaderNews::is_decodable`]). Nodes with these versions would
+    /// drop every packet that contains the news.
     pub fn tell_leader(&mut self, now: Now, mut news: LeaderNews) {
         news.voters.sort_unstable();
         news.voters.dedup();
@@ -183,9 +181,9 @@ impl Peer {
         self.settle(now);
     }
 
-    /// Call this when a manager has confirmed this news in an RPC. This node uses the news
-    /// unless it has newer confirmed news. If the news was waiting for this confirmation,
-    /// the node also gossips it to all other nodes.
+    /// Call this method when a manager has confirmed `news` in an RPC. This node uses `news` unless
+    /// it has newer confirmed news. If this node was waiting for the confirmation, it also gossips
+    /// `news` to all other nodes.
     pub fn confirm_leader(&mut self, now: Now, news: LeaderNews) {
         let claimed = self.leading.is_claim(&news);
         let is_news = self.leading.handle_confirmed(&news);

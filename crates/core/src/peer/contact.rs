@@ -1,4 +1,5 @@
-//! Contact: how two nodes meet, by beacons, hellos and welcomes.
+//! Contact: how two nodes meet. A node announces its address in *beacons*. Another node sends a
+//! *hello* to this address, and receives a *welcome* as the answer.
 
 use std::net::SocketAddr;
 
@@ -12,8 +13,8 @@ use crate::seal::Channel;
 use crate::types::Output;
 use crate::wire::{Beacon, Greeting, MemberRecord, Packet, Path, Purpose};
 
-/// Maximum number of member records in a welcome. A newcomer can find all other members
-/// through these members.
+/// Maximum number of member records in a *welcome*, which is the answer to a hello. The receiver
+/// can find the rest of the cluster through these members.
 pub(super) const WELCOME_MEMBERS: usize = 24;
 
 impl Peer {
@@ -38,8 +39,9 @@ impl Peer {
         }
     }
 
-    /// Sends a beacon through every provider that can reach all nodes. `examination` is the id of
-    /// this node's examination. `examined` is the id of another node's examination.
+    /// Sends a beacon by multicast and broadcast. The arguments are ids of connectivity tests
+    /// (`dui doctor`). `examination` identifies this node's test, and `examined` identifies another
+    /// node's test.
     pub(super) fn send_beacon(&mut self, examination: Option<u64>, examined: Option<u64>) {
         // A beacon of an examiner always contains an examination id. Otherwise other examiners
         // would mistake this examiner for a node, and would try to reach it after it has exited.
@@ -132,8 +134,8 @@ impl Peer {
         packet
     }
 
-    /// Answers a hello. The answer has this node's record, some members, and
-    /// the digest.
+    /// Answers a hello. The answer contains this node's record, the records of some members, and
+    /// the fingerprints of this node's data.
     pub(super) fn welcome(&mut self, now: Now, path: Path, newcomer: NodeId) {
         if self.leave.is_begun() {
             return;
@@ -142,8 +144,8 @@ impl Peer {
         packet.meeting.greeting = Some(Greeting::Welcome);
         packet.rumors.push(self.rumors.my_alive());
         packet.digest = Some(self.digest(0));
-        // A stream has its own source port, which is not the sender's peer port. So
-        // report the observed address only for packets.
+        // Tell the sender its source address only if the hello came in a packet. The source port of
+        // a stream differs from the port on which the sender listens.
         packet.meeting.seen = match path {
             Path::Packet(address) => Some(address),
             Path::Stream(..) | Path::Multicast(_) => None,
@@ -163,12 +165,13 @@ impl Peer {
         }
     }
 
-    /// Called when the shell has a new address. Announces the address with a higher incarnation.
+    /// Called when the address of this node has changed. Announces the new address with a higher
+    /// incarnation.
     pub(super) fn readdress(&mut self, now: Now, address: SocketAddr) {
         let former = std::mem::replace(&mut self.config.address, address);
         if former == address {
-            // The address is the same, for example because a NAT hides the change. The
-            // streams are broken anyway, so reopen them.
+            // The advertised address has not changed, for example because this node is behind a
+            // NAT. But the network change has broken the streams, so reopen them.
             self.close_all(self.streams.ids());
             self.streams.view_changed(now.mono);
             return;
@@ -178,9 +181,9 @@ impl Peer {
         if self.leave.is_begun() {
             return;
         }
-        // Send a goodbye on the idle streams now, while the shell still uses the old
-        // address. If that address still works, the goodbye reaches the other nodes.
-        // Without a goodbye, the closed streams would look like a crash.
+        // Send a goodbye message on the idle streams now, while the sockets still use the old
+        // address. The message arrives if that address still works. If a stream closes without a
+        // goodbye, the other node suspects a crash.
         self.say_goodbye(self.streams.ring());
         self.close_all(self.streams.ids());
         self.outbox.detours.clear();

@@ -19,8 +19,8 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// The number of probes that a member must answer only by stream before UDP counts as
-/// blocked. Then this node also sends its probes by stream, and notifies the application.
+/// UDP to a member counts as blocked after the member has answered this number of probes only by
+/// stream. This node then sends its probes by stream, too, and notifies the application.
 const CERTAIN: u32 = 2;
 /// The time between two UDP probes of a member that this node reaches only by stream.
 const RETRY: Duration = Duration::from_secs(30);
@@ -41,7 +41,7 @@ struct Detour {
 }
 
 impl Detours {
-    /// Whether packets for this member go by stream.
+    /// Whether this node sends its packets to the member `to` over a TCP stream instead of UDP.
     pub(super) fn is_taken(&self, to: NodeId) -> bool {
         self.to.contains_key(&to)
     }
@@ -89,8 +89,9 @@ impl Detours {
         detour.signs == CERTAIN
     }
 
-    /// Ends the detour to a member that has acked a UDP ping over UDP. Returns `true` if
-    /// the member had answered at least `CERTAIN` probes only by stream.
+    /// Switches the traffic to a member back from a stream to UDP, because the member has acked a
+    /// UDP ping over UDP. Returns `true` if the member had answered at least `CERTAIN` probes only
+    /// by stream.
     pub(super) fn answered_by_packet(&mut self, from: NodeId) -> bool {
         let ended = self.to.remove(&from);
         ended.is_some_and(|detour| detour.signs >= CERTAIN)

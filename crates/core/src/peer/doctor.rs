@@ -1,5 +1,5 @@
-//! Doctor: connects examinations to the peer. An examination (`dui doctor`) tests the transports
-//! between this node and its peers.
+//! Doctor: the methods of `Peer` for examinations. An *examination* (`dui doctor`) tests the
+//! transports between this node and other nodes.
 
 use std::net::SocketAddr;
 
@@ -24,8 +24,8 @@ impl Peer {
         self.examinations.set_links(links);
     }
 
-    /// Sends a beacon before the examination. Nodes that receive it greet this
-    /// examiner. So the examiner knows which nodes to examine.
+    /// Finds the nodes that `dui doctor` will examine. This method sends a beacon, and each node
+    /// that receives the beacon answers with a hello.
     pub fn call_out(&mut self, now: Now) {
         self.send_beacon(Some(CALL), None);
         self.settle(now);
@@ -129,9 +129,9 @@ impl Peer {
             self.drain_examinations(now);
         }
         if let Some(answer) = said.examined {
-            // `seen` is the source address of our request, as the peer saw it. An examiner's port
-            // may differ from the advertised port. Take the field out of the packet, so that only
-            // the examination uses it.
+            // `seen` is the source address of our request, as the peer saw it. `dui doctor` may
+            // send from another port than the advertised port. So take the field out of the packet,
+            // to hide it from the normal address check.
             let seen = packet.meeting.seen.take();
             let ours = path.stream().is_some_and(|it| self.streams.is_ours(it));
             self.examinations
@@ -264,8 +264,8 @@ impl Peer {
     }
 }
 
-/// The peer address of the node that has sent a hello. If the hello came on a stream, its source
-/// port is not the peer port. Then the address is taken from the sender's `Alive` rumor.
+/// Returns the address at which the sender of `hello` listens. The source port of a stream is not
+/// the listening port. So for a stream, the address is taken from the sender's `Alive` rumor.
 fn greeter(path: Path, hello: &Packet) -> Option<SocketAddr> {
     if let Path::Packet(address) = path {
         return Some(address);

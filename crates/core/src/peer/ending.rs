@@ -1,10 +1,10 @@
-//! Ending: checks with other nodes whether this node was really forgotten (`dui forget`). If it
-//! was, the node must stop. This check is called an *inquiry*.
+//! Ending: asks other nodes whether an operator has really removed this node (`dui forget`). This
+//! check is called an *inquiry*. If the other nodes confirm the removal, this node must stop.
 //!
 //! A packet may claim that this node was forgotten, but the packet may be forged or old. So the
 //! node opens streams to the sender of the packet and to a few members, and sends a probe on each
-//! stream. If a member has forgotten this id, it reports that on the stream. Any other member acks
-//! the probe. This also works with older versions of dui.
+//! stream. If a member has forgotten this node, the member says so on the stream. Otherwise the
+//! member acks the probe. Older versions of dui answer in the same way.
 //!
 //! ```text
 //! the packet ─▶ round 1: ask its sender and 3 members ─▶ 2 confirm ─▶ the node stops
@@ -13,9 +13,9 @@
 //! ```
 //!
 //! The node records each answer under the address to which it opened the stream, and ignores the
-//! sender's id. If a node reaches only one member, that member's confirmation is enough. A member
-//! may deny the claim only because the *forget* rumor has not reached it yet. So the node asks such
-//! a member again.
+//! sender's id. If the node reaches only one member, that member's confirmation is enough. If a
+//! member denies the removal, the *forget* rumor might not have reached this member yet. So the
+//! node asks this member again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -31,12 +31,12 @@ use crate::wire::Path;
 
 /// Number of members that have to confirm that this node was forgotten.
 const WITNESSES: usize = 2;
-/// Number of additional members that each round asks whether this node was forgotten.
+/// Number of additional members that this node asks in each round to confirm that it was forgotten.
 const ASKED_EACH: usize = 3;
 /// The time that this node waits for answers before it asks more members (one round).
 const ROUND: Duration = Duration::from_secs(1);
-/// Maximum number of rounds. If the inquiry has no result after these rounds, the node
-/// continues to run.
+/// Maximum number of rounds in which this node asks other members whether it was forgotten. If
+/// there is no result after these rounds, the node continues to run.
 const ROUNDS: u32 = 5;
 /// Maximum number of senders to ask in one inquiry. These are the nodes whose packets claimed that
 /// this node was forgotten.
@@ -78,8 +78,8 @@ pub(super) enum Act {
     Close(StreamId),
     /// Our id was forgotten, so this node has to stop.
     End,
-    /// Our id was not forgotten. `from` is the sender of the false claim. `denied` is the
-    /// number of members that have acked the probe.
+    /// A packet from the address `from` has falsely claimed that this node was forgotten. `denied`
+    /// is the number of members that have denied this claim.
     Deny { from: SocketAddr, denied: usize },
 }
 
@@ -117,8 +117,8 @@ impl Ending {
         self.inquire(now, path.address(), membership, rng);
     }
 
-    /// Records an ack on a stream of the inquiry. The ack shows that its sender has not
-    /// forgotten our id.
+    /// Handles an ack. If this node has opened the stream to ask whether it was forgotten, the ack
+    /// means "no".
     pub(super) fn handle_ack(&mut self, path: Path) {
         if let Some(stream) = path.stream() {
             self.note(stream, Answer::Known);
@@ -138,7 +138,8 @@ impl Ending {
         }
     }
 
-    /// Continues the inquiry when a round is over.
+    /// Called when a round of questions is over. Decides whether this node was forgotten, or asks
+    /// more members.
     pub(super) fn on_time(&mut self, now: Mono, membership: &Membership, rng: &mut ChaCha12Rng) {
         let due = |inquiry: &&Inquiry| inquiry.round_ends <= now;
         let Some(inquiry) = self.inquiry.as_ref().filter(due) else {
@@ -149,14 +150,14 @@ impl Ending {
             inquiry.count(Answer::Known),
         );
         let last = inquiry.round >= ROUNDS;
-        // Keep running in two cases. First, no node has confirmed after two rounds that our
-        // id was forgotten. (One round is too short, because some streams open slowly.)
-        // Second, some nodes still deny the claim in the last round.
+        // Keep running if, after two rounds, no node has confirmed that our id was forgotten. One
+        // round is too short, because some streams open slowly. Also keep running if a node still
+        // answers in the last round that our id was not forgotten.
         if (said == 0 && inquiry.round > 1) || (last && denied > 0) {
             return self.go_on_living(now, denied);
         }
         let others = inquiry.unasked(membership, rng);
-        // All reachable nodes have forgotten our id, so this node stops.
+        // All nodes that have answered have forgotten our id, so this node stops.
         if said > 0 && denied == 0 && (last || others.is_empty()) {
             return self.end();
         }
@@ -175,8 +176,8 @@ impl Ending {
 
     // --- helpers ---
 
-    /// Records an answer. Returns `false` if the stream does not belong to an
-    /// inquiry.
+    /// Records an answer to the question whether this node was forgotten. Returns `false` if this
+    /// node has not asked that question on `stream`.
     fn note(&mut self, stream: StreamId, said: Answer) -> bool {
         let Some(inquiry) = &mut self.inquiry else {
             return false;
@@ -229,7 +230,8 @@ impl Ending {
         }
     }
 
-    /// Finishes the inquiry and tells the peer to stop, because our id was forgotten.
+    /// Stops asking other members and requests the shutdown of this node, because its id was
+    /// forgotten.
     pub(super) fn end(&mut self) {
         self.inquiry = None;
         self.acts.push_back(Act::End);

@@ -1,13 +1,13 @@
 //! Events: publishes user events, and receives those of other nodes.
 //!
-//! A node that starts receives the latest events by reconciliation. An earlier run may already have
-//! reported them to the application. So the node reports an event as *replayed* if it was published
-//! before this run began.
+//! A starting node receives the latest events from other nodes by reconciliation. The application
+//! may already have received these events before the node restarted. So the node marks an event as
+//! *replayed* if the event was published before the node started.
 //!
-//! To decide this, the node compares the age of the event with its own uptime. Older versions of
-//! dui and rumors carry no age, so for such events the node uses the timestamp instead. A rumor
-//! spreads for only a few seconds. So if the node has run longer than that, an event in a rumor
-//! never counts as replayed.
+//! To detect such an event, the node compares the event's age with its own uptime. The age is
+//! missing if the event comes in a rumor or from an older version of dui. The node then uses the
+//! event's timestamp instead. A rumor spreads for only a few seconds. So after the first few
+//! seconds of uptime, an event from a rumor never counts as replayed.
 //!
 //! If an event had a timestamp in the future, it would stay the newest event until that
 //! time. So a node refuses to publish if it knows that its clock is ahead. If a node
@@ -25,8 +25,8 @@ use crate::id::NodeId;
 use crate::types::{Event, PublishError, UserEvent};
 use crate::wire::{self, Body, OldEvent};
 
-/// Maximum time for which a rumor spreads. Nodes announce the rumor's id for 630 ms.
-/// After that, a pull may be repeated four times.
+/// The longest time for which a rumor spreads. Nodes announce the rumor's id for 630 ms. A node
+/// that has missed the rumor then requests it, and repeats the request up to four times.
 const RUMOR_LIVES: Duration = Duration::from_secs(3);
 
 /// The latest user events.
@@ -166,7 +166,7 @@ fn is_replayed(now: Now, gate: &ClockGate, timestamp: Timestamp, age: Age) -> bo
         Age::Told(age) => age > uptime,
         Age::Rumor if uptime > RUMOR_LIVES => false,
         Age::Rumor | Age::Unknown => {
-            // Use the median of the known clocks, because our own clock may be wrong.
+            // Use the median of the members' clocks, because our own clock may be wrong.
             let now_ms = gate.median_ms(now).unwrap_or(now.wall_ms);
             timestamp.ms() < now_ms.saturating_sub(uptime.as_millis() as u64)
         }

@@ -1,9 +1,9 @@
 //! Forgetting: synchronizes the ids that an operator has removed permanently (`dui forget`).
 //!
-//! Running nodes learn a forgotten id from a rumor. If a node starts later or
-//! was cut off, its digest differs from the digests of the other nodes. It
-//! finds the missing ids by [reconciliation](crate::reconcile). The nodes
-//! exchange only lists of ids, because they need no other data:
+//! A running node learns from a rumor that an id was forgotten. A node misses this rumor if it
+//! starts later or is cut off. Its fingerprints then differ from those of the other nodes, and it
+//! finds the missing ids by [reconciliation](crate::reconcile). The nodes exchange only lists of
+//! ids:
 //!
 //! ```text
 //! a newcomer                      a node that has forgotten 7 and 9
@@ -11,9 +11,9 @@
 //!                             ◀─  the forgotten ids: 7, 9
 //! ```
 //!
-//! When a node sends the first ranges of its view, which start at the lowest
-//! key, it adds a fingerprint of its forgotten ids. If there is no fingerprint,
-//! the node has no forgotten ids.
+//! Nodes compare their member lists in ranges of keys. When a node sends the range that starts at
+//! the lowest key, it adds a fingerprint of its forgotten ids. A node without forgotten ids omits
+//! this fingerprint.
 
 use super::leading::begins;
 use super::pack::Packer;
@@ -22,8 +22,8 @@ use crate::membership::Forgotten;
 use crate::reconcile::{self, Fingerprint, HIGHEST, LOWEST, Range, RangeBody};
 use crate::wire::{self, Packet, Path, section};
 
-/// Maximum number of ids in the answer to one message. If the other node lacks more ids,
-/// its digest still differs from ours, so it asks again.
+/// Maximum number of forgotten ids in one answer. If the receiver lacks more ids, it notices that
+/// the fingerprints still differ, and asks again.
 const IDS_MAX: usize = 512;
 /// Bytes of one id in a list.
 const ID_BYTES: usize = 19;
@@ -37,8 +37,9 @@ pub(super) struct Compared {
     pub(super) answers: Vec<Packet>,
 }
 
-/// Returns the fingerprint of our forgotten ids, to be sent with these member ranges. The result is
-/// empty if the ranges do not begin at the lowest key, or if there are no forgotten ids.
+/// Returns the fingerprint of our forgotten ids, for the packet that contains the ranges `members`.
+/// The result is empty if `members` does not begin at the lowest key, or if there are no forgotten
+/// ids.
 pub(super) fn beside(forgotten: &Forgotten, members: &[Range]) -> Vec<Range> {
     let forgotten = forgotten.print();
     let said = forgotten.count > 0 && members.first().is_some_and(begins);

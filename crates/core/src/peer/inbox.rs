@@ -1,12 +1,14 @@
 //! Inbox: decrypts received packets, and checks that they are not replays.
 //!
-//! A node keeps a replay window for each encryption salt of a sender. If the salt of a packet has
-//! no window, the packet may be a replay. So the node drops the packet, and sends a challenge. The
-//! sender proves that its packets are fresh by echoing the cookie in the challenge.
+//! A sender derives its packet key from a random *salt*. The receiver keeps one replay window for
+//! each salt. If the receiver has no window for a packet's salt, the packet may be a replay. So the
+//! receiver drops the packet, and sends a *challenge* that contains a random number (the *cookie*).
+//! The sender echoes the cookie to prove that its packets are fresh.
 //!
 //! The echo does not prove that the dropped packet was fresh. An attacker may have replayed that
-//! packet from the sender's address. So the node must not keep the packet and handle it later.
-//! Instead, the sender repeats a dropped hello together with the echo. Probes are repeated anyway.
+//! packet from the sender's address. So the receiver must not save the packet for later. If the
+//! dropped packet was a hello, the sender repeats the hello together with the echo. Probes are
+//! repeated anyway.
 
 use std::net::SocketAddr;
 
@@ -58,7 +60,7 @@ impl Peer {
             return;
         }
         let opened = match path {
-            // The shell has already decrypted the frame.
+            // The I/O layer has already decrypted this stream frame.
             Path::Stream(..) => Opened {
                 plain: bytes.to_vec(),
                 standing: Standing::Clear,
@@ -88,8 +90,8 @@ impl Peer {
             Err(error) => return self.refuse_undecoded(now, path.address(), error),
         };
         if packet.brief {
-            // A brief packet has only the first half of the sender's id, so look up the
-            // full id. If no member matches, the sender is unknown and gets a hello.
+            // A packet in the `brief` format has only the first half of the sender's id, so look up
+            // the full id. If no member matches, the sender is unknown and gets a hello.
             let known = self.membership.table().by_prefix(packet.from);
             packet.from = known.unwrap_or(packet.from);
         }
@@ -172,9 +174,9 @@ impl Peer {
         }
     }
 
-    /// Whether to accept a multicast rumor. Without a cluster key, the sender must be a
-    /// live member. Any other sender must first prove that it receives packets at its
-    /// address.
+    /// Whether to accept a multicast rumor from the node `from`. Without a cluster key, the sender
+    /// must be a live member. With a cluster key, the sender must have proven that its packets are
+    /// not replays.
     fn believes_all(&self, standing: &Standing, from: NodeId) -> bool {
         match standing {
             Standing::Clear => self.membership.is_live(from),
@@ -219,8 +221,8 @@ impl Peer {
         self.send_both_ways(path, packet.from, answer);
     }
 
-    /// Updates our member record if our cookie differs from `before`. The cookie changes
-    /// when a new replay window evicts another window.
+    /// Updates our member record if our cookie differs from `before`. The cookie changes when this
+    /// node discards a replay window to make room for a new window.
     fn after_admission(&mut self, before: u64) {
         if self.outbox.seal.cookie() != before {
             self.membership.set_cookie(self.outbox.seal.cookie());
@@ -245,9 +247,9 @@ impl Peer {
         self.outbox.reach.limit(bytes);
         self.handle_packet(now, path, packet);
         if self.outbox.reach.left_out() {
-            // Some answers were dropped because of the byte limit. Send an empty packet,
-            // to which `send_packet` adds our cookie. After the other node has echoed the
-            // cookie, the limit no longer applies.
+            // Some answers were dropped, because the bytes that this node sends to an unverified
+            // address are limited. Send an empty packet; `send_packet` adds our cookie to it. After
+            // the other node has echoed the cookie, the limit no longer applies.
             let packet = self.outbox.packer.empty();
             self.send_packet(from, None, packet);
         }

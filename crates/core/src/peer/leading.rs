@@ -1,10 +1,11 @@
-//! Leading: spreads the leader news, which the managers have agreed on, to all nodes.
+//! Leading: tells all nodes which manager is the leader, and what the managers have decided. This
+//! information is one small record, the *leader news* (see [`LeaderNews`]).
 //!
-//! All nodes store the same small record, the leader news (see [`LeaderNews`]). It spreads as a
-//! rumor. A node forwards news that is newer than its own, and ignores older news. If a node misses
-//! the rumor, its digest differs from the digest of a peer. Then the two nodes reconcile. The first
-//! message of a reconciliation has ranges that start at the lowest key. The sender adds its own
-//! news to this message. If the receiver has newer news, it sends that news back.
+//! The news spreads as a rumor. A node forwards news that is newer than its stored news, and
+//! ignores older news. If a node misses the rumor, it later notices that its data differs from a
+//! peer's data. The two nodes then compare their data (a reconciliation). The first message of the
+//! reconciliation includes the sender's news. If the receiver has newer news, it sends that news
+//! back.
 //!
 //! ```text
 //! ann                                      bo
@@ -12,16 +13,16 @@
 //!                          holds 5 now  ◀─ news 5
 //! ```
 //!
-//! If a part of the cluster was cut off, one or two of its nodes get the news
-//! in this way. They start a new rumor for the other nodes of that part. A
-//! newcomer starts no rumor, because all other nodes have the news already.
+//! If a part of the cluster was cut off, one or two of its nodes get the news in this way. These
+//! nodes start a new rumor for the other nodes of that part. A node that has just joined starts no
+//! rumor, because all other nodes have the news already.
 //!
-//! If news is not a plausible successor of the current news, it is a *claim*.
-//! The node neither uses a claim nor forwards it. It reports the claim to the
-//! application ([`Event::LeaderClaimed`]). The application asks managers by
-//! RPC, and returns the result. A node without news accepts the first news as
-//! unconfirmed. This news is a claim, too, until a manager confirms it.
-//! Confirmed news replaces unconfirmed news, even if its revision is lower.
+//! If received news cannot plausibly follow the stored news, it is only a *claim*. The node neither
+//! uses a claim nor forwards it. The node reports the claim to the application
+//! ([`Event::LeaderClaimed`]), which checks it with the managers by RPC. There is one exception: a
+//! node without any news uses the first news that it receives. The node marks this news as
+//! unconfirmed until a manager confirms it. Confirmed news replaces unconfirmed news, even if the
+//! confirmed news has a lower revision.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -43,14 +44,15 @@ const CLAIMS_MAX: usize = 8;
 const DENIED_MAX: usize = 16;
 const DENIED_FOR: Duration = Duration::from_secs(5);
 
-/// The leader news of this node, and open claims.
+/// This node's information about the leader (the *leader news*), and received news that a manager
+/// still has to confirm.
 #[derive(Debug)]
 pub(super) struct Leading {
     me: NodeId,
     bugs: Bugs,
     news: Option<LeaderNews>,
-    /// Whether a manager has confirmed the news, or the news is a plausible
-    /// successor of confirmed news.
+    /// Whether `news` is confirmed. Either a manager has confirmed it, or it is a plausible update
+    /// of confirmed news.
     confirmed: bool,
     /// Number of elections that this node has learned of.
     changes: u64,
@@ -112,8 +114,9 @@ impl Leading {
         self.changes
     }
 
-    /// The leader news that a manager still has to confirm. If this node uses unconfirmed
-    /// news, that news is the first item. The other claims follow, the oldest first.
+    /// Returns all *claims*: announcements of a leader that no manager has confirmed yet. If this
+    /// node already uses one of the claims, that claim comes first. The other claims follow, the
+    /// oldest first.
     pub(super) fn claims(&self) -> impl Iterator<Item = &LeaderNews> {
         let held = self.news.iter().filter(|_| !self.confirmed);
         held.chain(&self.claims)
@@ -125,29 +128,31 @@ impl Leading {
         self.denied.iter().map(|(_, news)| news)
     }
 
-    /// Whether any news or claim on this node lists `id` as a voter.
+    /// Whether any leader news on this node lists `id` as a voter. This includes unconfirmed and
+    /// denied news.
     pub(super) fn counts_on(&self, id: NodeId) -> bool {
         let held = self.news.iter().chain(&self.claims);
         let mut told = held.chain(self.denied());
         told.any(|news| news.voters.contains(&id))
     }
 
-    /// Returns the leader news to send together with these ranges of the member view.
-    /// Returns `None` unless the ranges begin at the lowest key.
+    /// Returns the leader news to add to a reconciliation message with the ranges `members`. Only
+    /// the first message carries news, so the result is `None` unless the ranges begin at the
+    /// lowest key.
     pub(super) fn beside(&self, members: &[Range]) -> Option<LeaderNews> {
         members.first().filter(|range| begins(range))?;
         self.news.clone()
     }
 
-    /// Our news, if the sender of this packet needs it.
+    /// Returns this node's leader news if the sender of `packet` needs this news.
     pub(super) fn lacked_by(&self, packet: &Packet) -> Option<&LeaderNews> {
         let ours = self.news.as_ref()?;
         let begins = packet.members.ranges.first().is_some_and(begins);
         let lacks = match &packet.leader {
             // If the sender begins a reconciliation with different news, send our news even if it
-            // is older. The sender may use newer, unconfirmed news that this node does not accept.
-            // In all other cases, send only newer news. Otherwise two nodes that reject each
-            // other's news would exchange it forever.
+            // is older. The sender's newer news might be unconfirmed and wrong. In all other cases,
+            // send only newer news. Otherwise two nodes that reject each other's news would
+            // exchange it forever.
             Some(theirs) => ours.is_newer_than(theirs) || (begins && ours != theirs),
             None => packet.meeting.greeting == Some(Greeting::Welcome) || begins,
         };
@@ -165,7 +170,7 @@ impl Leading {
         }
         let held = self.news.as_ref();
         let newer = held.is_none_or(|held| news.is_newer_than(held));
-        // True if the current news equals the confirmed news, or is a plausible successor of it.
+        // True if our stored news equals `news`, or is a plausible update of `news`.
         let backs =
             held.is_some_and(|held| held == news || (!newer && held.follows(news, self.me)));
         if backs {
@@ -275,8 +280,8 @@ impl Leading {
         self.confirmed = confirmed;
     }
 
-    /// Adds a claim. Returns `true` if the claim is new. Then the application has to ask
-    /// a manager about it.
+    /// Stores `news` until a manager confirms it. Returns `true` if `news` was added. The
+    /// application must then ask a manager for the confirmation.
     fn claim(&mut self, now: Mono, news: &LeaderNews) -> bool {
         let fresh = |(at, denied): &(Mono, LeaderNews)| denied == news && now < *at + DENIED_FOR;
         let known = self.claims.contains(news) || self.denied.iter().any(fresh);

@@ -1,8 +1,8 @@
 //! Leave: announces that this node leaves, and waits until enough peers know.
 //!
-//! The announcement is a rumor. Each node that receives it directly from the leaving node
-//! sends a confirmation back. The leaving node repeats the rumor to other peers until a
-//! few have confirmed. It does not wait for peers that are leaving, too.
+//! The announcement is a rumor. Each node that receives it directly from the leaving node sends a
+//! confirmation back. The leaving node repeats the rumor to other peers until a few peers have
+//! confirmed. It does not wait for peers that are leaving, too.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

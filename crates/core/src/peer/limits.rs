@@ -1,10 +1,10 @@
 //! Limits: rate limits for the work that untrusted senders can cause. A sender is untrusted
 //! if it lacks the cluster key, or has not answered a challenge.
 //!
-//! There is a limit for each address, and one for all addresses together. If one address sends too
-//! many packets, it uses up its own limit. A sender that forges many addresses uses up the common
-//! limit. The common limit applies only to answers to untrusted senders, so the traffic between
-//! members is not affected.
+//! There is a limit for each address, and a global limit for all addresses together. A flood from
+//! one address exhausts only the limit of that address. A flood from many forged addresses exhausts
+//! the global limit. The global limit restricts only the answers that untrusted senders get, so the
+//! traffic between members is not affected.
 
 use crate::rate::{PerAddress, Quota, Rate};
 
@@ -13,8 +13,8 @@ const PACKETS: Rate = Rate {
     per_second: 4_000,
     burst: 8_000,
 };
-/// The rates of answers to nodes with a different key: one for each address, and one for all
-/// addresses together.
+/// Two rate limits for answers to nodes that have a different cluster key. The first limit is per
+/// address, and the second is for all addresses together.
 const CARDS: [Rate; 2] = [
     Rate {
         per_second: 4,
@@ -25,8 +25,9 @@ const CARDS: [Rate; 2] = [
         burst: 200,
     },
 ];
-/// The rates of challenges: one for each address, and one for all addresses together. If
-/// thousands of nodes start at once, each of them needs a few challenges.
+/// Two rate limits for the challenges that this node sends to unknown senders. The first limit is
+/// per address, and the second is for all addresses together. The second limit is high, because
+/// thousands of nodes may start at once, and each node needs a few challenges.
 const CHALLENGES: [Rate; 2] = [
     Rate {
         per_second: 16,
@@ -41,11 +42,13 @@ const CHALLENGES: [Rate; 2] = [
 /// The rate limiters for incoming packets, and for answers to untrusted senders.
 #[derive(Debug)]
 pub(super) struct Limits {
-    /// Limits how many packets and beacons this node decrypts. The excess is dropped.
+    /// Limits how many packets and beacons this node decrypts. Packets and beacons above the limit
+    /// are dropped.
     pub(super) packets: PerAddress,
     /// Answers to packets with another key.
     pub(super) cards: Quota,
-    /// Answers to packets whose sender has not echoed our cookie yet.
+    /// Limits how many challenges this node sends. A challenge asks an unknown sender to echo our
+    /// cookie.
     pub(super) challenges: Quota,
 }
 

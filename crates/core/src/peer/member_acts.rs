@@ -38,8 +38,8 @@ impl Peer {
                 if by_stream {
                     self.send(Path::Packet(to), target, packet.clone());
                 }
-                // A repeated ping also goes by packet during a detour. The stream may be
-                // stuck, and packets may reach the member again.
+                // Send a repeated ping by UDP even if the member's traffic uses a stream. The
+                // stream may be stuck, and UDP may work again.
                 if by_packet || again {
                     self.send_packet(to, target, packet);
                 }
@@ -85,8 +85,8 @@ impl Peer {
                 self.send_to(to, packet);
             }
             Act::Accuse(subjects) => self.originate(now, Body::Suspect(subjects)),
-            // If there are many subjects, several rumors are needed, so that
-            // each fits into a packet.
+            // Split a long list of members into several rumors, so that each rumor fits into a
+            // packet.
             Act::Declare(subjects, cause) => {
                 for some in subjects.chunks(SUBJECTS_MAX) {
                     let body = match cause {

@@ -1,16 +1,14 @@
-//! Member sync: finds out whether the members and events of two peers differ,
-//! and where.
+//! Member sync: detects and repairs differences between two nodes' lists of members and events.
 //!
-//! Probes and acks contain a digest of the view, the events, the entries, the leader news and the
-//! forgotten ids. If a peer's digest differs, the node waits a short time, because a rumor may
-//! still arrive. Then it requests the digest again. If the digests still differ, the two nodes
-//! reconcile. The requesting node sees the difference in the answer, so it begins the
-//! reconciliation. After one reconciliation, both nodes have the same data. A
+//! Probes and acks contain a *digest*: a hash of the sender's members, events, entries, leader news
+//! and forgotten ids. If a peer's digest differs from ours, this node waits briefly, because a
+//! rumor may still arrive. Then this node requests the digest again. If the digests still differ,
+//! this node begins a reconciliation, after which both nodes have the same data. A
 //! [newcomer](super::newcomer) requests digests at once, and does not wait for the next probe.
 //!
-//! In a *wave*, many members join one after another. Then all views differ, because some rumors are
-//! always in flight. A reconciliation would find only what gossip is about to deliver. So if the
-//! view of a node is nearly complete, the node rarely reconciles during a wave.
+//! In a *wave*, many members join one after another. All member lists then differ, because some
+//! rumors are always in flight. A reconciliation would find only members that gossip is about to
+//! announce. So if a node already knows nearly all members, it rarely reconciles during a wave.
 //!
 //! This file compares members and events. Entries have a
 //! [synchronization](crate::entries) of their own.
@@ -34,30 +32,31 @@ use crate::wire::{self, Body, MemberRecord, OldEvent, Packet, Path};
 /// The time that this node waits before it requests a peer's digest again, if that digest
 /// differs from ours.
 const OUTLASTS: Duration = Duration::from_millis(200);
-/// The longest time to wait for a requested digest. After this time, the answer counts as
-/// lost.
+/// The longest time to wait for a peer's digest (the hash of its data). After this time, the answer
+/// counts as lost.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of members or events in the answer to one message.
 const ITEMS_MAX: usize = 512;
 const DIFFERING_MAX: usize = 64;
-/// The shortest time between two reconciliations while many members join (a wave). The
-/// value is a multiple of the batching delay of gossip.
+/// The shortest time between two reconciliations while many members join. The unit is the time for
+/// which gossip delays rumors to send them in batches.
 const WAVE_WAITS: u32 = 16;
-/// This node skips reconciliations only if gossip delays its batches of rumors by at least this
-/// time. A shorter delay means that few rumors are in flight. Then a reconciliation is short, and
-/// completes the view sooner than gossip.
+/// The shortest batching delay of gossip at which this node skips reconciliations. A shorter delay
+/// means that few rumors are in flight. A reconciliation then finds the missing members sooner than
+/// gossip delivers them.
 const WAVE_WAIT_MIN: Duration = Duration::from_millis(80);
-/// The divisor that defines a nearly complete view. A view is nearly complete if the last
-/// reconciliation has added at most `1 / LACKED_SHARE` of the known members.
+/// The member list counts as nearly complete if the last reconciliation has added at most
+/// `1 / LACKED_SHARE` of the known members.
 const LACKED_SHARE: usize = 8;
 /// Bytes of one key in a list.
 const KEY_BYTES: usize = 30;
 
 #[derive(Debug, Clone, Copy)]
 enum Difference {
-    /// The digests differ. Ask again at this time.
+    /// The peer's digest differs from ours. Request the digest again at `ask_at`.
     Seen { ask_at: Mono },
-    /// The node has asked again. If the answer still differs, reconcile.
+    /// This node has requested the peer's digest again. If the digest still differs from ours,
+    /// reconcile.
     Asked { since: Mono },
 }
 
@@ -185,8 +184,9 @@ impl MemberSync {
 
     // --- reconciliation ---
 
-    /// Whether to skip a reconciliation, because gossip will remove the difference. `wave` is the
-    /// current batching delay for arrivals. `known` is the number of members in our view.
+    /// Whether to skip a reconciliation, because gossip will remove the difference. `wave` is how
+    /// long gossip currently delays rumors about new members, to batch them. `known` is the number
+    /// of members in our view.
     pub(super) fn leaves_to_gossip(&self, now: Mono, wave: Option<Duration>, known: usize) -> bool {
         let last = self
             .opened_at
@@ -195,8 +195,8 @@ impl MemberSync {
         is_recent && self.lacked <= known / LACKED_SHARE && !self.bugs.has(Bug::Impatient)
     }
 
-    /// Called when a member record from another node contains a member that we did not
-    /// know. `known` is the number of members in our view.
+    /// Called when another node has sent the record of a member that this node did not know.
+    /// `known` is the number of members in our view.
     pub(super) fn named(&mut self, now: Mono, known: usize) {
         self.lacked += 1;
         self.newcomer.named(now, known);

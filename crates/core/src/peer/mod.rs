@@ -68,9 +68,9 @@ use refusals::Refusals;
 use rumors::Rumors;
 use streams::Streams;
 
-/// The longest delay of a wake-up that does not count as a suspension of the process. A
-/// node wakes up at least once in each probe interval. So it notices every suspension that
-/// is longer than the probe interval plus this value.
+/// If a wake-up is later than planned by more than this time, the node assumes that its process was
+/// suspended. A node wakes up at least once per probe interval. So it detects every suspension that
+/// is longer than the probe interval plus this time.
 const SLEPT_AFTER: Duration = Duration::from_millis(1_500);
 /// The longest delay of a wake-up that counts as normal. A longer delay means that the
 /// process got too little CPU time.
@@ -270,9 +270,9 @@ impl Peer {
         self.outbox.poll()
     }
 
-    /// Call this when the peer socket is empty. If it returns a duration, the shell may delay
-    /// further packets and the timers for that long. Then the shell must read the socket, and call
-    /// this method again. Such pauses happen only while many nodes start.
+    /// Call this method when the UDP socket has no more packets to read. If the result is a
+    /// duration, the caller can delay packets and timers for that long. Afterwards the caller must
+    /// read the socket, and call this method again. Such pauses happen only while many nodes start.
     pub fn pause(&mut self, now: Mono) -> Option<Duration> {
         let many_start = self.rumors.gossip.many_start(now);
         let received = self.outbox.counters.packets_received;
@@ -281,9 +281,10 @@ impl Peer {
 
     // --- helpers ---
 
-    /// Called when an address has refused a packet or a stream. The refusal may be forged, so this
-    /// node ignores it if the member at that address answers a ping. While many nodes start, the
-    /// member gets more time to answer, because it may delay reading its socket (see `pause`).
+    /// Called when the host at `address` has refused a packet or a stream. The refusal might be
+    /// forged, so this node ignores it if the member at that address answers a ping. While many
+    /// nodes start, that member might read its socket with a delay (see `pause`). So it gets more
+    /// time to answer.
     fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
         let pause = pause::PAUSE * u32::from(self.rumors.gossip.several_start(now.mono));
         self.membership.refused(now, address, pause, &mut self.rng);

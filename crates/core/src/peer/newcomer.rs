@@ -1,15 +1,16 @@
 //! Newcomer: how a node that has just started learns about all members.
 //!
-//! The node compares its view with that of a random member, and asks for the members that it lacks.
-//! It repeats this until three members in a row have the same view as the node. Then it compares
-//! five more times, and waits longer each time.
+//! The node compares its *view* (its list of live members) with the view of a random member, and
+//! requests the missing members. The node repeats this step until the views are equal three times
+//! in a row. Then it compares five more times, and waits longer each time.
 //!
 //! The node asks one member at a time for records. Each wait between two comparisons is at least
 //! eight times the last response time. So if hundreds of nodes start on one slow machine, they send
 //! fewer requests and do not overload the machine.
 //!
 //! When two separate parts of a cluster meet, neither part knows the members of the other part. So
-//! their nodes compare views like newcomers. This is a second faster than waiting for probes.
+//! their nodes compare views like newcomers. Waiting for probes to reveal the difference would take
+//! one second longer.
 
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use crate::bugs::{Bug, Bugs};
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// Shortest and longest time between two comparisons.
+/// The shortest and the longest time between two comparisons of our member list with a peer's list.
 const WAIT_MIN: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(1);
 /// The shortest wait before the next comparison of views, as a multiple of the last
@@ -36,14 +37,14 @@ const AGREEMENTS: u32 = 3;
 /// missing member, one or two seconds later.
 const SETTLING: u32 = 5;
 /// Maximum number of `Alive` rumors that a newcomer forwards in a second. If more nodes start at
-/// once, nodes learn of the remaining members by comparing their views. Gossip would take ten times
-/// as much work, because each node would receive thousands of rumors several times.
+/// once, nodes learn of the remaining members by comparing their views. Forwarding all rumors would
+/// take ten times as much work, because each node would receive thousands of rumors several times.
 const ARRIVALS_MAX: u32 = 256;
 const ARRIVALS_SPAN: Duration = Duration::from_secs(1);
 
-/// If this node learns of more than `known members / FOUND_SHARE` new members within
-/// [`FOUND_SPAN`], it assumes that it has met a separate part of the cluster. A lower number may
-/// only mean that some nodes are starting.
+/// The threshold for detecting that this node has met a separate part of the cluster. The node must
+/// learn of more than `known members / FOUND_SHARE` new members within [`FOUND_SPAN`]. Fewer new
+/// members might just be nodes that are starting.
 const FOUND_SHARE: usize = 4;
 const FOUND_SPAN: Duration = Duration::from_secs(1);
 
@@ -58,18 +59,18 @@ pub(super) struct Newcomer {
     /// `None` after the answer has arrived.
     asked: Option<(u32, Mono)>,
     wait: Duration,
-    /// The member that was asked for records, and the time of the request.
-    /// Until this member answers, no other member is asked, because the answer
-    /// would be the same.
+    /// The member from which this node has requested member records, and the time of the request.
+    /// Meanwhile this node asks no other member, because that would fetch the same records twice.
     reconciles: Option<(NodeId, Mono)>,
     /// Number of members that have appeared since the last comparison.
     learned: usize,
     /// Number of comparisons in a row in which the view of the other member was
     /// equal.
     agreed: u32,
-    /// Number of comparisons that this node has made after it completed its view.
+    /// Number of extra comparisons of member lists that this node has made since its own list
+    /// became complete.
     settled: u32,
-    /// Number of arrival rumors that this node has forwarded since `arrivals_since`.
+    /// Number of rumors about new members that this node has counted since `arrivals_since`.
     arrivals: u32,
     arrivals_since: Mono,
     /// Number of new members that this node has learned from other nodes' records since
@@ -99,8 +100,8 @@ impl Newcomer {
         }
     }
 
-    /// Restarts the comparisons, as if the node had just started. Call this if the view may be out
-    /// of date.
+    /// Starts again to compare our member list with the lists of other members, as after a start.
+    /// Call this method if our list may be out of date.
     pub(super) fn begin(&mut self, now: Mono) {
         *self = Self {
             compare_at: Some(now),
@@ -136,8 +137,8 @@ impl Newcomer {
         }
     }
 
-    /// Called when a member record from another node contains a member that we did not
-    /// know. `known` is the number of members in our view.
+    /// Called when another node has sent the record of a member that this node did not know.
+    /// `known` is the number of members in our view.
     pub(super) fn named(&mut self, now: Mono, known: usize) {
         if now >= self.named_since + FOUND_SPAN {
             (self.named_since, self.named) = (now, 0);
@@ -148,8 +149,9 @@ impl Newcomer {
         }
     }
 
-    /// Counts a received arrival rumor. Returns `true` if this node must not forward the
-    /// rumor. Other nodes then learn of the member through comparisons.
+    /// Counts a received rumor about a new member. Returns `true` if there are too many such
+    /// rumors, so that this node must not forward this one. Other nodes then learn of the member
+    /// when they compare their member lists.
     pub(super) fn leaves_out_arrival(&mut self, now: Mono) -> bool {
         if now >= self.arrivals_since + ARRIVALS_SPAN {
             (self.arrivals_since, self.arrivals) = (now, 0);
@@ -158,8 +160,8 @@ impl Newcomer {
         self.active && self.arrivals > ARRIVALS_MAX
     }
 
-    /// Records that a comparison with this sequence number was sent, and schedules the
-    /// next one. `known` is the number of members in our view.
+    /// Records that this node has sent the ping `seq` to compare member lists, and schedules the
+    /// next comparison. `known` is the number of members in our view.
     pub(super) fn compares(&mut self, now: Mono, seq: u32, known: usize) {
         let wait = if self.active {
             // If the last comparison found many new members, compare again soon. Otherwise double

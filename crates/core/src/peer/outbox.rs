@@ -30,13 +30,13 @@ pub(super) struct Outbox {
     pub(super) detours: Detours,
     pub(super) whereabouts: Whereabouts,
     pub(super) counters: Counters,
-    /// The current time, as of the latest call to the peer.
+    /// The time of the latest call to a method of `Peer`. It serves as the current time.
     pub(super) present: Mono,
     pub(super) wake: Option<(Mono, Timer)>,
     pub(super) pauses: Pauses,
     pub(super) persist_at: Option<Mono>,
-    /// Whether this process is an examiner. An examiner sends no challenges to
-    /// validate addresses.
+    /// Whether this process is `dui doctor` and not a node. `dui doctor` does not validate the
+    /// addresses of other nodes.
     examiner: bool,
     outputs: VecDeque<Output>,
 }
@@ -85,8 +85,8 @@ impl Outbox {
         wanted.then(|| self.seal.cookie_for(address))
     }
 
-    /// Sends a UDP packet. This method never uses a detour, even if packets might not
-    /// reach the address.
+    /// Sends a UDP packet. This method never falls back to a stream, even if UDP seems to be
+    /// blocked.
     pub(super) fn send_packet(
         &mut self,
         address: SocketAddr,

@@ -3,8 +3,8 @@
 use crate::id::{ClusterName, NodeId};
 use crate::wire::{FIXED_BYTES, Packet, Path, Room};
 
-/// Bytes of the echo field, or of the challenge field if there is no key. These
-/// fields are added after the packet is filled.
+/// The number of bytes that each packet reserves for a cookie, which is added after the packet is
+/// filled. The cookie goes into the field `echo`, or into `challenge` if there is no cluster key.
 const ECHO_BYTES: usize = 9;
 
 /// The parts that all packets of this node have in common.

@@ -13,18 +13,18 @@ use crate::membership::Heard;
 use crate::types::{Event, MemberState};
 use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, section};
 
-/// The number of members that have no record in a welcome's member list: the sender and the
-/// receiver.
+/// The answer to a hello lists some members, but omits its sender and its receiver. This constant
+/// is the number of these omitted members.
 const UNNAMED: usize = 2;
-/// The largest number of members that a newcomer knows after its first welcome.
+/// The largest number of members that a new node knows after the first answer to its hello.
 const KNOWS_MANY: usize = WELCOME_MEMBERS + UNNAMED;
-/// If this node knows more than `FAR_MORE` times as many members as another node, it assumes that
-/// the other node is a newcomer. A newcomer starts a comparison of views itself. With a lower
-/// ratio, the other node may belong to a separate part of the cluster, and would not start a
-/// comparison at once.
+/// If this node knows more than `FAR_MORE` times as many members as a peer, it assumes that the
+/// peer has just started. This node then waits for the peer to start comparing the member lists. At
+/// a lower ratio, the peer might belong to a separate part of the cluster. Such a peer would not
+/// start the comparison at once.
 const FAR_MORE: usize = 3;
 
-/// The kind of node that a packet's sender id belongs to.
+/// The sender of a packet, classified by its id.
 #[derive(Clone, Copy)]
 enum Author {
     Ourselves,
@@ -177,8 +177,8 @@ impl Peer {
                 .digest
                 .is_some_and(|theirs| answer.digest != Some(theirs))
             {
-                // The digests differ, so the other node will soon ask for data. Send the
-                // challenge now, so that its address is validated by then.
+                // The digests differ, so the other node will soon ask for data. Send a challenge
+                // now, so that the other node's address is validated before that request arrives.
                 answer.challenge = self.outbox.wanted_echo(path.address());
             }
             if self.is_wronged(&packet.members.records) {
@@ -234,8 +234,8 @@ impl Peer {
         }
     }
 
-    /// Called for each answer. If the answer came on a stream that this node opened, it is a sign
-    /// that packets do not reach the member.
+    /// Called for each answer to a probe. An answer on a stream that this node has opened suggests
+    /// that UDP packets do not reach the member `from`.
     fn answered_by_stream(&mut self, path: Path, from: NodeId) {
         let ours = path.stream().is_some_and(|it| self.streams.is_ours(it));
         let present = self.outbox.present;
@@ -255,7 +255,7 @@ impl Peer {
 
     // --- comparisons ---
 
-    /// Handles leader news, or the fact that the sender has none.
+    /// Handles the leader news in `packet`. If the sender lacks our news, sends our news back.
     fn handle_leader(&mut self, now: Now, path: Path, packet: &Packet) {
         let leaves = self.leave.is_begun();
         if let Some(theirs) = &packet.leader {
@@ -280,7 +280,8 @@ impl Peer {
         }
     }
 
-    /// Handles forgotten ids, or the fact that the sender has none.
+    /// Compares the sender's forgotten ids with ours. This method also runs if the sender has no
+    /// forgotten ids.
     fn handle_forgotten_ids(
         &mut self,
         now: Now,
@@ -337,8 +338,8 @@ impl Peer {
     /// Handles the messages of a reconciliation of members or events.
     fn handle_reconciliation(&mut self, now: Now, path: Path, packet: &Packet) {
         let from = packet.from;
-        // Without a key, any node that can echo a cookie can send a request. So answer
-        // only nodes that are in the member list.
+        // Without a cluster key, any host can pass the address validation and send a request. So in
+        // that case, answer only nodes that are in the member list.
         let member = self.outbox.seal.keyed() || self.membership.table().get(from).is_some();
         if self.leave.is_begun() || !member {
             return;
@@ -354,7 +355,8 @@ impl Peer {
         self.drain_member_sync(now);
     }
 
-    /// Handles the digest in a probe, an ack or a welcome.
+    /// Handles the digest in `packet`. A digest is a hash of the sender's data, and shows whether
+    /// the two nodes need to reconcile.
     fn handle_digest(&mut self, now: Now, packet: &Packet) {
         let (from, probe) = (packet.from, &packet.probe);
         let Some(theirs) = packet.digest else {
@@ -370,10 +372,10 @@ impl Peer {
         self.entries
             .handle_digest(Moment { now, members }, from, equal);
         self.drain_entries(now);
-        // A welcome answers our own hello. If we know many members, or far more members
-        // than the welcome lists, the other node is the newcomer. The other node will then
-        // start the comparison. If both nodes started a comparison, both would send the
-        // same members.
+        // Only one of the two nodes should start the comparison, or both would send the same
+        // members. A `Welcome` is the answer to our hello. If we know many members, or far more
+        // than the `Welcome` lists, its sender has just started. In that case, let the sender start
+        // the comparison.
         let knows = packet.members.records.len() + UNNAMED;
         let greeted = packet.meeting.greeting == Some(Greeting::Welcome)
             && self.member_sync.newcomer.is_active()
@@ -409,8 +411,8 @@ impl Peer {
 
     // --- answers ---
 
-    /// Builds the ack for a probe. The probe may be meant for a node that had this address before.
-    /// The ack contains our id, so the sender learns which node uses the address now.
+    /// Builds the ack for a probe. The sender might expect another node, which had our address
+    /// before. The ack contains our id, so the sender learns which node uses the address now.
     pub(super) fn answer_to_ping(&self, now: Now, seq: u32, brief: bool) -> Packet {
         let mut answer = self.outbox.packer.empty();
         // A brief packet contains only half of the sender's id. If the probe was brief, its sender
@@ -434,9 +436,9 @@ impl Peer {
         })
     }
 
-    /// Answers a challenge by echoing its cookie, which proves that our packets are fresh. The peer
-    /// has dropped one of our packets, because it does not know our salt. If the peer is not a live
-    /// member, that packet was probably a hello. Then the answer repeats the hello.
+    /// Answers a challenge by echoing its cookie, which proves that our packets are not replays. A
+    /// challenge means that the peer has dropped one of our packets. If the peer is not a live
+    /// member, the dropped packet was probably a hello, so the answer repeats the hello.
     pub(super) fn answer_challenge(&mut self, path: Path, from: NodeId, cookie: u64) {
         self.membership.set_introduced(from, 0);
         let mut answer = self.outbox.packer.empty();
@@ -465,8 +467,8 @@ impl Peer {
         self.send(path, None, packet);
     }
 
-    /// Corrects the sender if the two nodes disagree about the sender's state or about this
-    /// node's state. `incarnation` is our incarnation before this packet was handled.
+    /// Informs the sender if one of the two nodes considers the other node failed, or if the sender
+    /// is unknown. `incarnation` is our incarnation before this packet was handled.
     fn correct(
         &mut self,
         path: Path,
@@ -488,8 +490,8 @@ impl Peer {
         }
     }
 
-    /// Greets a sender that is not listed, and tells a failed member that it is
-    /// considered failed.
+    /// If the sender is not in the member list, sends it a hello. If the sender is listed as
+    /// failed, tells it so.
     fn correct_itself(&mut self, path: Path, from: NodeId, quiet: bool) {
         let Path::Packet(_) = path else {
             return;

@@ -1,32 +1,32 @@
-//! Pause: decides when the shell delays reading its socket, so that it handles several
-//! packets after one wake-up.
+//! Pause: decides when the I/O loop (the *shell*) delays reading its socket, so that it can handle
+//! several packets in one wake-up.
 //!
-//! A wake-up takes more CPU time than the packet that causes it, for the sender and for the
-//! receiver. While many nodes start, each node gets hundreds of packets in a second, and none of
-//! them is urgent. So if packets then arrive in quick succession, the shell *pauses*: packets and
-//! timers wait, and the shell handles all of them at the end of the pause. If no packet arrives
-//! during a pause, the pauses stop, and each packet wakes the shell again.
+//! Waking a process takes more CPU time than handling one packet. Both the sender and the receiver
+//! pay this cost. While many nodes start, each node gets hundreds of packets per second, and no
+//! packet is urgent. If packets arrive in quick succession in this phase, the shell *pauses*. It
+//! handles all packets and timers together at the end of the pause. If no packet arrives during a
+//! pause, the shell stops pausing, and wakes up for each packet again.
 //!
-//! Source: network cards do the same, and call it interrupt moderation. Mogul,
-//! Ramakrishnan (TOCS 1997) describe the change between interrupts and polling.
+//! Source: network cards use the same technique (interrupt moderation). Mogul and Ramakrishnan
+//! (TOCS 1997) describe how to switch between interrupts and polling.
 
 use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// The length of one pause, during which the shell does not read its socket. A pause may delay a
-/// timer, but not so much that the timer counts as late. The timeout of a regular probe is five
-/// times as long.
+/// The length of one pause, during which the node does not read its socket. A pause delays timers,
+/// so it is shorter than `LATE_AFTER`. A regular probe waits about five times as long before it
+/// repeats its ping.
 pub(super) const PAUSE: Duration = Duration::from_millis(18);
 /// The largest number of packets within [`PAUSE`] that does not count as a flood. With the
 /// usual system settings, a socket buffer has room for about 90 full packets.
 const PACKETS_MAX: u64 = 64;
-/// How long the shell reads without pauses after a flood of packets. In a flood, a pause could make
-/// the socket buffer overflow.
+/// How long the node reads its socket without pauses after a flood of packets. In a flood, a pause
+/// could make the socket buffer overflow.
 const AFTER_FLOOD: Duration = Duration::from_secs(1);
 
-/// The times and counts of the latest reads from the socket. They decide whether the shell
-/// pauses.
+/// The times and packet counts of the latest reads from the socket. These values determine whether
+/// the node delays its next read.
 #[derive(Debug, Default)]
 pub(super) struct Pauses {
     /// The total number of packets that the shell had received at its last read.
@@ -41,8 +41,8 @@ pub(super) struct Pauses {
 }
 
 impl Pauses {
-    /// Call this when the shell has emptied its socket. Returns the length of the next
-    /// pause, or `None` for no pause. `received` is the total number of packets so far.
+    /// Call this method when the socket has no more packets to read. Returns how long to delay the
+    /// next read, or `None` for no delay. `received` is the total number of packets so far.
     /// `many_start` is true if many nodes are starting now.
     pub(super) fn next(&mut self, now: Mono, received: u64, many_start: bool) -> Option<Duration> {
         let packets = received - std::mem::replace(&mut self.received, received);

@@ -1,5 +1,4 @@
-//! Reach: address validation for clusters without a key. An address has to prove that it receives
-//! our packets.
+//! Reach: validates the source addresses of packets in clusters that have no cluster key.
 //!
 //! Anybody can forge the source address of a packet. If a node answered a short packet with
 //! hundreds of packets, it would flood the owner of that address. So the sender has to prove that
@@ -31,11 +30,11 @@ use std::net::SocketAddr;
 
 use crate::clock::Mono;
 
-/// The largest number of bytes that this node sends in reaction to each byte from an
-/// address that is not validated yet.
+/// The amplification limit. For each byte that this node receives from an unvalidated address, it
+/// sends at most this many bytes.
 const FACTOR: usize = 3;
-/// Maximum number of proven addresses. An address that was dropped has to prove
-/// itself again.
+/// Maximum number of validated addresses that this node remembers. If an address is dropped from
+/// the list, it must be validated again.
 const PROVEN_MAX: usize = 8_192;
 /// Maximum number of recent pings to remember. An ack validates an address only if it
 /// answers one of these pings.
@@ -44,7 +43,7 @@ const ASKED_MAX: usize = 64;
 /// The addresses that have proved that they receive our packets.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
-    /// Each proven address, with the time of its last proof.
+    /// Each validated address, with the time of its latest validation.
     proven: BTreeMap<SocketAddr, Mono>,
     /// The sequence numbers of recent pings, with their target addresses.
     asked: VecDeque<(u32, SocketAddr)>,

@@ -1,15 +1,14 @@
 //! Refusals: decides which refused packets and streams are reported to the
 //! application. A flood of refusals must not hide other refusals.
 //!
-//! A refused node tries again, sometimes a thousand times a second. So a
-//! refusal is reported once for each address and cause. After a minute, the
-//! next report says how often the refusal was repeated. The module tracks a few
-//! causes for each address, and a few dozen for all addresses together. Further
+//! A refused node tries again, sometimes a thousand times a second. So a refusal is reported once
+//! for each address and cause. After a minute, the next report says how often the refusal was
+//! repeated. The module tracks a few causes per address, and a few dozen refusals in total. Further
 //! refusals are only counted.
 //!
-//! Anybody can forge the source address of a packet. So if the sender has neither our key nor a
-//! connection ([`Sender::Claimed`]), its refusal goes into a separate list. A flood of forged
-//! packets can fill only that list.
+//! Anybody can forge the source address of a packet. So refusals with an unverified address
+//! ([`Sender::Claimed`]) go into a separate list. A flood of forged packets can fill only that
+//! list.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -24,19 +23,19 @@ const TELL_EVERY: Duration = Duration::from_secs(60);
 /// node sends beacons and tries to contact lost peers. So if a refused node is still
 /// running, it causes a new refusal within this time.
 const RECENT: Duration = Duration::from_secs(10);
-/// Maximum number of reported causes for one address.
+/// Maximum number of different reasons for refusals that this node reports for one IP address.
 const CAUSES_MAX: usize = 8;
-/// Maximum number of refusals in one list.
+/// Maximum number of refusals that one `List` stores. Further refusals are only counted.
 const LINES_MAX: usize = 48;
 /// The time between two scans of the lists for refusals that must be reported again.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Whether the address in a refusal can be forged.
+/// Whether the source address of a refused message is verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sender {
-    /// The sender has our key, or a connection from its address.
+    /// The address is verified: the sender has our cluster key, or has opened a TCP connection.
     Sure,
-    /// Any host may have sent the packet.
+    /// The address is not verified: any host could have sent the packet.
     Claimed,
 }
 
@@ -53,8 +52,8 @@ struct List {
     /// The refusals of each address. The key `None` is for refusals that have a node id
     /// instead of an address.
     lines: BTreeMap<Option<IpAddr>, Vec<Line>>,
-    /// Number of refusals that are counted but not listed. `since` is the time
-    /// of the first such refusal.
+    /// Number of refusals that did not fit into `lines`. `since` is the time of the first such
+    /// refusal.
     others: u64,
     since: Mono,
 }

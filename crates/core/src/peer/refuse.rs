@@ -53,7 +53,7 @@ impl Peer {
         }
     }
 
-    /// Counts and reports a stream that the shell has refused during the handshake.
+    /// Counts and reports a stream that this node has refused during the handshake.
     pub(super) fn refuse_stream(&mut self, now: Now, refusal: Refusal, stranger: Option<Stranger>) {
         match &refusal {
             Refusal::OtherCluster { .. } => self.outbox.counters.dropped.cluster += 1,
@@ -84,8 +84,8 @@ impl Peer {
         }
     }
 
-    /// Informs the examination that the node at `from` has rejected our message, because
-    /// that node has a different key.
+    /// Records for `dui doctor` that the node at `from` has a different cluster key and has
+    /// rejected our message.
     pub(super) fn turned_away(&mut self, now: Now, from: SocketAddr, way: Way, by: Stranger) {
         let same_name = by.may_be_of(&self.config.cluster);
         self.examinations

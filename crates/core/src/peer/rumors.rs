@@ -10,7 +10,7 @@ pub(super) struct Rumors {
     pub(super) gossip: Gossip,
     me: NodeId,
     run: RunId,
-    /// The counter of this node's latest rumor.
+    /// The sequence number of the latest rumor that this node has created.
     messages: MessageCounter,
     /// The latest rumor that says that this node is alive.
     my_alive: Rumor,
@@ -36,7 +36,7 @@ impl Rumors {
         }
     }
 
-    /// The counter of this node's latest rumor.
+    /// The sequence number of the latest rumor that this node has created.
     pub(super) fn messages(&self) -> MessageCounter {
         self.messages
     }
@@ -73,9 +73,9 @@ impl Rumors {
         rumor
     }
 
-    /// Whether this node is the origin of the rumor `id`. If the rumor's counter is higher
-    /// than ours, another node has forged the rumor. The receivers of the forged rumor now
-    /// consider all lower counters old. So this method raises our counter to the forged
+    /// Whether `id` identifies this process as the creator of the rumor. If `id.counter` is higher
+    /// than our own counter, another node has forged the rumor. Nodes that received the forged
+    /// rumor would ignore our next rumors as old. So this method raises our counter to the forged
     /// value, if the increase is at most `JUMP_MAX`.
     pub(super) fn is_own(&mut self, id: RumorId) -> bool {
         let own = id.origin == self.me && id.run == self.run;

@@ -1,4 +1,5 @@
-//! Send: finds the path to a member, and carries out acts.
+//! Send: chooses UDP or a stream for each message, and performs the actions that the components of
+//! `Peer` request.
 
 use std::net::SocketAddr;
 
@@ -49,8 +50,8 @@ impl Peer {
         self.send(path, Some(to), packet);
     }
 
-    /// Sends a UDP packet. This method never uses a detour, even if packets might not
-    /// reach the address.
+    /// Sends a UDP packet. This method never falls back to a stream, even if UDP seems to be
+    /// blocked.
     pub(super) fn send_packet(
         &mut self,
         address: SocketAddr,
@@ -66,11 +67,10 @@ impl Peer {
         self.outbox.send_packet(address, &packet, &mut self.rng);
     }
 
-    /// Whether this packet should contain a challenge if its target address is not
-    /// validated yet. A probe needs no challenge, because its ack also validates the
-    /// address. While many nodes start, gossip contains no challenge either. The receivers
-    /// of gossip change all the time, and each receiver would need an extra packet for its
-    /// answer.
+    /// Whether to add a challenge to this packet, in case its destination is not validated yet. A
+    /// probe needs no challenge, because its ack also validates the address. While many nodes
+    /// start, gossip contains no challenge either. In that phase, gossip constantly goes to new
+    /// receivers, and each receiver would have to answer with an extra packet.
     fn asks_for_echo(&self, packet: &Packet) -> bool {
         let is_gossip = !packet.rumors.is_empty() && packet.meeting.greeting.is_none();
         let is_spared = is_gossip && self.rumors.gossip.many_start(self.outbox.present);
@@ -238,7 +238,7 @@ impl Peer {
         self.carry_out(now, acts);
     }
 
-    /// Carries out the acts of the inquiry that checks whether this node was forgotten.
+    /// Performs the pending actions of `self.ending`, which checks whether this node was forgotten.
     pub(super) fn drain_ending(&mut self, now: Now) {
         while let Some(act) = self.ending.acts.pop_front() {
             match act {
@@ -270,7 +270,7 @@ impl Peer {
         self.outbox.push(Output::Persist(record));
     }
 
-    /// Persists the record within a few seconds.
+    /// Schedules a write of this node's persistent state to the disk, within a few seconds.
     pub(super) fn persist_soon(&mut self, now: Mono) {
         let at = now + PERSIST_INTERVAL;
         self.outbox.persist_at.get_or_insert(at);

@@ -1,5 +1,5 @@
-//! Shared: the peer's methods for shared entries. This module also carries out the acts of the
-//! entries component.
+//! Shared: the methods of `Peer` for shared entries. This module also performs the actions that the
+//! `entries` module requests.
 
 use super::{Input, Peer};
 use crate::clock::Now;
@@ -30,9 +30,10 @@ impl Peer {
         self.entries.list(now, prefix, after, limit)
     }
 
-    /// Returns at most `limit` entries whose name comes after `after`, including tombstones and
-    /// stubs. They are sorted by name. The caller stores these entries in the data directory, and
-    /// passes them to [`load`](Self::load) after a restart.
+    /// Returns at most `limit` entries, including the markers of deleted and expired entries. The
+    /// entries are sorted by name (a hash of key and version), and begin after the name `after`.
+    /// The caller stores these entries in the data directory, and passes them to
+    /// [`load`](Self::load) after a restart.
     pub fn contents(&self, after: Option<&Key>, limit: usize) -> Vec<Entry> {
         self.entries.contents(after, limit)
     }
@@ -196,7 +197,7 @@ impl Peer {
         pending
     }
 
-    /// Carries out the acts of the entries component.
+    /// Performs the actions that `self.entries` has requested.
     pub(super) fn drain_entries(&mut self, now: Now) {
         while let Some(act) = self.entries.poll() {
             self.act_for_entries(now, act);
@@ -254,7 +255,7 @@ impl Peer {
         packet
     }
 
-    /// Whether this path is a stream that the peer opened for an exchange.
+    /// Whether `path` is a stream that the other node has opened with `Purpose::Exchange`.
     pub(super) fn asks_on(&self, path: Path) -> bool {
         path.stream()
             .is_some_and(|stream| self.streams.is_theirs_for(stream, Purpose::Exchange))

@@ -108,8 +108,8 @@ impl Peer {
                 news
             }
             Body::Left(subject) => self.membership.hear_left(now, *subject),
-            // The rumor says that our own id was forgotten. Check whether that is true.
-            // Do not forward the rumor, because the other nodes forward it.
+            // The rumor says that our own id was forgotten. Check whether that is true. This node
+            // need not forward the rumor, because the other nodes forward it.
             Body::Forget(subject) if subject.id == self.config.id => {
                 self.handle_own_end(now, path);
                 Heard::Old
@@ -164,14 +164,15 @@ impl Peer {
             // Greet the member, because it may still be running.
             self.greet_back(info.address);
         } else if heard == Heard::News && !live && self.membership.is_live(info.id) {
-            // The record has made the member a suspect. Start a rumor, so that the
-            // suspect learns of the suspicion.
+            // The received record has changed the member's state to *suspect*. Start a rumor, so
+            // that the member learns of the suspicion.
             self.originate(now, Body::Suspect(vec![subject]));
         }
     }
 
-    /// Reacts to a refused rumor or record. If its incarnation is too far ahead, reports
-    /// that to the application. If its id was forgotten, informs the node with that id.
+    /// Handles a rumor or member record that this node has refused. If `incarnation` is too far
+    /// ahead of the clock, reports the refusal to the application. If `id` was forgotten, informs
+    /// the node with that id.
     fn object(&mut self, now: Now, heard: Heard, id: NodeId, incarnation: u64, from: SocketAddr) {
         match heard {
             Heard::Ahead => {
@@ -219,8 +220,8 @@ impl Peer {
             }
         }
         self.pull(path, from, &pull);
-        // One frame can request a limited number of rumors. The peer will
-        // announce the other ids again.
+        // Request only as many rumor ids as fit into one frame. The peer will announce the other
+        // ids again.
         pull_by_stream.truncate(self.outbox.packer.room.in_packet() / ID_BYTES);
         if !pull_by_stream.is_empty() {
             let mut packet = self.outbox.packer.empty();
@@ -237,7 +238,7 @@ impl Peer {
         }
     }
 
-    /// Sends the rumors that a peer has pulled.
+    /// Sends the rumors that a peer has requested by their ids.
     pub(super) fn answer_pull(&mut self, now: Now, path: Path, from: NodeId, lists: &[RumorIds]) {
         // Send each rumor once, even if the peer has requested it several times.
         let ids: BTreeSet<RumorId> = ungroup(lists).map(|(id, _)| id).collect();
@@ -277,7 +278,8 @@ impl Peer {
         }
     }
 
-    /// Sends the rumors, rumor ids and pulls that are due.
+    /// Sends all gossip that is due: rumors, announcements of rumor ids, and requests for missed
+    /// rumors.
     pub(super) fn deliver_rumors(&mut self, now: Now) {
         self.look_around();
         let deliveries = self.rumors.gossip.on_time(now.mono, self.membership.live());

@@ -1,12 +1,12 @@
 //! Streams: tracks the open TCP streams. *Idle* streams stay open to detect crashes. All other
 //! streams that this node opens are *short* (short-lived).
 //!
-//! Each node keeps one idle stream to each of its two successors on the ring of
-//! ids. When a process dies, its streams close. So its neighbours learn of the
-//! crash within milliseconds. Before a node leaves, it sends a goodbye on these
-//! streams.
+//! The ids of the live members form a sorted ring. Each node keeps one idle stream to each of the
+//! next two members on this ring. When a process dies, its streams close, so its neighbours detect
+//! the crash within milliseconds. Before a node leaves normally, it sends a goodbye message on
+//! these streams.
 //!
-//! Source: FD_SOCK in JGroups, which has one successor.
+//! Source: FD_SOCK in JGroups, which connects to only one neighbour.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,7 +25,7 @@ const SETTLE: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_secs(5);
 /// The longest time that an unused short-lived stream stays open.
 const SHORT_LIVED: Duration = Duration::from_secs(5);
-/// Maximum number of short streams that this node has open.
+/// Maximum number of short-lived streams that this node has open.
 const SHORT_MAX: usize = 64;
 
 /// One stream.
@@ -109,8 +109,8 @@ impl Streams {
     /// Schedules an adjustment of the idle streams, because the successors on the ring
     /// may have changed.
     pub(super) fn view_changed(&mut self, now: Mono) {
-        // The wait begins with the first change. Otherwise frequent changes
-        // would postpone the adjustment again and again.
+        // Keep the deadline of an earlier change. Otherwise frequent changes would postpone the
+        // adjustment again and again.
         let at = now + SETTLE;
         self.ring_at = Some(self.ring_at.map_or(at, |set| set.min(at)));
     }
@@ -163,8 +163,8 @@ impl Streams {
         Some(Path::Stream(id, stream.address))
     }
 
-    /// The detour stream that carries the traffic for this member. The call marks the stream as
-    /// used.
+    /// Returns the stream that carries the traffic for `peer` instead of UDP, and marks that stream
+    /// as used.
     pub(super) fn detour_to(&mut self, now: Mono, peer: NodeId) -> Option<Path> {
         let mut open = self.open.iter();
         let kept = open.find(|(_, stream)| {
@@ -187,12 +187,12 @@ impl Streams {
 
     // --- closing and opening ---
 
-    /// Short streams that have to be closed.
+    /// The short-lived streams that have been unused for too long, and must be closed.
     pub(super) fn expired(&self, now: Mono) -> Vec<StreamId> {
         self.all(|stream| stream.is_short() && now >= stream.opened + SHORT_LIVED)
     }
 
-    /// Whether to adjust the idle streams now.
+    /// Whether it is time to adjust the idle (crash-detecting) streams to the current member list.
     pub(super) fn adjusts_ring(&mut self, now: Mono) -> bool {
         self.ring_at.take_if(|at| *at <= now).is_some()
     }
@@ -254,8 +254,8 @@ impl Stream {
     }
 }
 
-/// The next live members after this node on the ring of ids. `live` must be
-/// sorted.
+/// Returns the members whose ids follow `me` in `live`. After the highest id, the search continues
+/// with the lowest id. `live` must be sorted.
 pub(super) fn successors(me: NodeId, live: &[NodeId]) -> Vec<NodeId> {
     let place = live.partition_point(|id| *id <= me);
     let after = live[place..].iter().chain(&live[..place]);

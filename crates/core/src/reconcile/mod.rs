@@ -49,7 +49,7 @@ pub const KEYS_TAKEN_MAX: usize = 128;
 /// Maximum number of ranges in one message. Further ones are ignored.
 pub const RANGES_MAX: usize = 64;
 
-/// Maximum number of keys that one answer reports as missing on the other side.
+/// Maximum number of keys in `Answer::theirs_missing`, the list of keys that the other node lacks.
 pub const MISSING_MAX: usize = 8_192;
 
 /// Maximum number of parts into which a range is split.
@@ -113,7 +113,7 @@ pub struct Answer {
     pub ours_missing: Vec<Key>,
 }
 
-/// A set of keys in their order. Ranges include both ends.
+/// A sorted set of keys. In all methods, the range from `lo` to `hi` includes both ends.
 pub trait Set {
     /// The fingerprint of the keys in a range.
     fn fingerprint(&self, lo: &Key, hi: &Key) -> Fingerprint;
@@ -303,9 +303,9 @@ impl Fingerprint {
     }
 }
 
-/// 64 bits that depend on every bit of the key. The hash uses the finalizer of
-/// SplitMix64 on the three words of the key. It is part of the wire format,
-/// because nodes compare sums of these hashes.
+/// A 64-bit hash of the key. It applies the finalizer of SplitMix64 to the three 8-byte words of
+/// the key. The hash function is part of the wire format, because nodes compare sums of these
+/// hashes.
 pub(crate) fn hash(key: &Key) -> u64 {
     key.chunks_exact(8).fold(0, |state: u64, word| {
         let word = word.iter().fold(0, |word, &b| word << 8 | u64::from(b));

@@ -210,7 +210,7 @@ fn the_hash_is_part_of_the_wire_format_and_never_changes() {
     assert_eq!(hash(&counting), 0xfa48_7183_8100_ef12);
 }
 
-/// Keys that are close together, like ids with different numbers.
+/// Generates random keys, and keys that differ from each other in only a few bytes.
 fn any_key() -> impl Strategy<Value = Key> {
     prop_oneof![
         any::<Key>(),

@@ -1,15 +1,14 @@
 //! Tree: an ordered map that can quickly compute the fingerprint of any range.
 //!
-//! This is a B+-tree. For each child, an inner node stores the number of keys and the sum
-//! of their hashes. So to find the fingerprint of a range, only the two ends of the range
-//! have to be searched. To compare two sets of a million keys, a dui node reads only some
-//! hundreds of keys. The map of the standard library has no such sums, and would have to
-//! read the whole set for each message.
+//! This is a B+-tree. For each child, an inner node stores the number of keys and the sum of their
+//! hashes. So to find the fingerprint of a range, only the two ends of the range have to be
+//! searched. To compare two sets of a million keys, dui reads only a few hundred keys. The map of
+//! the standard library has no such sums, and would have to read the whole set for each message.
 //!
 //! A leaf has room for 64 items. A full leaf first moves some items to a neighbour. It is split
-//! only if the neighbours have no room. So leaves are about five sixths full, and an item needs
-//! little more memory than its key of 24 bytes and its value. Leaves do not grow in small steps,
-//! because frequent reallocations would fragment the memory.
+//! only if the neighbours have no room. So leaves are about five sixths full, and the memory
+//! overhead per item is small. Leaves do not grow in small steps, because frequent reallocations
+//! would fragment the memory.
 
 mod due;
 mod preload;
@@ -18,10 +17,10 @@ use std::cmp::Ordering;
 
 use super::{Fingerprint, Key, LOWEST, Set, predecessor};
 
-/// The due time of a branch that has no item with a due time.
+/// The value of `due_ms` for a branch in which no item has a deadline.
 const NEVER: u64 = u64::MAX;
 
-/// Maximum number of items in a node.
+/// Maximum number of items in one tree node.
 const CAP: usize = 64;
 /// The smallest number of items that a tree node should have. A node with fewer items is
 /// merged with a neighbour that has room.
@@ -145,7 +144,7 @@ impl<V> Tree<V> {
         }
     }
 
-    /// The items of a range, including both ends, in ascending order.
+    /// Returns the items whose keys are in `lo..=hi`, in ascending order.
     pub fn range<'a>(&'a self, lo: &Key, hi: &Key) -> impl Iterator<Item = (&'a Key, &'a V)> {
         let (leaf, next) = self.leaf_from(lo);
         let tree = self;
@@ -281,7 +280,7 @@ impl<V> Set for Tree<V> {
     }
 }
 
-/// The index of the child that covers this key.
+/// The index of the child whose key range contains `key`.
 fn child_of<V>(children: &[Child<V>], key: &Key) -> usize {
     match place_of(children, |child| &child.lo, key) {
         Ok(place) => place,
@@ -534,7 +533,7 @@ fn shares_with_neighbour<V>(children: &mut [Child<V>], place: usize) -> bool {
     true
 }
 
-/// Moves all items of a child with few items to a neighbour that has room.
+/// Merges the small child at index `place` with a neighbour, if their items fit into one tree node.
 fn join_neighbours<V>(children: &mut Vec<Child<V>>, place: usize) {
     let left = place.saturating_sub(1);
     let Some(right) = children.get(left + 1) else {

@@ -1,10 +1,10 @@
 //! Beacons: remembers which beacons have arrived, to detect replayed beacons.
 //!
-//! A node greets the address in a beacon, but it cannot verify that the beacon is recent.
-//! So an attacker could record a beacon, send it ten thousand times, and cause ten
-//! thousand greetings. To prevent this, there is a replay window for the beacons of each
-//! salt, as there is for packets. The same beacon may arrive on two links, and
-//! `dui doctor` needs to know that both links work. So each link has its own windows.
+//! A node sends a hello to the address in each beacon, but cannot verify that the beacon is recent.
+//! So an attacker could record a beacon, send it ten thousand times, and cause ten thousand hellos.
+//! To prevent this attack, beacons have replay windows, like other packets. The same beacon may
+//! arrive on both *links* (multicast and broadcast), and `dui doctor` needs to know that both links
+//! work. So each link has its own windows.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +27,8 @@ impl Beacons {
         let windows = self.0.entry(link).or_default();
         match windows.judge(Channel::Beacon, &salt, counter) {
             Verdict::NoWindow => {
-                // `open` may evict other windows. That is harmless here: at worst, a
-                // replayed beacon causes one more greeting.
+                // `open` may evict other windows. That is harmless here: at worst, a replayed
+                // beacon makes this node send one more hello.
                 windows.open(Channel::Beacon, salt, counter);
             }
             Verdict::News => windows.spend(Channel::Beacon, &salt, counter),

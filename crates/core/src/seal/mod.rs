@@ -1,5 +1,5 @@
-//! Seal: encrypts packets, and decides which received packets a node may act
-//! on.
+//! Seal: encrypts (*seals*) and decrypts (*opens*) packets, and decides which received packets are
+//! safe to act on.
 //!
 //! ```text
 //! sealed  version 1 │ key fingerprint 4 │ salt 16 │ counter 1…3 │ AES-256-GCM ciphertext │ tag 16
@@ -7,24 +7,24 @@
 //! ```
 //!
 //! The tag also authenticates everything before the ciphertext. The key of the cipher is
-//! KDF(cluster key, salt, [`Channel`]), and the nonce is the counter (LEB128). The salt
-//! is random. A node generates a new salt for each run, after each suspension of the
-//! process, and after every 2^20 packets. So a nonce is never repeated under one key,
-//! even with a wrong clock, a copied file or a snapshot. The channel is part of the key,
-//! so a beacon can never be opened as a packet.
+//! KDF(cluster key, salt, [`Channel`]), and the nonce is the counter (LEB128). The salt is random.
+//! A node generates a new salt at each start, after each suspension of the process, and after every
+//! 2^20 packets. So a nonce is never repeated under one key, even if the clock is wrong, the data
+//! directory was copied, or a VM snapshot was restored. The channel is part of the key, so a beacon
+//! can never be opened as a packet.
 //!
-//! A sealed packet proves who made it, but not when. An attacker can record a packet and
-//! send it again. So there is a replay window for each salt. But a node loses windows
-//! when it restarts, or when it has too many windows. If a salt has no window, packets
-//! with this salt are [`Unproven`]. The node can read such packets, but must not act on
-//! them until one of them echoes our [`Seal::cookie`]. The cookie is a random 64-bit
-//! number, so a packet that echoes it was created after we generated it. We call such a
-//! packet a *proof*. Proofs are safe only with three rules:
+//! Encryption proves that the sender has the cluster key, but not that the packet is recent. An
+//! attacker can record a packet and send it again. So the receiver keeps a replay window for each
+//! salt. But the receiver loses windows when it restarts, or when it has too many windows. If a
+//! salt has no window, packets with this salt are [`Unproven`]. The receiver can read such packets,
+//! but must not act on them until one of them echoes the receiver's [`Seal::cookie`]. A packet with
+//! this echo is called a *proof*. The cookie is a random 64-bit number, so a proof cannot be older
+//! than the cookie. Three rules make proofs safe:
 //!
-//! - **Counters up to that of the proof count as seen.** Suppose that Bo acts on Ann's
-//!   packet 1, and then restarts. Ann proves herself to the new Bo with packet 3. Without
-//!   this rule, Bo would accept a recording of packet 1 again. Packets after 3 were made
-//!   after Bo generated the cookie, so Bo cannot have acted on them before his restart.
+//! - **The proof's counter and all lower counters count as seen.** Suppose that Bo acts on Ann's
+//!   packet 1, and then restarts. Ann then sends packet 3 as her proof. Without this rule, Bo
+//!   would accept a recording of packet 1 again. Packets after 3 were made after Bo generated
+//!   the cookie, so Bo cannot have acted on them before his restart.
 //! - **If a window is dropped, the node generates a new cookie.** Suppose that Bo acts on
 //!   Ann's proof, packet 3, and later drops her window. If the old cookie were still valid,
 //!   a recording of packet 3 would be a valid proof again, and Bo would act on it twice.
@@ -32,8 +32,8 @@
 //!   back to us. These packets contain our own cookie, so we would mistake them for proofs.
 //!
 //! Without a cluster key, anybody can forge the source address of a packet. In this case,
-//! [`Seal::cookie_for`] gives each address its own cookie. If a sender echoes this
-//! cookie, it proves that it receives packets at that address.
+//! [`Seal::cookie_for`] gives each address its own cookie. By echoing this cookie, a sender proves
+//! that it receives packets at that address.
 //!
 //! Sources: RFC 4303, section 3.4.3, for the window of IPsec. RFC 9147, section
 //! 5.1, for the cookie exchange of DTLS.
@@ -69,8 +69,8 @@ pub const PACKETS_PER_SALT: u64 = 1 << 20;
 /// Longest LEB128 encoding of a counter below [`PACKETS_PER_SALT`].
 const COUNTER_BYTES_MAX: usize = 3;
 
-/// Seals and opens the packets of one node. Without a key it only adds a
-/// header, and refuses sealed packets.
+/// Encrypts (*seals*) and decrypts (*opens*) the packets of one node. Without a cluster key, `Seal`
+/// only adds a header to outgoing packets, and refuses encrypted packets.
 pub struct Seal {
     keys: Keyring,
     own: Option<Own>,
@@ -97,12 +97,11 @@ pub struct Opened {
 pub enum Standing {
     /// There is no key. Any host may have sent the packet, any number of times.
     Clear,
-    /// A node with our key has sealed the packet, and this is the first time that we open
-    /// it.
+    /// The sender has our cluster key, and the packet is not a replay.
     Proven,
-    /// A node with our key has sealed the packet, but it may be a replay of an old
-    /// packet. Send our cookie to the sender. Do not act on the packet unless
-    /// [`Seal::admit`] accepts the cookie that the packet echoes.
+    /// The packet is encrypted with our cluster key, but might be a replay. Send our cookie to the
+    /// sender. Do not act on the packet unless [`Seal::admit`] accepts the cookie that the packet
+    /// echoes.
     Unproven(Unproven),
 }
 
@@ -132,15 +131,14 @@ pub enum OpenError {
     /// which we sealed our packet.
     #[error("a node with key {} turned a packet away", .0.key)]
     TurnedAway(Stranger),
-    /// The packet was changed on its way, was sealed for another channel, or is
-    /// forged.
+    /// The packet was modified in transit, was encrypted for another `Channel`, or is forged.
     #[error("packet was altered, made up or sealed for another channel")]
     Forged,
     /// The packet was opened before, or its counter is too old for the replay window.
     #[error("packet was seen before")]
     Replayed,
-    /// The packet has our own salt. It is our own beacon, or somebody has sent
-    /// our packet back.
+    /// The packet contains this node's own encryption salt. Either the packet is our own beacon, or
+    /// another host has sent our packet back.
     #[error("packet is our own")]
     Own,
 }
@@ -165,16 +163,16 @@ impl Seal {
         self.own.is_some()
     }
 
-    /// The cookie that a sealed packet must echo to prove that it is new. It is
-    /// never 0, because 0 means that there is no echo. It may change at any
-    /// time, so read it for each packet.
+    /// The random number that an encrypted packet must echo to prove that the packet is not a
+    /// replay. The cookie is never 0, because 0 means "no echo". The cookie can change at any time,
+    /// so read it again for each packet.
     pub fn cookie(&self) -> u64 {
         self.cookie
     }
 
-    /// The cookie for one address. An unencrypted packet echoes this cookie to prove that
-    /// its sender receives packets at this address. Each address has its own cookie.
-    /// Otherwise a node with one cookie could make proofs for all addresses.
+    /// The cookie for one address. An unencrypted packet echoes this cookie to prove that its
+    /// sender receives packets at this address. Each address has its own cookie. Otherwise a sender
+    /// could use one cookie to pass this check for any forged address.
     pub fn cookie_for(&self, address: SocketAddr) -> u64 {
         let (ip, port) = (address.ip().to_canonical(), address.port());
         let mut hasher = blake3::Hasher::new_derive_key("dui v1 address cookie");
@@ -188,14 +186,14 @@ impl Seal {
         u64::from_be_bytes([a, b, c, d, e, f, g, h]).max(1)
     }
 
-    /// A counter that grows each time our salt changes. Peers have no replay window for
-    /// the new salt. So after a change, our next packet to each peer must echo that
+    /// A counter that grows each time this node changes its encryption salt. Peers have no replay
+    /// window for the new salt. So after a change, our next packet to each peer must echo that
     /// peer's cookie again.
     pub fn salt_generation(&self) -> u64 {
         self.salt_generation
     }
 
-    /// Maximum number of bytes that sealing adds to a body.
+    /// Maximum number of bytes that the header and the encryption add to a packet.
     pub fn overhead(&self) -> usize {
         if self.keyed() {
             PREFIX_BYTES + SALT_BYTES + COUNTER_BYTES_MAX + TAG_BYTES
@@ -220,9 +218,9 @@ impl Seal {
         }
     }
 
-    /// Generates a new salt and a new cookie after a suspension. Suppose that a machine
-    /// is resumed twice from one snapshot. Without the new salt, it would seal two
-    /// different packets with one nonce. Without the new cookie, it would accept replays
+    /// Generates a new salt and a new cookie after the process was suspended. Suppose that a
+    /// machine is resumed twice from one snapshot. Without the new salt, the machine would encrypt
+    /// two different packets with the same nonce. Without the new cookie, it would accept replays
     /// of packets that arrived after the snapshot.
     pub fn reseed(&mut self, rng: &mut impl Rng) {
         self.renew_salt(rng);
@@ -267,14 +265,14 @@ impl Seal {
         bytes
     }
 
-    /// Whether an ICMP error from this address quotes a packet that we sent. Only such an error
-    /// counts as evidence that the address refuses packets.
+    /// Whether `quoted`, the excerpt in an ICMP error, matches a packet that this node has sent to
+    /// `to`. Only an error with a matching excerpt counts as evidence that `to` refuses packets.
     ///
-    /// Without a key, only the version and the fingerprint in the quote have to match. With a key,
-    /// the quote must also have our salt, and the counter of a packet that we recently sent to this
-    /// address. Only the first error for each such packet is accepted.
+    /// Without a cluster key, only the version and the key fingerprint have to match. With a key,
+    /// the excerpt must also contain our salt, and the counter of a recent packet to `to`. Only the
+    /// first error for each packet is accepted.
     ///
-    /// Some hosts quote only the 8 bytes of the UDP header. Such a quote is too short to match.
+    /// Some hosts quote only the 8 bytes of the UDP header. Such an excerpt is too short to match.
     pub fn has_sent(&mut self, now: Mono, to: SocketAddr, quoted: &[u8]) -> bool {
         let Ok((fingerprint, rest)) = parse_prefix(quoted) else {
             return false;
@@ -295,7 +293,7 @@ impl Seal {
     /// with an unknown key, and takes almost no time.
     ///
     /// # Errors
-    /// The errors of [`Seal::open`] about the version and the key.
+    /// Fails like [`Seal::open`] if the wire version or the key is unknown.
     pub fn screen(&self, bytes: &[u8]) -> Result<(), OpenError> {
         let (fingerprint, _) = parse_prefix(bytes)?;
         let known = fingerprint == KeyFingerprint::TURNED_AWAY
@@ -306,8 +304,8 @@ impl Seal {
         known.then_some(()).ok_or(OpenError::Key(fingerprint))
     }
 
-    /// Opens a packet, and returns what is known about its sender. The body is
-    /// read only after the tag was checked.
+    /// Verifies and decrypts a packet. The result also says whether the packet might be a replay.
+    /// The body is read only after the authentication tag has been checked.
     ///
     /// # Errors
     /// See [`OpenError`]. If the same packet is opened twice, the second call returns
@@ -361,24 +359,25 @@ impl Seal {
         Ok(Opened { plain, standing })
     }
 
-    /// Whether this beacon has arrived on this link before. This reads only its
-    /// header. Without a key, beacons cannot be distinguished, so the result is
-    /// `false`.
+    /// Whether this beacon has already arrived on `link` (multicast or broadcast). This method
+    /// reads only the beacon's header. Without a cluster key, the header has no counter, so the
+    /// result is `false`.
     pub fn is_old_beacon(&self, link: &str, bytes: &[u8]) -> bool {
         let sealed = parse_prefix(bytes).and_then(|(_, rest)| parse_sealed(rest));
         self.keyed()
             && sealed.is_ok_and(|(salt, counter, _)| self.beacons.is_old(link, &salt, counter))
     }
 
-    /// Notes that a beacon was opened, for [`Seal::is_old_beacon`].
+    /// Records that a beacon has arrived and was decrypted, so that [`Seal::is_old_beacon`] can
+    /// detect a replay of it.
     pub fn heard_beacon(&mut self, link: &'static str, standing: &Standing) {
         if let Standing::Unproven(Unproven { salt, counter, .. }) = standing {
             self.beacons.note(link, *salt, *counter);
         }
     }
 
-    /// Whether a packet was sealed with a key that we do not have. Only such a packet
-    /// gets an answer from `turn_away`.
+    /// Whether a packet was encrypted with a key that we do not have. Only such a packet gets an
+    /// answer from `turn_away`.
     pub fn may_turn_away(&self, bytes: &[u8]) -> bool {
         let sealed = parse_prefix(bytes).and_then(|(key, rest)| parse_sealed(rest).map(|_| key));
         sealed.is_ok_and(|key| {
@@ -407,12 +406,12 @@ impl Seal {
         }
     }
 
-    /// Checks the cookie that an unproven packet echoes. Returns `true` if `echo` is our
-    /// cookie and the packet is new. Then the caller may act on the packet. If the result
-    /// is `false`, the caller drops the packet, and sends our cookie to the sender.
+    /// Checks the cookie `echo` in a packet that might be a replay. Returns `true` if `echo` is our
+    /// cookie and the packet is new. The caller is then allowed to act on the packet. Otherwise the
+    /// caller must drop the packet, and send our cookie to the sender.
     ///
-    /// If a packet arrives twice, both copies may be opened before one of them is
-    /// admitted. Then only the first call returns `true`. A beacon is never admitted.
+    /// If a packet arrives twice, the caller might decrypt both copies before it calls this method.
+    /// Only the first call then returns `true`. For a beacon, the result is always `false`.
     #[must_use = "a packet that is not admitted must not be acted on"]
     pub fn admit(&mut self, packet: Unproven, echo: u64, rng: &mut impl Rng) -> bool {
         let Unproven {
@@ -506,8 +505,8 @@ impl Own {
         sealer.next >= PACKETS_PER_SALT
     }
 
-    /// Appends everything after the version. `bytes` must already contain the
-    /// version.
+    /// Appends the rest of the header and the encrypted `plain` to `bytes`. `bytes` must already
+    /// contain the version byte.
     fn seal_into(&mut self, bytes: &mut Vec<u8>, channel: Channel, plain: &[u8]) {
         bytes.extend_from_slice(&self.fingerprint.0);
         bytes.extend_from_slice(&self.salt);

@@ -1,12 +1,12 @@
 //! Sent: remembers the most recently sent packets, so that a node recognizes forged ICMP
 //! errors.
 //!
-//! An ICMP error quotes the beginning of the packet that was refused. Anybody can forge
-//! such an error. If a node did not check the quote, two forged errors would be enough to
-//! declare a member failed. Only the receiver and the hosts on the path know the header of
-//! a sealed packet (fingerprint, salt, counter). So a node accepts an error only if the
-//! error quotes the header of a packet that the node recently sent to the same address. The
-//! header must have the current salt. At most one error is accepted for each packet.
+//! An ICMP error quotes the beginning of the packet that was refused. Anybody can forge such an
+//! error. If a node did not check the quote, two forged errors would be enough to declare a member
+//! failed. Only the receiver and the hosts on the path know the header of an encrypted packet (key
+//! fingerprint, salt, counter). So a node compares the quoted header with the packets that it has
+//! recently sent to that address. The node accepts the error only if a packet with the current salt
+//! matches. At most one error is accepted for each packet.
 //!
 //! The latest [`SLOTS`] packets are kept in a ring buffer. An error for an older packet
 //! is ignored. That does no harm, because the next probe will be refused as well.
@@ -20,8 +20,8 @@ use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// Number of remembered packets. A busy node sends about this many in a round
-/// trip. Each takes 12 bytes.
+/// Number of sent packets that a node remembers, at 12 bytes each. A busy node sends about this
+/// many packets during one round trip.
 const SLOTS: usize = 1_024;
 /// The longest time between a sent packet and an ICMP error about this packet. A later
 /// error is ignored. An ICMP error usually comes within a round trip. Hosts that rate-limit

@@ -1,20 +1,20 @@
-//! Stranger: the rejection with which a node answers a packet that has an unknown key.
+//! Stranger: the rejection that a node sends back if it lacks the key of a received packet.
 //!
 //! ```text
 //! packet  version 1 │ ff ff ff ff │ salt of the refused packet 16 │ card 14
 //! card    key fingerprint 4 │ wall clock in ms 8 │ check of the cluster's name 2
 //! ```
 //!
-//! The *card* describes the node that answers. It is not encrypted, because the two nodes have no
-//! key in common. Without the rejection, a node could not distinguish a wrong key from lost
-//! packets.
+//! Without the rejection, a sender could not distinguish a wrong key from lost packets. The *card*
+//! is the part of the rejection that describes the rejecting node. The card is not encrypted,
+//! because the two nodes have no key in common.
 //!
 //! The card reveals little. Its last field is 16 bits of a hash of the cluster's name. This field
-//! is the same in every card, so many cards reveal no more than one card. No node acts on a card.
-//! It is only shown to people.
+//! never changes, so an attacker learns nothing more by collecting many cards. A node only shows a
+//! received card to the operator, and takes no other action.
 //!
 //! The rejection repeats the salt of the refused packet, so only a host that saw the packet can
-//! create the rejection. The rejection is shorter than any sealed packet, and no node replies to
+//! create the rejection. The rejection is shorter than any encrypted packet, and no node replies to
 //! it. So it can neither amplify traffic nor start a loop.
 
 use super::format::{PREFIX_BYTES, SALT_BYTES, Salt, VERSION};
@@ -24,7 +24,8 @@ use crate::keyring::{KeyFingerprint, Keyring};
 /// Bytes of a [`Stranger`] on the wire.
 pub const CARD_BYTES: usize = 14;
 
-/// The card: the information that a node returns to a sender that uses an unknown key.
+/// A short description of a node (its *card*). The node sends its card when it rejects a message
+/// that is encrypted with an unknown key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stranger {
     /// The fingerprint of the key with which the answering node encrypts. It is
@@ -36,7 +37,8 @@ pub struct Stranger {
 }
 
 impl Stranger {
-    /// The card of a node with this cluster name and these keys, at this time.
+    /// Describes a node that has these keys and this cluster name. `wall_ms` is the node's current
+    /// time.
     pub fn new(keys: &Keyring, cluster: &ClusterName, wall_ms: u64) -> Self {
         Self {
             key: keys.fingerprint(),
@@ -45,14 +47,14 @@ impl Stranger {
         }
     }
 
-    /// Whether the node may belong to the cluster with this name. The checksum has only
-    /// 16 bits, so 1 in 65,536 other names also matches.
+    /// Whether the described node might belong to `cluster`. Only a 16-bit checksum of the name is
+    /// compared, so 1 in 65,536 other names also matches.
     pub fn may_be_of(&self, cluster: &ClusterName) -> bool {
         self.check == check_of(cluster)
     }
 
-    /// Encodes the card: 4 bytes for the fingerprint, 8 for the wall clock in ms
-    /// (big-endian), and 2 for the checksum of the cluster name.
+    /// Encodes `self`: 4 bytes for the key fingerprint, 8 for the wall clock in ms (big-endian),
+    /// and 2 for the checksum of the cluster name.
     pub fn to_bytes(&self) -> [u8; CARD_BYTES] {
         let mut bytes = [0; CARD_BYTES];
         bytes[..4].copy_from_slice(&self.key.0);
@@ -61,7 +63,7 @@ impl Stranger {
         bytes
     }
 
-    /// Reads a card. Any bytes are valid.
+    /// Decodes the result of `to_bytes`. Every input is valid.
     pub fn from_bytes(bytes: &[u8; CARD_BYTES]) -> Self {
         let [k0, k1, k2, k3, w0, w1, w2, w3, w4, w5, w6, w7, c0, c1] = *bytes;
         Self {
@@ -71,7 +73,8 @@ impl Stranger {
         }
     }
 
-    /// The answer to a packet with this salt.
+    /// Builds the rejection for a packet whose key this node lacks. `salt` is the salt in that
+    /// packet's header.
     pub(super) fn turn_away(&self, salt: &Salt) -> Vec<u8> {
         let prefix = [VERSION].into_iter().chain(KeyFingerprint::TURNED_AWAY.0);
         let rest = salt.iter().copied().chain(self.to_bytes());
@@ -84,7 +87,8 @@ fn check_of(cluster: &ClusterName) -> [u8; 2] {
     [hash[0], hash[1]]
 }
 
-/// Reads an answer: the salt of the refused packet, and the card.
+/// Parses a rejection. Returns the salt of the rejected packet, and the description of the
+/// rejecting node.
 pub(super) fn parse_turned_away(rest: &[u8]) -> Option<(Salt, Stranger)> {
     let (salt, card) = rest.split_first_chunk()?;
     let card: &[u8; CARD_BYTES] = card.try_into().ok()?;

@@ -62,7 +62,8 @@ impl Node {
         Heard::News(text)
     }
 
-    /// Makes `peer` prove itself, so that its later packets need no echo.
+    /// Lets `peer` echo this node's cookie once. Afterwards this node accepts the packets of `peer`
+    /// without an echo.
     fn met(mut self, peer: &mut Node) -> Self {
         let hello = peer.say("hello", self.seal.cookie());
         assert_eq!(self.hear(&hello), news("hello"));
@@ -281,7 +282,7 @@ fn nobody_proves_anything_by_handing_our_packets_back() {
     let mut ann = Node::new(1);
     let reflected = ann.say("echo of my own cookie", ann.seal.cookie());
     assert_eq!(ann.hear(&reflected), Heard::Refused(OpenError::Own));
-    // A node also refuses packets of another node that has the same salt.
+    // A copy of the node has the same salt, so the copy refuses the packet, too.
     let mut clone = Node::new(1);
     assert_eq!(clone.hear(&reflected), Heard::Refused(OpenError::Own));
 }

@@ -1,20 +1,21 @@
-//! Window: the replay windows, which remember for each salt which counters were seen.
+//! Window: detects replayed packets. Each packet header contains the sender's random *salt* and a
+//! packet counter. For each salt, a *window* remembers which counters were seen.
 //!
 //! A window stores the highest counter, and which of the latest 128 counters were seen.
 //! So packets may be reordered within this range. If a counter is too old for the window,
 //! the packet is refused, because it may have been seen.
 //!
-//! The number of windows is limited. If a new salt needs room, one eighth of the windows
-//! (the least recently used) is evicted at once. After each eviction, the node needs a
-//! new cookie, and proofs with the old cookie fail. If only one window were evicted at a
-//! time, the cookie would change for each new salt. Then, in a cluster with more members
-//! than windows, no proof would ever succeed.
+//! The number of windows is limited. When the limit is reached, the least recently used eighth of
+//! the windows is evicted at once. The reason is that each eviction changes the node's cookie, and
+//! a sender must echo the current cookie to get a window. Suppose that windows were evicted one at
+//! a time, in a cluster with more members than windows. The cookie would then change so often that
+//! no sender could echo it in time.
 
 use std::collections::BTreeMap;
 
 use super::format::{Channel, Salt};
 
-/// Maximum number of windows. Each takes about 80 bytes.
+/// Maximum number of replay windows. Each window takes about 80 bytes.
 pub(super) const WINDOWS_MAX: usize = 8_192;
 
 /// The result of checking a packet's counter against the replay window of its salt.
@@ -32,7 +33,8 @@ pub(super) enum Verdict {
 #[derive(Default)]
 pub(super) struct Windows {
     by_salt: BTreeMap<(Channel, Salt), Window>,
-    /// Counts the packets, to find the least recently used windows.
+    /// A logical clock that advances with each packet. It is used to find the least recently used
+    /// windows.
     uses: u64,
 }
 
@@ -65,8 +67,8 @@ impl Windows {
         }
     }
 
-    /// Adds a window in which all counters up to this one count as seen.
-    /// Returns `true` if other windows were dropped.
+    /// Adds a window in which all counters up to and including `counter` count as seen. Returns
+    /// `true` if other windows were dropped.
     pub(super) fn open(&mut self, channel: Channel, salt: Salt, counter: u64) -> bool {
         let full = self.by_salt.len() >= WINDOWS_MAX;
         if full {

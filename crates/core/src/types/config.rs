@@ -35,7 +35,8 @@ pub struct Config {
     pub keys: Keyring,
     /// The peers that this node knew in an earlier run.
     pub known: Vec<Known>,
-    /// Ids that an operator has permanently removed, as persisted by an earlier run.
+    /// Ids that an operator has permanently removed. The node has persisted this list before its
+    /// restart.
     pub forgotten: Vec<NodeId>,
     /// Time between probes. Default 1 s. Sensible values are 200 ms to 5 s. Halving the
     /// interval doubles the idle traffic. It also almost halves the time until the other
@@ -66,8 +67,8 @@ pub struct Known {
     pub address: SocketAddr,
 }
 
-/// The data that must survive a restart. Persist it before you handle any later
-/// output.
+/// The data that must survive a restart. If `urgent` is set, persist this record before you handle
+/// any later output.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     /// This node's incarnation.
@@ -82,8 +83,8 @@ pub struct Record {
     /// A reading of [`Mono`], and the wall time in ms at that moment. Later changes of
     /// the wall clock do not affect this pair. `None` if it is not known yet.
     pub reckoning: Option<(Mono, u64)>,
-    /// `true` if the incarnation has grown, or an id was forgotten. Then the shell must
-    /// sync the record to disk before it handles the next output. Otherwise it may write
-    /// the record later.
+    /// Whether the caller must sync this record to disk before it handles the next output. If
+    /// `false`, the caller can write the record later. The flag is set, for example, if the
+    /// incarnation has grown or an id was forgotten.
     pub urgent: bool,
 }

@@ -14,7 +14,8 @@ pub enum ForgetReason {
     Operator,
     /// A new node has answered at the member's address.
     Superseded,
-    /// The member left or failed long ago, or there were too many such members.
+    /// The member left or failed long ago, or the list contained too many members that had left or
+    /// failed.
     Reaped,
 }
 
@@ -29,7 +30,7 @@ impl ForgetReason {
     }
 }
 
-/// The remedy for a member that cannot be reached at its address.
+/// Advice for the operator if a member cannot be reached at its address.
 pub const UNREACHABLE_REMEDY: &str = "if that address is wrong, restart that node with \
     --advertise set to the address at which others reach it; behind NAT, forward the peer port \
     (UDP and TCP) to it; otherwise open that port in the firewall of its host";
@@ -109,10 +110,10 @@ pub enum Event {
         /// The address that other nodes see.
         seen: SocketAddr,
     },
-    /// This node exchanges no shared entries with this member. The last contact between the
-    /// two nodes is older than the lifetime of a tombstone, so deleted entries would come
-    /// back. An operator has to choose which entries to keep: see
-    /// [`Peer::recover_shared`](crate::Peer::recover_shared).
+    /// This node has stopped exchanging shared entries with this member, because the two nodes had
+    /// no contact for too long. Deletion markers (tombstones) may have expired meanwhile, so an
+    /// exchange could bring back deleted entries. An operator has to choose which entries to keep:
+    /// see [`Peer::recover_shared`](crate::Peer::recover_shared).
     SharedParted(Member),
     /// The memory for shared entries is full, so this node could not store some writes of other
     /// nodes. Reported at most once a minute.
@@ -122,9 +123,9 @@ pub enum Event {
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// The memory budget for tombstones is full. Possible causes are that other nodes have
-    /// a larger budget, or that two sides of a partition have merged. This node may have
-    /// refused a write because the budget is full. Reported at most once a minute.
+    /// The markers of deleted entries (tombstones) have reached their memory limit, so this node
+    /// may have refused a write. This can happen if other nodes have a higher limit, or if two
+    /// sides of a partition have merged. The event is reported at most once a minute.
     TombstonesFull {
         /// Memory in use, in bytes.
         bytes: u64,

@@ -14,7 +14,8 @@ pub struct SelfInfo {
     pub member: Member,
     /// The name of the cluster.
     pub cluster: ClusterName,
-    /// The fingerprint of the key that encrypts, if any.
+    /// The fingerprint of the key with which this node encrypts, or `None` if it has no cluster
+    /// key.
     pub key: Option<KeyFingerprint>,
     /// The health score of this node: 0 is healthy, and 8 is the least healthy.
     pub awareness: u32,
@@ -121,12 +122,12 @@ counters! {
 pub struct Holdings {
     /// Number of members in any state.
     pub members: usize,
-    /// Number of rumors that others can still pull.
+    /// Number of stored rumors, which other nodes can still request.
     pub rumors: usize,
     /// Total size of the stored rumors, in bytes.
     pub rumor_bytes: usize,
-    /// Number of windows that detect duplicate rumors. There is one for each origin and
-    /// run.
+    /// Number of windows that detect duplicate rumors. There is one window for each process that
+    /// has created rumors.
     pub windows: usize,
     /// Number of user events.
     pub events: usize,
@@ -154,11 +155,11 @@ pub struct ProviderInfo {
     pub name: &'static str,
     /// Number of different addresses that the provider has found.
     pub found: usize,
-    /// Number of beacons or lists that have arrived.
+    /// Number of beacons or address lists that this provider has delivered.
     pub heard: u64,
-    /// When the latest beacon or list arrived, in ms since the Unix epoch.
+    /// When this provider last delivered a beacon or an address list, in ms since the Unix epoch.
     pub last_ms: Option<u64>,
-    /// Whether this provider has found another node: either a beacon has arrived, or a
-    /// member had one of the provider's addresses.
+    /// Whether this provider has found another node. Either the provider has received a beacon, or
+    /// it has reported the address of a member.
     pub answered: bool,
 }

@@ -5,8 +5,8 @@
 //! two messages are never merged. So if nodes have received the same messages, in any
 //! order, they hold the same news.
 //!
-//! Any node with the cluster key can send leader news. So a node does not
-//! accept all news at once:
+//! Any node with the cluster key can send leader news. So a node checks news before it accepts the
+//! news:
 //!
 //! | the node has | it receives newer news that | it accepts the news |
 //! |---|---|---|
@@ -17,24 +17,25 @@
 //! [may be the first]: LeaderNews::may_be_first
 //! [follows]: LeaderNews::follows
 //!
-//! If news follows from confirmed news, its revision, term and view are only a little
-//! higher. So even if such news is forged, the real leader can always replace it by
-//! choosing a higher revision for its own news.
+//! In the second row, the revision, the term and the view number can grow only by a limited step.
+//! So even if the accepted news is forged, the real leader can replace it with news that has a
+//! higher revision.
 
 use crate::id::NodeId;
 
 /// Maximum number of voters in leader news.
 pub const VOTERS_MAX: usize = 16;
-/// The largest number that every version of dui can decode in leader news.
+/// The highest revision, term or view number that every version of dui can decode in a
+/// `LeaderNews`.
 pub const LEADER_NUMBER_MAX: u64 = 1 << 62;
-/// Maximum increase of the revision, the term and the view from a node's current leader news to the
-/// next news that it accepts. A node can miss a million elections, views and changes of voters, and
-/// still accept the next news.
+/// The largest increase of the revision, the term or the view number that a node accepts without
+/// asking a manager. With this limit, a node can miss about a million updates and still accept the
+/// next `LeaderNews`.
 const STEP_MAX: u64 = 1 << 20;
-/// Maximum revision and term in the first leader news that a node accepts. The first
-/// revision of a cluster is at most 1,024 times the wall clock in ms (2^51), and each
-/// recovery adds 2^40. So a real cluster stays below this limit, unless it was recovered
-/// a thousand times.
+/// The highest revision and term that a node accepts in its first `LeaderNews`. A cluster starts
+/// with a revision of at most 1,024 times the wall clock in ms, which is about 2^51. Each recovery
+/// of the cluster adds 2^40. So a real cluster stays below this limit for at least a thousand
+/// recoveries.
 const FIRST_MAX: u64 = 1 << 52;
 
 /// The leader, the voters and the view on which the managers have agreed. Every node
@@ -62,12 +63,12 @@ pub struct LeaderNews {
 }
 
 impl LeaderNews {
-    /// Whether this news replaces the other one.
+    /// Whether this news replaces `other`.
     ///
-    /// Compares the revisions first, and then the cluster ids. Usually, two messages with
-    /// the same revision and cluster id are identical. If they differ, the other fields
-    /// break the tie. Otherwise two groups of nodes would keep different news, and would
-    /// reconcile forever.
+    /// Compares the revisions first, and then the cluster ids. Usually, two messages with the same
+    /// revision and cluster id are identical. If they differ, the other fields break the tie.
+    /// Without this tie-break, two groups of nodes could keep different news, and would compare
+    /// their data forever.
     pub fn is_newer_than(&self, other: &LeaderNews) -> bool {
         self.rank() > other.rank()
     }
@@ -84,16 +85,16 @@ impl LeaderNews {
         self.is_consistent() && self.revision.max(self.term) <= FIRST_MAX
     }
 
-    /// Whether node `me` can accept this news as the successor of `held`. The news must
-    /// be [near](Self::is_near) `held`, and must not remove `me` as a voter. Otherwise a
-    /// forged rumor could stop a voter from campaigning.
+    /// Whether node `me` can accept this news as the successor of `held`. The news must be
+    /// [near](Self::is_near) `held`, and must not remove `me` as a voter. Without the second
+    /// condition, a forged rumor could stop a voter from starting elections.
     pub fn follows(&self, held: &LeaderNews, me: NodeId) -> bool {
         let removes_me = held.voters.contains(&me) && !self.voters.contains(&me);
         self.is_near(held) && !removes_me
     }
 
-    /// Whether this news is about the same cluster as `held`, and its revision, term and
-    /// view exceed those of `held` by at most `STEP_MAX`.
+    /// Whether this news is a plausible update of `held`. The cluster id must be the same. The
+    /// revision, the term and the view number must each grow by at most `STEP_MAX`.
     pub fn is_near(&self, held: &LeaderNews) -> bool {
         let step = |before: u64, after: u64| after <= before.saturating_add(STEP_MAX);
         self.cluster_id == held.cluster_id

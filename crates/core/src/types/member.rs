@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::clock::Timestamp;
 use crate::id::{Incarnation, MessageCounter, NodeId, NodeName, RunId};
 
-/// The role of a node. Managers vote and may lead. Workers do everything else
-/// that managers do.
+/// The role of a node. Only managers can vote and lead. Otherwise, managers and workers do the same
+/// work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Role {
     /// The node votes and may lead. This is the default.
@@ -90,14 +90,15 @@ pub struct Member {
     pub address: SocketAddr,
     /// The state of the member, as this node sees it.
     pub state: MemberState,
-    /// Whether the member has failed and there is proof that its process is dead. Either
-    /// its address refused the probes of every witness (a member that was asked to
-    /// check), or its streams ended. Such a process does not come back.
+    /// Whether the member has failed and its process is proven dead, so that the process cannot
+    /// come back. As proof, the members that checked it saw that its host refused their probes, or
+    /// that its streams ended.
     pub crashed: bool,
-    /// The incarnation, which orders the claims about this id.
+    /// The version number of the member's state. If two reports about the member differ, the report
+    /// with the higher incarnation wins.
     pub incarnation: Incarnation,
-    /// The highest message counter that this node has received from the member's current
-    /// run.
+    /// The number of rumors that the member has created since its last start, as far as this node
+    /// knows.
     pub messages: MessageCounter,
     /// The dui version of the node.
     pub version: Arc<str>,
@@ -118,8 +119,8 @@ pub struct UserEvent {
     pub name: String,
     /// The payload: up to 8 KiB of any bytes.
     pub payload: Vec<u8>,
-    /// Whether the event was published before this node started. A starting node receives
-    /// the last 1,024 events, and an earlier run of the node may already have reported
-    /// them. This flag can differ between nodes.
+    /// Whether the event was published before this node started. A starting node receives the last
+    /// 1,024 events. The application may already have seen these events before the node restarted.
+    /// This flag can differ between nodes.
     pub replayed: bool,
 }

@@ -1,4 +1,5 @@
-//! Port: the messages between the core and the shell.
+//! Port: the messages between the *core* (the protocol logic in this crate) and the *shell* (the
+//! calling code, which does all I/O).
 
 use std::net::SocketAddr;
 
@@ -9,9 +10,9 @@ use crate::clock::Mono;
 use crate::entry::{Entry, Lost, Ticket, Written};
 use crate::seal::Stranger;
 
-/// Identifies a stream between core and shell. The core uses even numbers for
-/// the streams that it opens. The shell uses odd numbers for the streams that
-/// it accepts. A number is never reused.
+/// Identifies a TCP stream to another node. This crate uses even numbers for the streams that it
+/// opens. The I/O code that calls this crate uses odd numbers for the streams that it accepts. A
+/// number is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
 
@@ -26,13 +27,12 @@ pub enum EndOfStream {
     /// Connecting or writing took too long, a frame was too large, or there is
     /// no route to the address. This says nothing about the peer.
     Broken,
-    /// The connection was made, but the handshake failed: there was no answer
-    /// in time, or an invalid one. So the path works, but nothing else is known
-    /// about the peer.
+    /// The connection was made, but the handshake failed: the answer was invalid or did not arrive
+    /// in time. So the network path works, but nothing else is known about the peer.
     Silent,
 }
 
-/// An event that the shell passes to the core.
+/// An event that the I/O code (the *shell*) passes to `Peer::handle`.
 #[derive(Debug)]
 pub enum Input<'a> {
     /// A packet has arrived on the peer socket.
@@ -44,7 +44,8 @@ pub enum Input<'a> {
     },
     /// A packet has arrived on a discovery socket, by multicast or broadcast.
     Beacon {
-        /// The source address. It differs from the peer address.
+        /// The source address of the packet. It differs from the address at which the sender
+        /// listens.
         from: SocketAddr,
         /// The bytes of the packet.
         bytes: &'a [u8],
@@ -58,9 +59,8 @@ pub enum Input<'a> {
     Unreachable {
         /// The peer address that has refused the packet.
         peer: SocketAddr,
-        /// The part of the packet that the message quotes, from the first byte
-        /// on. The core needs 24 bytes to recognize its packet, and ignores a
-        /// shorter quote.
+        /// The beginning of the refused packet, as quoted in the ICMP message. At least 24 bytes
+        /// are needed to recognize the packet, so a shorter quote is ignored.
         quoted: &'a [u8],
     },
     /// The shell has accepted a stream.
@@ -77,9 +77,9 @@ pub enum Input<'a> {
         /// The frame without its length prefix.
         bytes: &'a [u8],
     },
-    /// The shell has refused the other side of a stream. `StreamEnded` follows.
+    /// This node has refused a stream during the handshake. `StreamEnded` follows.
     StreamRefused {
-        /// The reason, as found during the handshake.
+        /// Why the stream was refused.
         refusal: Refusal,
         /// The other side's answer, if it has refused our stream because it has a
         /// different key.
@@ -107,26 +107,27 @@ pub enum Input<'a> {
     /// If a NAT hides the move, `address` may be the same as before. Then the core only reopens its
     /// streams.
     Readdressed {
-        /// The new peer address for other nodes.
+        /// The new address at which other nodes reach this node.
         address: SocketAddr,
     },
-    /// [`Peer::slept`](crate::Peer::slept) has returned `true`. The core needs a new
-    /// random seed. Otherwise a machine that is resumed from a snapshot would generate
+    /// The process was suspended: [`Peer::slept`](crate::Peer::slept) has returned `true`. The node
+    /// needs a new random seed. Otherwise a machine that is resumed from a snapshot would generate
     /// the same random numbers again.
     Thawed {
         /// 32 random bytes from the system.
         seed: [u8; 32],
     },
-    /// The entries of this [`Output::Store`] are durable. This also applies to all
-    /// earlier batches that were not reported yet. Without a data directory, report this
-    /// at once.
+    /// The entries of the [`Output::Store`] with the number `batch` are durable. This input also
+    /// confirms all earlier batches that have no result yet. If there is no data directory, pass
+    /// this input at once.
     Stored {
         /// The sequence number of the batch.
         batch: u64,
     },
-    /// The entries of this [`Output::Store`] could not be made durable. This also applies to all
-    /// earlier batches that were not reported yet. This node's own writes in these batches are
-    /// lost. The core will retry the entries that came from other nodes.
+    /// The entries of the [`Output::Store`] with the number `batch` could not be made durable. All
+    /// earlier batches that have no result yet count as failed, too. This node's own writes in
+    /// these batches are lost. The node will try again to store the entries that came from other
+    /// nodes.
     StoreFailed {
         /// The sequence number of the batch.
         batch: u64,
@@ -147,7 +148,8 @@ pub enum Input<'a> {
     Timeout,
 }
 
-/// A task for the shell. The shell carries out the outputs in their order.
+/// An action that the I/O code (the *shell*) must perform. The shell performs the outputs in the
+/// order in which it receives them.
 #[derive(Debug, PartialEq)]
 pub enum Output {
     /// Send a packet from the peer socket.
@@ -157,7 +159,7 @@ pub enum Output {
         /// The packet, at most 1,200 bytes.
         bytes: Vec<u8>,
     },
-    /// Send a packet once by every provider that reaches all nodes, such as
+    /// Send this packet once through each discovery method that reaches all nodes, such as
     /// multicast.
     Beacon {
         /// The packet, at most 1,200 bytes.
@@ -238,17 +240,18 @@ pub enum Timer {
     Confirmation,
     /// Rumors are waiting to be sent.
     Gossip,
-    /// The ids of recent rumors have to be sent to the successors on the repair rings.
+    /// The ids of recent rumors have to be sent to other members, so that these members can request
+    /// missed rumors.
     Repair,
     /// The next beacon may be due.
     Beacon,
-    /// A beacon has to be answered, or an address has to be greeted.
+    /// A beacon has to be answered, or a hello has to be sent.
     Greeting,
-    /// This node tries to reach a lost peer.
+    /// This node tries again to reach an address at which an expected node is missing.
     LostPeer,
     /// Two views have to be compared.
     Reconcile,
-    /// Idle streams to the successors have to be opened or closed.
+    /// The idle streams, which detect crashes of neighbours, have to be opened or closed.
     Ring,
     /// Members that failed or left long ago are removed from the list.
     Reap,

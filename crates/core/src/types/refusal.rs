@@ -22,8 +22,7 @@ pub enum Refusal {
         /// The source address.
         from: SocketAddr,
     },
-    /// One of the two nodes does not have the key with which the other one
-    /// encrypts.
+    /// One of the two nodes encrypts with a key that the other node does not have.
     #[error("{}", other_key(theirs, ours, from))]
     OtherKey {
         /// The fingerprint of the other node's key.
@@ -71,7 +70,7 @@ pub enum Refusal {
         "node {id} at {from} claims incarnation {incarnation}, more than 24 h ahead of this node's clock: correct the clock of that node or of this node"
     )]
     ClockAhead {
-        /// The id of the node with this incarnation.
+        /// The id of the node whose incarnation is too far ahead.
         id: NodeId,
         /// The address of that node.
         from: SocketAddr,
@@ -97,9 +96,9 @@ pub enum Refusal {
         "{from} says that this node was forgotten, but fewer than two members confirm that ({denied} denied it): this node keeps running; if an operator did forget this node, some members refuse its id, so stop it and give it a fresh data directory"
     )]
     NotForgotten {
-        /// The source address of the first packet that made this claim.
+        /// The source address of the first packet that said that this node was forgotten.
         from: SocketAddr,
-        /// Number of members that were asked and denied that this node was forgotten.
+        /// Number of members that have answered that this node was not forgotten.
         denied: usize,
     },
 }

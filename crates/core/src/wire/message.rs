@@ -38,7 +38,7 @@ pub struct OldEvent {
     pub age_ms: Option<u64>,
 }
 
-/// Length of the sender's id in a brief packet, in bytes.
+/// The number of bytes of the sender's id that a packet in the short (`brief`) format contains.
 pub(super) const BRIEF_ID_BYTES: usize = 8;
 
 /// A request to ping `target` on behalf of the sender.
@@ -55,7 +55,7 @@ pub struct Relay {
 /// The kind of the first message between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Greeting {
-    /// The sender announces itself, and asks for other members.
+    /// The sender announces itself, and requests the records of other members.
     Hello,
     /// The answer to a hello. It contains some member records, and a digest
     /// that the receiver compares with its own.
@@ -71,14 +71,14 @@ pub struct Rumor {
     pub body: Body,
 }
 
-/// Identifies a rumor. The counter begins again with each run.
+/// Identifies a rumor. When a node restarts, `run` changes and `counter` starts again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RumorId {
     /// The node that made the rumor.
     pub origin: NodeId,
     /// The run of that node.
     pub run: RunId,
-    /// The number of the rumor in that run.
+    /// The sequence number of the rumor among all rumors with this `origin` and `run`.
     pub counter: MessageCounter,
 }
 
@@ -89,7 +89,7 @@ pub enum Body {
     Alive(MemberInfo),
     /// Members that did not answer a probe from the node that created the rumor.
     Suspect(Vec<Subject>),
-    /// Members that the origin has declared failed.
+    /// Members that the creator of the rumor has declared failed.
     Failed(Vec<Subject>),
     /// Failed members whose processes are proven dead. Older versions read this
     /// as `Failed`.
@@ -102,8 +102,8 @@ pub enum Body {
     Event(UserEvent),
     /// New writes of shared entries.
     Entries(EntryNews),
-    /// Leader news: the current leader and voters. A node starts this rumor if it has learned the
-    /// news directly from a manager or a peer, and not by gossip.
+    /// The current leader and voters. A node starts this rumor if it has received this information
+    /// directly from a manager or a peer, and not in a rumor.
     Leader(LeaderNews),
 }
 
@@ -115,8 +115,8 @@ pub struct EntryNews {
     /// The names (hashes) of entries that are too large for a packet and need a
     /// stream. A node forwards this rumor only after it has these entries.
     pub large: Vec<Key>,
-    /// Whether the origin wants to know when the writes are durable on other
-    /// nodes.
+    /// Whether the writing node wants a confirmation when other nodes have stored the writes
+    /// durably.
     pub confirm: bool,
 }
 
@@ -151,7 +151,7 @@ pub struct PartOf {
 pub struct Part {
     /// The position of this part.
     pub of: PartOf,
-    /// Length of the whole encoding in bytes.
+    /// Length of the whole encoded entry in bytes.
     pub total: u32,
     /// The bytes of this part.
     pub bytes: Vec<u8>,
@@ -175,16 +175,16 @@ pub struct Subject {
     pub incarnation: Incarnation,
 }
 
-/// The ids of several rumors with the same origin and run.
+/// The ids of several rumors that the same process has created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RumorIds {
     /// The node that made the rumors.
     pub origin: NodeId,
     /// The run of that node.
     pub run: RunId,
-    /// Counters of rumors that fit into a packet.
+    /// The sequence numbers of the rumors that fit into a packet.
     pub counters: Vec<MessageCounter>,
-    /// Counters of rumors that need a stream.
+    /// The sequence numbers of the rumors that are too large for a packet and need a stream.
     pub large: Vec<MessageCounter>,
 }
 
@@ -205,14 +205,14 @@ pub struct MemberInfo {
     pub address: SocketAddr,
     /// The dui version, at most 32 bytes.
     pub version: Arc<str>,
-    /// The cookie that the first packet to this member must echo. The cookie is 0 if the
-    /// cluster has no key.
+    /// A random number that another node must echo in its first packet to this member. The echo
+    /// proves that the packet is not a replay. The cookie is 0 if the cluster has no key.
     pub cookie: u64,
-    /// The member's message counter at the time of this announcement.
+    /// The number of rumors that the member's process had created at the time of this announcement.
     pub messages: MessageCounter,
 }
 
-/// A member as the sender of the message sees it.
+/// The sender's information about one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberRecord {
     /// The announcement of the member.
@@ -224,7 +224,7 @@ pub struct MemberRecord {
 /// A request to check whether a member has crashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Confirm {
-    /// The sequence number that the report must contain.
+    /// The sequence number that the answer must contain.
     pub seq: u32,
     /// The member that may have crashed.
     pub subject: Subject,
@@ -248,18 +248,19 @@ pub enum Verdict {
     /// The member's address refused packets or streams (port unreachable, TCP
     /// reset).
     Refused,
-    /// The witness's own stream to the member has closed, and a direct ping got
-    /// no answer.
+    /// The checking node had a stream to the member, and this stream has closed. In addition, a
+    /// direct ping got no answer.
     StreamLost,
     /// The member did not answer, and there is no other evidence. This proves
     /// nothing.
     Silent,
 }
 
-/// The purpose of a stream. The first frame contains it.
+/// The purpose of a stream. The first frame on the stream states this purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// An idle stream. If it closes, that is evidence of a crash.
+    /// An idle stream that stays open only to detect a crash. If it closes unexpectedly, the other
+    /// node may have crashed.
     Ring,
     /// One ping and one ack.
     Probe,
@@ -291,7 +292,7 @@ pub struct Beacon {
     pub role: Role,
     /// The message counter of the node.
     pub messages: MessageCounter,
-    /// The fingerprint of the node's member view.
+    /// A hash of the node's list of live members.
     pub view: u64,
     /// The id of the examination (`dui doctor`) that the sender runs, if any. With this id, the
     /// sender finds out which nodes receive the beacon.

@@ -14,7 +14,7 @@ pub struct Packet {
     /// Whether the packet contains only the first half of the sender's id. If so, the second half
     /// of `from` is zero. Half an id is enough for probes and acks between members.
     pub brief: bool,
-    /// The digest of the sender's data, on probes and acks; see [`digest`].
+    /// A hash of the sender's data. Probes and acks contain it. See [`digest`].
     pub digest: Option<u32>,
     /// The receiver's cookie, which the sender echoes to prove that the packet is not a
     /// replay.
@@ -26,8 +26,8 @@ pub struct Packet {
     pub stream: Option<Purpose>,
     /// Complete rumors, not only their ids.
     pub rumors: Vec<Rumor>,
-    /// The leader news of the sender. It is sent when two nodes begin a
-    /// reconciliation.
+    /// The leader, the voters and the view, as the sender knows them. This field is sent when two
+    /// nodes begin a reconciliation.
     pub leader: Option<LeaderNews>,
     /// Probes and acks.
     pub probe: section::Probe,
@@ -68,10 +68,11 @@ impl Packet {
     }
 }
 
-/// The short hash that two peers compare instead of their data. It has 32 bits, and is
-/// computed from the fingerprint and the sequence number of the ping or ack. (Other
-/// packets use the sequence number 0.) With a probability of 1 in 2^32, the digests are
-/// equal although the data differs. The next probe then shows the difference.
+/// Computes the 32-bit hash that two peers compare to find out whether their data differs.
+///
+/// `fingerprint` is a hash of a peer's data. `seq` is the sequence number of the ping or ack, or 0
+/// for other packets. Different data gives the same digest with a probability of 1 in 2^32. The
+/// next probe has another `seq`, so it detects the difference.
 pub fn digest(fingerprint: u64, seq: u32) -> u32 {
     // The finalizer of SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
     let mut mixed = fingerprint ^ u64::from(seq).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -84,8 +85,8 @@ pub fn digest(fingerprint: u64, seq: u32) -> u32 {
 mod tests {
     use super::digest;
 
-    /// Searches for two fingerprints whose digests collide for one sequence
-    /// number.
+    /// Finds two fingerprints that have the same digest for one sequence number. With the next
+    /// sequence number, their digests must differ.
     #[test]
     fn a_difference_that_one_probe_hides_the_next_one_shows() {
         let (one, other) = (1..)

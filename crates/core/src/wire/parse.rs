@@ -51,7 +51,7 @@ pub(super) fn node_id(bytes: &[u8]) -> Result<NodeId, DecodeError> {
     NodeId::from_slice(bytes).ok_or(Bounds("node id"))
 }
 
-/// The id of the sender, and whether its second half is missing.
+/// Decodes the id of the sender. Also returns whether `bytes` has only the first half of the id.
 pub(super) fn sender(bytes: &[u8]) -> Result<(NodeId, bool), DecodeError> {
     if let Ok(half) = <[u8; BRIEF_ID_BYTES]>::try_from(bytes) {
         return Ok((NodeId::from_prefix(u64::from_be_bytes(half)), true));
@@ -264,7 +264,7 @@ pub(super) fn entry_news(mut raw: proto::EntryNews) -> Result<EntryNews, DecodeE
     })
 }
 
-/// Decodes leader news that has no packet around it.
+/// Decodes a `LeaderNews` that was encoded alone, and not as a part of a packet.
 ///
 /// # Errors
 /// See [`DecodeError`].
@@ -370,8 +370,8 @@ pub(super) fn confirm(raw: proto::Confirm) -> Result<Confirm, DecodeError> {
     })
 }
 
-/// Decodes a request. Returns `None` if the request uses an unknown transport from a later
-/// version of dui. This node cannot answer such a request, so it ignores the request.
+/// Decodes a request to test a transport. Returns `None` if the request uses an unknown transport
+/// from a later version of dui. This node cannot answer such a request, so it ignores the request.
 pub(super) fn examine(raw: proto::Examine) -> Result<Option<Examine>, DecodeError> {
     let Some(way) = way(raw.way) else {
         return Ok(None);

@@ -20,7 +20,7 @@ pub(crate) enum Path {
 /// sender, `digest`, `echo`, `seen`, and `ping` or `ack`.
 pub(crate) const FIXED_BYTES: usize = 160;
 
-/// The space for list items in one message, in bytes.
+/// How many bytes of one message are available for lists, such as the list of rumors.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room {
     packet: usize,

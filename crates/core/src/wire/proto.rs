@@ -1,9 +1,8 @@
 //! Proto: the fields of wire format v1, as they are in a packet.
 //!
-//! The format is Protocol Buffers, so versions with and without a new field
-//! understand each other. An old node skips the field, and a new node uses the
-//! default. A field number is never reused. The types in the parent module
-//! document the fields.
+//! The format is Protocol Buffers, so old and new versions of dui understand each other. An old
+//! node skips a field that it does not know. A new node uses the default value for a missing field.
+//! A field number is never reused. The types in the parent module document the fields.
 
 use prost::Message;
 

@@ -1,8 +1,7 @@
 //! Section: the parts of a packet. Each component of a peer has its own section.
 //!
-//! An empty section takes no bytes. On the wire, the fields of all sections are
-//! in one message (see `proto.rs`), so the sections themselves need no bytes
-//! either.
+//! An empty section takes no bytes. Sections add no overhead: on the wire, the fields of all
+//! sections are in one flat message (see `proto.rs`).
 
 use std::net::SocketAddr;
 
@@ -18,9 +17,9 @@ use crate::reconcile::{Key, Range};
 /// Probes, and requests to confirm a crash.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Probe {
-    /// A ping with its sequence number. The number is random, and the ack must
-    /// repeat it. So no other node can forge the ack. If a different node now
-    /// uses the target's address, that node answers with its own id.
+    /// A ping with its sequence number. The number is random, and the ack must repeat it. So a node
+    /// that has not seen the ping cannot forge the ack. The node that now has the destination
+    /// address answers with its own id, even if the sender expected another node.
     pub ping: Option<u32>,
     /// The answer to the ping with this sequence number.
     pub ack: Option<u32>,
@@ -41,7 +40,7 @@ pub struct Probe {
 /// The first contact between two nodes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Meeting {
-    /// The kind of the first message between two nodes.
+    /// A hello, which starts the first contact between two nodes, or the answer to a hello.
     pub greeting: Option<Greeting>,
     /// The receiver's address as the sender sees it.
     pub seen: Option<SocketAddr>,
@@ -64,13 +63,15 @@ pub struct Gossip {
 /// The member view.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Members {
-    /// Ranges of the member view, for a reconciliation.
+    /// Summaries of ranges of the sender's member list. The receiver compares them with its own
+    /// list.
     pub ranges: Vec<Range>,
     /// Members that the sender wants.
     pub want: Vec<Key>,
     /// Members as the sender sees them.
     pub records: Vec<MemberRecord>,
-    /// Ranges of the forgotten ids, for a reconciliation.
+    /// Summaries of ranges of the node ids that an operator has removed permanently. The receiver
+    /// compares these summaries with its own.
     pub forgotten_ranges: Vec<Range>,
     /// Forgotten ids that the receiver lacks.
     pub forgotten_ids: Vec<NodeId>,
@@ -79,7 +80,7 @@ pub struct Members {
 /// User events.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Events {
-    /// Ranges of the events, for a reconciliation.
+    /// Summaries of ranges of the sender's events. The receiver compares them with its own events.
     pub ranges: Vec<Range>,
     /// Events that the sender wants.
     pub want: Vec<Key>,
@@ -109,9 +110,10 @@ pub struct Entries {
     /// Ranges in which the receiver lacks many entries. The receiver may request these
     /// entries.
     pub offers: Vec<Span>,
-    /// Marks the end of an answer in an exchange of shared entries.
+    /// Marks this message as an answer in an exchange of shared entries. It also says whether the
+    /// answer is complete.
     pub given: Option<Given>,
-    /// A request for the part of a large entry that starts at this position.
+    /// A request for one part of a large entry. The part starts at this position.
     pub want_part: Option<PartOf>,
     /// A part of a large entry.
     pub part: Option<Part>,

@@ -67,8 +67,8 @@ fn every_field_of_v1_is_written_down() {
             Said::Beacon(_) => beacon.extend(numbers),
         }
     }
-    // The field numbers from 40 on belong to shared entries, leader news and forgotten
-    // ids.
+    // The field numbers 40 and above are for shared entries, `LeaderNews`, and the ids of removed
+    // nodes.
     assert_eq!(packet, (1..=29).chain(40..=55).collect());
     assert_eq!(beacon, (1..=9).collect());
 }

@@ -20,7 +20,7 @@ fn news() -> LeaderNews {
     }
 }
 
-/// The messages with leader news for the golden file.
+/// The example messages that contain a `LeaderNews`. The golden file stores their bytes.
 pub(crate) fn messages() -> Vec<Message> {
     vec![
         packet(
@@ -93,7 +93,7 @@ fn ids_that_are_none_are_refused() {
     }
 }
 
-/// Whether news with these voters can be decoded, in a packet and as a rumor.
+/// Checks whether a `LeaderNews` with these voters can be decoded, in a packet and as a rumor.
 fn said(voters: Vec<NodeId>) -> Result<(), DecodeError> {
     let mut all = Vec::new();
     let news = LeaderNews { voters, ..news() };

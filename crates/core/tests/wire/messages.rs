@@ -46,7 +46,7 @@ pub(crate) fn named(name: &str) -> Said {
     all.find(|message| message.name == name).unwrap().said
 }
 
-/// All messages, in the order of their fields.
+/// All example messages, grouped by topic.
 pub(crate) fn messages() -> Vec<Message> {
     [
         probing(),
@@ -276,9 +276,9 @@ fn reconciliation() -> Vec<Message> {
     ]
 }
 
-/// Messages about permanently removed ids. The first message contains ranges of such ids. Nodes
-/// compare these ranges when they compare their member lists. The second message is the answer,
-/// which lists the missing ids.
+/// Two messages about node ids that were removed permanently. The first message summarizes ranges
+/// of such ids, so that two nodes can compare them. The second message lists the ids that the
+/// receiver lacks.
 fn forgetting() -> Vec<Message> {
     vec![
         packet(

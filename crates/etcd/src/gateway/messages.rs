@@ -54,8 +54,8 @@ impl Types {
 
     /// Converts each request in a JSON body to Protobuf.
     pub(super) fn requests(&self, json: &[u8]) -> Result<Vec<Bytes>, Status> {
-        // Count the characters `{` and `,`. Keys and values are base64, which contains
-        // neither character. So this counts only objects and items.
+        // Count the JSON objects and their items by counting `{` and `,`. Keys and values do not
+        // affect the count, because base64 contains neither character.
         let items = json.iter().filter(|byte| matches!(byte, b'{' | b','));
         if items.count() > ITEMS_MAX {
             return Err(refused(dui_kv::Error::TooManyOperations));

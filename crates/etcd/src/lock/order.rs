@@ -79,10 +79,9 @@ impl Order {
         Some(())
     }
 
-    /// Applies one change to the queue. The queue is sorted by creation revision, but a
-    /// deletion record has no creation revision. So for a deletion, this function finds the
-    /// key through `before`, the deleted version. If `before` is `None`, it scans the whole
-    /// queue.
+    /// Applies one change to the queue. If `change` is a deletion, `before` is the deleted version
+    /// of the key. Its creation revision gives the key's position in the queue. If `before` is
+    /// `None`, this function scans the whole queue for the key.
     pub(crate) fn apply(&mut self, change: &Record, before: Option<&Record>) {
         match (change.is_deletion(), before) {
             (false, _) => drop(self.places.insert(rank(change), change.clone())),

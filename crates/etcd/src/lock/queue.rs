@@ -73,8 +73,10 @@ impl Place {
     /// `None` if the client's key was deleted during the wait.
     ///
     /// If the client stops waiting, its key is deleted. If the wait fails with an error, the key
-    /// stays, because the request is then sent to the next leader. But if `lease` is 0, an error
-    /// also deletes the key, because the next leader creates a new lease and a new key.
+    /// stays, so the client keeps its position when the request is retried.
+    ///
+    /// If `lease` is 0, this function creates a lease for the client. In this case an error also
+    /// deletes the key, because a retry creates a new lease and a new key.
     pub(crate) async fn reach(
         etcd: &Etcd,
         name: Vec<u8>,
@@ -103,8 +105,8 @@ impl Place {
     /// Returns the queue entry of this lease. If the lease is not in the queue, adds an
     /// entry at the end of the queue.
     ///
-    /// An existing entry keeps its value. The reason is that this request may be an old
-    /// duplicate that arrives late, after the client has announced a newer value.
+    /// `value` does not replace the value of an existing entry. This request might be a delayed
+    /// duplicate, and the client might have announced a newer value in the meantime.
     pub(super) async fn keep(
         etcd: &Etcd,
         name: Vec<u8>,
@@ -257,8 +259,9 @@ impl Place {
     }
 
     /// Creates a transaction that adds the client to the queue. The transaction writes the key even
-    /// if the key already exists. This write changes the key's `mod_revision`, which prevents an
-    /// earlier call of the same client from deleting the key (see `withdrawal`).
+    /// if the key already exists. This write changes the key's `mod_revision`. So if an earlier
+    /// call of the same client is cancelled, its `withdrawal` no longer matches, and does not
+    /// delete the key.
     fn taking(&self, value: &[u8]) -> TxnRequest {
         let held = Operation::Range(self.range());
         TxnRequest {
@@ -393,8 +396,8 @@ fn operation(operation: Operation) -> RequestOp {
     }
 }
 
-/// Waits until a key in these ranges changes after this revision. `filter` selects a kind
-/// of change to ignore. The function may also return without such a change.
+/// Waits until a key in `ranges` changes after `revision`. `filter` selects a kind of change to
+/// ignore. The function can also return early, so the caller must check the keys again.
 pub(super) async fn until_changed(
     etcd: &Etcd,
     ranges: Vec<RangeRequest>,

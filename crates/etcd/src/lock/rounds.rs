@@ -1,11 +1,11 @@
 //! Rounds: long polling for locks. A dui client waits for a lock with a series of requests
 //! (*rounds*). The client keeps its position in the queue between these requests.
 //!
-//! A connection can be dead although neither side has noticed. So the client does not rely
-//! on one long call. It sends one request after another, to any node, and each request
-//! waits for some seconds. The client stays in the queue until its lease expires, or until
-//! it leaves the queue. Etcd's method `Lock` is different: a client waits in a single call,
-//! and is removed from the queue when this call ends.
+//! A connection can break without either side noticing. So the client does not rely on one long
+//! call. It sends one request after another, to any node. Each request waits only for a few
+//! seconds. The client stays in the queue until its lease expires, or until it leaves the queue.
+//! Etcd's method `Lock` is different: a client waits in a single call, and is removed from the
+//! queue when this call ends.
 
 use std::time::Duration;
 

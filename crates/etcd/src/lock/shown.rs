@@ -1,9 +1,9 @@
 //! Shown: lists the clients in the queues of locks and elections, both the holders and the
 //! waiting clients.
 //!
-//! Each client in a queue has a key `NAME/LEASE` that is attached to the lease `LEASE`. So
-//! this module finds all queues by listing the keys of all leases. It also finds the keys
-//! that etcd's own clients have written.
+//! Each client in a queue has a key `NAME/LEASE` that is attached to the lease `LEASE`. So this
+//! module finds all queues by listing the keys of all leases. This also finds the keys that etcd's
+//! client library has written for its own locks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -97,8 +97,8 @@ pub(crate) async fn list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> 
     Ok(Queues { queues }.encode_to_vec().into())
 }
 
-/// Waits until the first key in a queue differs from the version that the client last saw,
-/// but at most for `wait_ms`. Then returns the queue.
+/// Returns a queue as soon as its first key differs from the version that the client last saw. If
+/// `wait_ms` passes first, returns the queue anyway.
 pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let looked: Looked = decode(request)?;
     let time = Duration::from_millis(looked.wait_ms);

@@ -5,10 +5,10 @@
 //!          head    free pages   the trees of the buckets · the tree of all buckets
 //! ```
 //!
-//! Each bucket is a B+ tree, and its items arrive in the order of their keys. So each page
-//! is written once, when it is full. A branch page comes after its children. The first page
-//! must contain the id of the root page, but this id is known only at the end. So the
-//! caller writes the [`head`] last.
+//! A *bucket* is a named set of keys and values, stored as a B+ tree. The caller adds the items in
+//! the order of their keys. So each page is written once, when it is full. A branch page comes
+//! after its children. The first page must contain the id of the root page, but this id is known
+//! only at the end. So the caller writes the [`head`] last.
 //!
 //! Source: `page.go`, `node.go` and `db.go` of go.etcd.io/bbolt.
 
@@ -105,8 +105,8 @@ impl Pages {
     }
 }
 
-/// A writer for one B+ tree. The vector holds the unfinished node of each level, and begins
-/// with the leaf level.
+/// A writer for one B+ tree. For each level of the tree, the vector holds the tree node that is not
+/// written yet. The leaf level comes first.
 #[derive(Debug, Default)]
 pub(super) struct Tree(Vec<Node>);
 
@@ -160,8 +160,8 @@ impl Tree {
         let node = &mut self.0[level];
         if !node.has_room(&item) {
             // Each branch node must have at least two children. Otherwise etcd fails when it
-            // deletes keys from these children. So a new branch node starts with the last
-            // child of the full node.
+            // deletes keys from these children. So move the last child of the full `node` into the
+            // new branch node.
             let next = match level {
                 0 => Node::default(),
                 _ => node.split_last(),
@@ -184,7 +184,7 @@ struct Item<'a> {
 /// A node of a tree.
 #[derive(Debug, Default)]
 struct Node {
-    /// For each item: the length of its key, the length of its value, and its link.
+    /// For each item: the length of its key, the length of its value, and its `Item::link`.
     items: Vec<(usize, usize, u64)>,
     /// All keys and values.
     data: Vec<u8>,

@@ -51,8 +51,8 @@ impl Iterator for File {
     }
 }
 
-/// Generates the pages of the buckets' trees, one tree after another. At the end, it
-/// generates a tree that points to the roots of all these trees.
+/// Generates the pages of one B+ tree for each bucket. Then generates a last tree, which points to
+/// the roots of the other trees.
 #[derive(Debug)]
 struct Trees {
     buckets: Buckets,

@@ -62,7 +62,7 @@ impl Answer {
         Self::Notice(notice(id.unwrap_or(NO_WATCH), revision))
     }
 
-    /// Encodes the answer. A large batch of events may be split into several responses.
+    /// Encodes the answer. A large batch of events can be split into several responses.
     pub(super) fn encode(self, header: &Header) -> Vec<Bytes> {
         match self {
             Self::Notice(mut notice) => {

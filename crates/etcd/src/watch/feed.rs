@@ -1,8 +1,8 @@
 //! Feed: passes the changes of the store to the streams of all clients.
 //!
-//! While at least one stream is open, a single task waits for changes of the store and
-//! passes them to all streams. This task runs on a thread that serves one of the clients.
-//! If that thread exits, another stream starts a new task.
+//! While at least one stream is open, a single task waits for changes of the store and passes them
+//! to all streams. This task runs on the same thread as one of the streams. If that thread exits,
+//! one of the remaining streams starts a new task.
 
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,7 +28,7 @@ struct Shared {
     /// Returns the id of the cluster, and this node's copy of the entries. Returns `None`
     /// if the node has no copy.
     copy: Box<dyn Fn() -> Option<(ClusterId, Store)> + Send + Sync>,
-    /// Returns a channel that signals each change of the copy.
+    /// Returns a channel that signals each change of this node's copy of the store.
     changes: Box<dyn Fn() -> Option<watch::Receiver<()>> + Send + Sync>,
     state: Mutex<State>,
 }
@@ -107,7 +107,8 @@ impl Feeds {
         }
     }
 
-    /// Passes all changes to the streams. Returns whether there are any streams.
+    /// Passes the new changes of the store to the streams. Returns whether any stream is still
+    /// open.
     fn update(&self) -> bool {
         let state = &mut *self.lock();
         let Some(streams) = &mut state.streams else {
@@ -188,9 +189,9 @@ impl Feed {
 
     /// Handles a request of the client. Returns the answers that are ready at once.
     ///
-    /// `newest` is a revision that the client may already have seen, even if this node's
-    /// copy does not have it yet. A new watch without a start revision begins after
-    /// `newest`.
+    /// A new watch without a start revision reports only changes after the revision `newest`. The
+    /// client might already have seen that revision on another node, so `newest` can be ahead of
+    /// this node's copy of the store.
     ///
     /// # Errors
     /// The same as [`Self::next`].

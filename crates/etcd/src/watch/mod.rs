@@ -34,8 +34,9 @@ pub(crate) use feed::{Feed, Feeds};
 
 /// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
 const REPORT_EVERY: Duration = Duration::from_secs(600);
-/// The step size for staggering progress notifications. Each stream adds 0 to 59 steps to
-/// `REPORT_EVERY`. So streams that were opened together do not send their notifications together.
+/// The unit of an extra delay for progress notifications. Each stream adds this delay 0 to 59 times
+/// to `REPORT_EVERY`. So streams that were opened at the same time send their notifications at
+/// different times.
 const REPORT_APART: Duration = Duration::from_secs(1);
 
 /// Serves all watches of a client.
@@ -120,9 +121,9 @@ async fn asked_for(etcd: Etcd, request: Result<Bytes, Status>) -> Result<Asked, 
 /// Asks the leader for its current revision. Returns 0 if this node leads, or if there is
 /// no leader.
 ///
-/// The revision is needed because this node may learn of a change later than the leader.
-/// Suppose that a client makes a change, and then starts a watch without a start revision.
-/// This watch must not report the client's earlier change.
+/// A new watch without a start revision begins after the returned revision. This node's own
+/// revision could be too old. The watch would then report changes that the client made before it
+/// started the watch.
 async fn newest(etcd: &Etcd) -> i64 {
     let leader = etcd.consistent().leader(Duration::ZERO).await;
     let Ok(Place::There(_)) = leader else {

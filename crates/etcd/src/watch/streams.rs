@@ -15,16 +15,15 @@ use tokio::sync::Notify;
 use super::answer::Answer;
 use crate::proto::etcdserverpb::watch_request::RequestUnion;
 
-/// The reasons for which etcd refuses a watch.
+/// The error messages with which etcd refuses a new watch.
 const IS_DUPLICATE: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const IS_EMPTY: &str = "mvcc: watcher range is empty";
 const IS_TOO_MUCH: &str = "etcdserver: too many requests";
 
 /// The memory limit for all watches of a node. It is enough for 200,000 watches with short keys.
 const BYTES_MAX: usize = 128 << 20;
-/// The factor that limits the memory of one stream. The stream's watches may use at most `SHARE`
-/// times the memory that remains free. So a single stream can use at most three quarters of
-/// `BYTES_MAX`.
+/// The largest ratio of the memory of one stream's watches to the unused part of `BYTES_MAX`. With
+/// a ratio of 3, one stream can use at most three quarters of `BYTES_MAX`.
 const SHARE: usize = 3;
 /// The memory overhead of each watch, in addition to its keys.
 const WATCH_BYTES: usize = 600;
@@ -149,9 +148,9 @@ impl Streams {
 
     /// Handles a request of a client. Returns the answers that are ready at once.
     ///
-    /// `newest` is a revision that the client may already have seen, even if this node's
-    /// copy does not have it yet. A new watch without a start revision begins after
-    /// `newest`.
+    /// A new watch without a start revision reports only changes after the revision `newest`. The
+    /// client might already have seen that revision on another node, so `newest` can be ahead of
+    /// this node's copy of the store.
     pub(super) fn request(
         &mut self,
         stream: u64,
@@ -243,9 +242,9 @@ impl Streams {
         true
     }
 
-    /// Returns the next answers for a stream. Returns `None` if there is nothing to send
-    /// now. In that case, the stream is woken when there are new events. Returns an empty
-    /// list if there is more to read, but the caller should first let other streams run.
+    /// Returns the next answers for a stream. Returns `None` if there is nothing to send now. In
+    /// that case, the stream is woken when there are new events. An empty list means that there is
+    /// more to read. The caller should then let other streams run before it calls again.
     pub(super) fn next(&mut self, stream: u64) -> Option<Vec<Answer>> {
         let client = self.all.get_mut(&stream)?;
         let Some(id) = client.behind.pop_front() else {
@@ -484,7 +483,7 @@ mod tests {
         };
         let ended = [Answer::created(1, 6), Answer::compacted(1, 5, 6)];
         assert_eq!(node.watch(early), ended);
-        // The sweep removes the changes that the first watch still has to read.
+        // `Sweep` frees the compacted changes. The first watch has not read these changes yet.
         node.apply(Change::Sweep(100));
         assert_eq!(node.heard(), [Answer::compacted(0, 5, 6)]);
         node.put("a");

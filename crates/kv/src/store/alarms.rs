@@ -1,9 +1,11 @@
 //! Alarms: while an alarm is set, the store only accepts deletions and compactions.
 //!
-//! The store itself sets the quota alarm. This alarm does not belong to a specific member.
-//! The setting `is_alarm_manual` decides whether the store also clears this alarm when it
-//! has free space again. Clients can set further alarms, each for one member. Only a client
-//! can clear those alarms.
+//! The store sets the *quota alarm* when a write would exceed the quota. This alarm does not belong
+//! to a specific member. The store clears it when there is free space again, unless
+//! `is_alarm_manual` is set.
+//!
+//! Clients can set further alarms, each for one member. The store never clears these alarms
+//! automatically.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -12,7 +14,8 @@ use super::Store;
 use crate::error::Error;
 use crate::request::{AlarmAction, AlarmMember, AlarmRequest, AlarmType};
 
-/// The largest number of alarms that clients can set. Clusters have far fewer members.
+/// The largest number of alarms that clients can set. Each alarm belongs to a member, and real
+/// clusters have far fewer members than this.
 const ALARMS_MAX: usize = 1_000;
 
 impl Store {
@@ -56,8 +59,8 @@ impl Store {
                 if exists {
                     self.alarms.remove(place);
                 }
-                // The quota alarm belongs to no member. So it is also cleared when a client
-                // clears the `NoSpace` alarm of any member.
+                // The quota alarm does not belong to a specific member. So a request to clear
+                // `NoSpace` clears the quota alarm, whatever member id the request contains.
                 if request.alarm() == AlarmType::NoSpace {
                     exists |= mem::take(&mut self.is_full);
                 }

@@ -14,8 +14,8 @@ const KEYS_MAX: usize = 1_000;
 /// How many compacted changes one `Sweep` command visits to free their memory. This takes
 /// about 2 ms.
 const SWEEP: u64 = 1_000;
-/// The smallest number of revisions that a compaction by age removes. Fewer revisions are
-/// not worth a log record.
+/// The smallest number of expired revisions that triggers an automatic compaction. For fewer
+/// revisions, an extra record in the Raft log is not worth the cost.
 const COMPACT_MIN: i64 = 1_000;
 /// The minimum time between two marks. A mark stores a revision with its timestamp.
 /// Compaction uses the marks to find the revisions that are old enough.
@@ -23,8 +23,8 @@ const MARK_EVERY_MS: u64 = 60_000;
 /// The largest number of stored marks (pairs of a timestamp and a revision). With one mark
 /// per minute, the marks cover one day.
 const MARKS_MAX: usize = 1_440;
-/// The divisor for the history's share of the quota: old versions may use 1 / `HISTORY` of
-/// the quota.
+/// Limits the size of the history. If old versions use more than 1 / `HISTORY` of the quota, a
+/// compaction is due.
 const HISTORY: u64 = 4;
 
 /// How much history the store keeps. The store keeps less history than this if the history
@@ -97,9 +97,9 @@ impl Store {
         }
         let since_ms = now_ms.checked_sub(keep.age.as_millis() as u64)?;
         let later = self.marks.partition_point(|(ms, _)| *ms <= since_ms);
-        // If the last command is older than `keep.age`, all revisions are old enough, so
-        // use the current revision. This revision might have no mark, because marks are
-        // added only when a command is applied.
+        // If the last command is older than `keep.age`, all revisions are old enough, so use the
+        // current revision. `self.marks` might not contain this revision, because an idle store
+        // adds no marks.
         let marked = match self.now_ms <= since_ms {
             true => now,
             false => self.marks.get(later.checked_sub(1)?)?.1,
@@ -118,7 +118,8 @@ impl Store {
         (self.revision() - keep.revisions >= least).then_some(due_ms)
     }
 
-    /// Stores the current revision with its timestamp, if the last mark is old enough.
+    /// Adds a *mark*: the current revision with its timestamp. Does nothing if the last mark has
+    /// the same revision, or is younger than `MARK_EVERY_MS`.
     pub(super) fn mark(&mut self) {
         let (ms, revision) = self.marks.last().copied().unwrap_or_default();
         if revision == self.revision() || self.now_ms < ms + MARK_EVERY_MS {

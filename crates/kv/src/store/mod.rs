@@ -1,10 +1,10 @@
 //! Store: the replicated state of the consistent entries.
 //!
-//! The store is the state machine of the managers' log. The same commands in the same order
-//! produce the same store on every manager, because the store reads no clock, no random
-//! numbers and no configuration. The leader validates each request before it writes the
-//! request to the log (see [`Change::check`]). The store does not validate the request
-//! again. So a later version of dui can relax the validation rules.
+//! The store is the state machine of the managers' log. The same commands in the same order produce
+//! the same store on every manager, because the store reads no clock, no random numbers and no
+//! configuration. The leader validates each request before it writes the request to the log (see
+//! [`Change::check`]). The store does not validate the request again. So managers with different
+//! versions of dui stay equal, even if a later version accepts more requests.
 
 mod alarms;
 mod due;
@@ -28,13 +28,13 @@ pub use snapshot::{BadSnapshot, Loading, Snapshot};
 
 /// The default quota. It applies if the settings specify no quota.
 const QUOTA_BYTES: u64 = 2 << 30;
-/// The threshold for clearing the quota alarm. The store can clear the alarm automatically when
-/// more than 1 / `FREE` of the quota is free.
+/// Sets how much space must be free before the store clears the quota alarm automatically: more
+/// than 1 / `FREE` of the quota.
 const FREE: u64 = 16;
 /// The overhead that the quota counts for each key and each lease, in bytes.
 const ITEM_BYTES: u64 = 64;
-/// The amount by which the revision jumps when a cluster is restored from a copy of the
-/// store. The jump is needed because the copy may be outdated, and a revision must never be
+/// The number that is added to the revision when a cluster is restored from a copy of the store.
+/// The old cluster might have used higher revisions than the copy has, and a revision must never be
 /// used twice.
 const RAISE: i64 = 1 << 40;
 /// The maximum number of keys that a writing transaction may visit. Every manager visits
@@ -44,10 +44,10 @@ const VISITS_WITH_WRITES_MAX: usize = 250_000;
 /// memory usage of such a transaction.
 const VISITS_MAX: usize = 4_000_000;
 
-/// Consistent entries with their history, and leases.
+/// The consistent entries, their history, and the leases.
 ///
-/// A clone costs nothing, and later writes to the original do not change it. So snapshots,
-/// long reads and watches use a clone, while writes continue.
+/// A clone is very cheap, and is not affected by later writes to the original. So snapshots, long
+/// reads and watches use a clone, while writes continue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     versions: Versions,
@@ -85,7 +85,7 @@ impl Store {
         self.versions.compacted()
     }
 
-    /// Whether the memory of all compacted revisions is free.
+    /// Whether the store has freed the memory of all compacted revisions.
     pub fn is_swept(&self) -> bool {
         self.versions.is_swept()
     }
@@ -144,7 +144,7 @@ impl Store {
         (visits <= most).then_some(visits).ok_or(Error::TooManyKeys)
     }
 
-    /// Runs a transaction that only reads, without a log record. Returns `None`
+    /// Runs a read-only transaction directly. It does not go through the Raft log. Returns `None`
     /// if the transaction also writes.
     pub fn read_txn(&self, request: &TxnRequest) -> Option<Result<Response, Error>> {
         let mut versions = self.versions.clone();
@@ -244,13 +244,12 @@ impl Store {
 
     /// Prepares this copy of the store for a new cluster, after the old cluster was lost.
     ///
-    /// The copy may lack the last changes of the old cluster. So the revision jumps above
-    /// every revision that the old cluster may have reached. The new revision is also at
-    /// least `least`. All earlier revisions are compacted, so that no client can mistake
-    /// old changes for new changes.
+    /// The copy might lack the last changes of the old cluster. So this function raises the
+    /// revision above any revision that the old cluster can have reached, and at least to `least`.
+    /// It also compacts all earlier revisions, so that clients cannot confuse changes of the two
+    /// clusters.
     ///
-    /// The copy may also lack lease renewals. So every lease is reset to its full time to
-    /// live.
+    /// The copy might also lack lease renewals. So every lease is reset to its full time to live.
     #[must_use]
     pub fn continued(mut self, least: i64) -> Self {
         self.leases = self.leases.renewed(self.now_ms);

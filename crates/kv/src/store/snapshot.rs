@@ -55,7 +55,7 @@ struct Part {
     /// Current versions, sorted by key.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     current: Vec<Bytes>,
-    /// Older versions and deletions, sorted by key, and then by age.
+    /// Replaced versions and deletions, sorted by key. For each key, the oldest comes first.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     older: Vec<Bytes>,
     #[prost(message, repeated, tag = "5")]
@@ -135,8 +135,8 @@ impl Iterator for Snapshot {
     fn next(&mut self) -> Option<Vec<u8>> {
         let store = &self.store;
         let head = (self.place == 0).then(|| store.head());
-        // `self.place` counts the head as the first item. Subtract 1, because the lists
-        // below do not contain the head.
+        // `self.place` is the number of items sent so far, including the `Head`. Subtract 1,
+        // because the lists below do not contain the `Head`.
         let mut sent = self.place.saturating_sub(1) as usize;
         let mut room = PART_BYTES;
         let [current, older] = store.versions.lists();
@@ -168,9 +168,11 @@ fn records(list: &Sequence<Record>, sent: &mut usize, room: &mut usize) -> Vec<B
         .collect()
 }
 
-/// Skips the first `sent` items of `list`, and returns the following items until `room` bytes are
-/// used up. Then subtracts the length of `list` from `sent`, so that `sent` is the number of items
-/// to skip in the next list.
+/// Takes the next items of `list` for one part of a snapshot.
+///
+/// Skips the first `sent` items, and then takes items until their total size reaches `room`.
+/// Reduces `room` by that size, and `sent` by the length of `list`. So the caller can pass both
+/// values on to the call for the next list.
 fn items<T: Clone>(
     list: &Sequence<T>,
     sent: &mut usize,

@@ -1,5 +1,5 @@
-//! All versions: the versions in the order in which they were made. Etcd stores
-//! them in this order.
+//! All versions: lists the versions of all keys, oldest first. Etcd stores versions in the same
+//! order.
 //!
 //! The index `history` already contains the recent versions in this order. Only the
 //! versions before the start of `history` must be sorted. The sort moves pointers, and does

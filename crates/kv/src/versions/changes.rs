@@ -17,7 +17,8 @@ use crate::sequence::Iter;
 /// than a millisecond.
 const VISITED_MAX: usize = 4_096;
 
-/// The changes of some keys, the oldest first. A deletion has the version 0.
+/// The changes of some keys, the oldest first. In the record of a deletion, the field `version` is
+/// 0.
 #[derive(Debug)]
 pub struct Changes<'a>(Source<'a>);
 
@@ -38,14 +39,14 @@ impl Versions {
         Ok(self.changes_at(self.since(from)..self.history.len(), keys))
     }
 
-    /// Returns the next changes for a watch that has read everything before `from`. Also
-    /// returns the last revision that these changes cover. The result includes compacted
-    /// changes that are still in memory. The reason is that a change can be compacted
-    /// directly after it was made, before the watch could read it.
+    /// Returns the next changes for a watch that has read everything before `from`. Also returns
+    /// the last revision that these changes cover. The result includes compacted changes that are
+    /// still in memory. Otherwise even a fast watch would fail if a change is compacted immediately
+    /// after it was made.
     ///
-    /// Each call visits at most `VISITED_MAX` changes, unless a single revision has more
-    /// changes. So each call is short, which matters when ten thousand watches restart
-    /// together.
+    /// Each call visits at most `VISITED_MAX` changes, unless a single revision has more changes.
+    /// So no call blocks the thread for long, even if ten thousand watches restart at the same
+    /// time.
     pub(crate) fn next_changes<'a>(
         &'a self,
         keys: Keys<'a>,

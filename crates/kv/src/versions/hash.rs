@@ -1,7 +1,7 @@
 //! Hash: shows whether two managers have the same versions.
 //!
-//! It is the hash of etcd's `HashKV`: CRC-32C over all versions in their order.
-//! An etcd with the same history has the same hash.
+//! The hash is the same as in etcd's method `HashKV`: a CRC-32C over all versions, oldest first. An
+//! etcd server with the same history computes the same value.
 
 use super::Versions;
 use crate::error::Error;

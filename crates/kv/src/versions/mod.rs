@@ -1,10 +1,10 @@
 //! Versions: all versions of all keys that are not compacted.
 //!
-//! Each version is one [`Record`]. Several indexes point to it:
+//! Each version is one [`Record`]. Several indexes point to these records:
 //!
 //! - `current`: the newest version of each key, sorted by key.
 //! - `older`: replaced versions and deletions, sorted by key and then by age.
-//! - `history`: all changes in their order. Watches read it.
+//! - `history`: all changes, oldest first. Watches read this index.
 //! - `leased`: current versions with a lease, sorted by lease and key.
 //!
 //! A key that was written only once is not in `older`. A read of the newest state visits
@@ -38,9 +38,9 @@ pub(crate) struct Versions {
     /// Number of changes in the current transaction.
     changes: u64,
     compacted: i64,
-    /// The number of changes at the beginning of `history` that the sweep has visited but
-    /// not removed. These changes belong to the revision `compacted`. They must stay,
-    /// because a watch may begin at that revision.
+    /// The number of changes at the beginning of `history` that `sweep` has visited but not
+    /// removed. These changes belong to the revision `compacted`. They must stay, because a watch
+    /// can begin at that revision.
     swept: usize,
     /// The last revision whose changes were removed from `history`.
     removed: i64,
@@ -179,9 +179,8 @@ impl Versions {
         self.committed = revision;
         self.compacted = revision;
         self.swept = 0;
-        // Setting `removed` makes existing watches fail with `Compacted`. They must fail
-        // because the restored store may lack changes that these watches have already
-        // reported.
+        // Raise `removed`, so that existing watches fail with `Compacted`. The restored store might
+        // lack changes that these watches have already reported.
         self.removed = revision - 1;
     }
 

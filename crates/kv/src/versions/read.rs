@@ -207,9 +207,9 @@ fn is_sorted_by_key(request: &RangeRequest) -> bool {
     request.sort_target() == SortTarget::Key && request.sort_order() != SortOrder::Descend
 }
 
-/// Sorts `kvs` partially, so that it begins with the first `limit` records in the requested
-/// order. The other records stay unsorted. A partial sort is faster for locks, because each
-/// client of a lock requests only the oldest key of the queue.
+/// Sorts `kvs` partially, so that it begins with the first `limit` records in the requested order.
+/// The other records stay unsorted. This is faster than a full sort if `limit` is small. For
+/// example, a client of a lock requests only the oldest key in the lock's queue.
 fn sort_first(kvs: &mut [Record], limit: usize, request: &RangeRequest) {
     if is_sorted_by_key(request) {
         return;

@@ -42,7 +42,8 @@ impl Versions {
         }
     }
 
-    /// The current versions, sorted by key, and the older ones, sorted by key and age.
+    /// Returns the current versions and the older versions. Both lists are sorted by key. Among the
+    /// older versions of a key, the oldest comes first.
     pub(crate) fn lists(&self) -> [&Sequence<Record>; 2] {
         [&self.current, &self.older]
     }

@@ -1,12 +1,12 @@
 //! Sweep: compaction of old revisions. A compaction takes effect at once, and a *sweep*
 //! then frees the memory step by step.
 //!
-//! A compaction only sets the first revision that can still be read. Afterwards, the sweep
-//! visits each change before this revision once. For each change, it removes the version
-//! that the change has replaced. A million changes take seconds, so the leader distributes
-//! the work over many log records. All managers remove the same versions when they apply
-//! such a record. This is necessary because the remaining versions count towards the quota,
-//! and all managers must compute the same quota usage.
+//! A compaction only sets the first revision that can still be read. Afterwards, the sweep visits
+//! each change before this revision once. For each change, it removes the version that the change
+//! has replaced. Sweeping a million changes takes seconds. So the leader splits the work into many
+//! commands in the Raft log. Each command removes the same versions on every manager. This matters
+//! because the remaining versions count towards the quota, and all managers must compute the same
+//! usage.
 
 use super::Versions;
 use crate::error::Error;
@@ -26,7 +26,7 @@ impl Versions {
         Ok(())
     }
 
-    /// Whether the memory of all compacted revisions is free.
+    /// Whether the memory of all compacted revisions has been freed.
     pub(crate) fn is_swept(&self) -> bool {
         self.to_sweep().is_none()
     }
@@ -53,7 +53,7 @@ impl Versions {
                 self.forget(place - 1);
             }
             if change.mod_revision() == self.compacted {
-                // A watch may begin at the revision `compacted`, and must then report all changes
+                // A watch can begin at the revision `compacted`, and must then report all changes
                 // of that revision, including deletions. So keep this change in the history.
                 self.swept += 1;
                 continue;

@@ -44,8 +44,8 @@ struct Watch {
     request: WatchCreateRequest,
     /// The first revision that the watch has not read.
     next: i64,
-    /// Whether the watch may have something to read. If `false`, no change since revision
-    /// `next` has matched this watch.
+    /// `true` if the watch might have unread events. `false` if the watched keys have not changed
+    /// since the revision `next`.
     is_behind: bool,
 }
 
@@ -187,9 +187,9 @@ impl Watches {
                     }
                 }
             }
-            // There are too many changes to check here, or the store was copied from another
-            // manager and lacks some changes. So wake every watch. Each watch then searches
-            // for the changes of its own keys.
+            // Either there are too many changes to check here, or some changes are missing because
+            // the store came from another manager's snapshot. So wake every watch. Each watch then
+            // searches for the changes of its own keys.
             _ => {
                 for (id, watch) in &mut self.all {
                     let revision = watch.next.max(from);

@@ -140,7 +140,8 @@ proptest! {
         by_age.sort_by_cached_key(|record| record.as_stored().0);
         prop_assert!(store.versions().iter_from(0).eq(&by_age));
         prop_assert!(store.versions().iter_from(1).eq(&by_age[1..]));
-        // A record has one byte more than its message. The store adds 64 bytes for each version.
+        // A record is one byte longer than `record.message()`. The store also counts 64 bytes of
+        // overhead for each record.
         let size = |record: &Record| record.message().len() as u64 + 1 + 64;
         prop_assert_eq!(store.bytes(), all.kvs.iter().map(size).sum::<u64>());
     }

@@ -86,8 +86,9 @@ fn a_full_store_admits_deletions_and_compactions_and_recovers_by_itself() {
         apply(&mut store, 1, compact(revision));
         lead(&mut store, 1, None);
         assert_eq!(store.is_full(), is_alarm_manual);
-        // The quota alarm is shown for member 8, but is cleared with the id of member 7.
-        // This must work, because the leader can change between the two requests.
+        // The quota alarm is reported as an alarm of the current leader. The leader can change
+        // between two requests. So clearing the alarm for member 7 must work, although it was
+        // reported for member 8.
         let shown: Vec<u64> = is_alarm_manual.then_some(8).into_iter().collect();
         assert_eq!(members(store.alarms(8)), shown);
         let ended = alarm(&mut store, AlarmAction::Deactivate, 7);
@@ -254,9 +255,8 @@ fn an_hour_of_history_is_kept_unless_it_takes_too_much_of_the_quota() {
         lead(&mut store, now_ms, Some(&keep));
         after.push(store.revision());
     }
-    // The revisions of the first 40 minutes are older than an hour. The store still has
-    // some of them, because it compacts only when it can remove at least a thousand
-    // revisions.
+    // After 100 minutes, the revisions of the first 40 minutes are older than an hour. Some of them
+    // can remain, because the store compacts only when it can remove at least a thousand revisions.
     let kept = after[39] - store.compacted();
     assert!((0..1_500).contains(&kept), "{kept}");
     assert!(store.revision() - store.compacted() >= keep.revisions);
@@ -421,8 +421,8 @@ fn a_cluster_that_goes_on_from_a_copy_repeats_no_revision() {
         panic!("a range was asked for");
     };
     assert_eq!(range.kvs[0].fields().value, b"x");
-    // The lost cluster may have made changes that its clients have seen, but that the
-    // restored copy lacks. So the existing watch must fail.
+    // The store is restored from a copy, which might lack changes that clients have already seen.
+    // So the existing watch must fail.
     assert_eq!(watches.update(&store), [id]);
     assert_eq!(watches.read(id, &store), Err(Error::Compacted));
     apply(&mut store, 1, put("a", "y", 0));

@@ -8,7 +8,7 @@ use dui_kv::{
 };
 use proptest::prelude::*;
 
-/// A command, and the time since the previous one.
+/// A command, and the time since the previous command.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     pub(crate) later_ms: u64,

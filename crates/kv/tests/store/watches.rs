@@ -52,7 +52,7 @@ impl Client {
             let old = changed.old.clone().filter(|_| self.request.prev_kv);
             let old = old.map(|old| (changed.key.clone(), old));
             let before = event.before.as_ref().map(pair);
-            // The event may lack the previous version, if that version was compacted.
+            // If the previous version was compacted, the event does not have to contain it.
             let is_gone = before.is_none() && model.compacted > 0;
             assert!(before == old || is_gone, "{before:?}, not {old:?}");
         }
@@ -88,9 +88,9 @@ proptest! {
                     }
                 }
             }
-            // Sometimes skip the update, because several commands can be applied between two
-            // updates. But never skip it if a sweep is due: a real leader proposes a sweep
-            // only after an update.
+            // Sometimes skip `update`, because a real manager can apply several commands before it
+            // updates its watches. Never skip `update` while compacted changes are waiting for a
+            // sweep. A real leader updates its watches before it proposes the sweep.
             if dice < 6 || !store.is_swept() {
                 let woken = watches.update(&store);
                 prop_assert!(woken.iter().all(|id| watches.is_behind(*id)));

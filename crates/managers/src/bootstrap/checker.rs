@@ -1,10 +1,10 @@
 //! Checker: a model checker for the bootstrap. It tries every order of events,
 //! within limits.
 //!
-//! It searches the states of the [`model`], breadth first. No state may contain two
-//! clusters, or a manager that belongs to two clusters. From each state there must
-//! be a path to a settled state, in which no manager holds an undecided proposal.
-//! This path must not contain another crash.
+//! The checker searches the states of the [`model`], breadth first. A state must not contain two
+//! clusters, and a manager must not belong to two clusters. A state is *settled* if no manager is
+//! waiting for the decision on a proposal. From each state, a settled state must be reachable
+//! without another crash.
 
 mod model;
 
@@ -20,7 +20,8 @@ use model::{Bounds, State, Step, Without};
 #[derive(Debug)]
 struct Report {
     states: usize,
-    /// How many states have a created cluster, and how many have an abandoned proposal.
+    /// `created` is the number of states in which a cluster exists. `abandoned` is the number of
+    /// states in which a proposal was abandoned.
     created: usize,
     abandoned: usize,
     /// The violation that was found, and the steps that led to it.
@@ -35,10 +36,10 @@ fn explore(bounds: Bounds, without: Without, first: &[Step]) -> Report {
         .iter()
         .fold(begin, |state, step| state.after(step, without));
     let mut numbers: HashMap<u128, usize> = HashMap::from([(print(&begin), 0)]);
-    // Each of the next three lists has one item for each state. `origins` has the step that
-    // first led to the state. `fine` says whether the state is settled, or needs an
-    // operator. `leads` has the predecessors of the state: the states from which one step
-    // without a fault reaches it.
+    // Each of the next three lists has one item for each state. `origins` has the step that first
+    // led to the state. `fine` is true if no proposal is undecided, or if only an operator can
+    // resolve the state. `leads` lists the states that lead to this state in one step, not counting
+    // faults.
     let mut origins: Vec<Option<(usize, Step)>> = vec![None];
     let mut fine = vec![begin.is_settled()];
     let mut leads: Vec<Vec<usize>> = vec![Vec::new()];

@@ -41,8 +41,8 @@ fn one_write_moves_a_manager_from_the_old_cluster_to_the_new_one() {
 
 #[test]
 fn a_late_answer_does_not_delete_the_log_of_a_formed_cluster() {
-    // Bo has left the cluster, and answers an earlier query. Before this answer arrives, Ann learns
-    // that the cluster was created.
+    // Ann has sent Bo a query about the proposal. Bo answers after it has left the cluster. Before
+    // the answer arrives, Ann learns that the cluster was created.
     for late in [Message::Decided(Decision::Abandoned), Message::Veto] {
         let mut ann = ann(None);
         ann.decided(Decision::Created);

@@ -1,13 +1,13 @@
 //! Bootstrap: decides which managers may create a cluster, so that there is never a
 //! second one.
 //!
-//! N fresh managers create a cluster together. The manager with the lowest id makes a
-//! proposal. Each other manager accepts the proposal and writes its acceptance to disk.
-//! From then on, this manager *holds* the proposal, and accepts no other one. The proposer
-//! accepts last. So its acceptance proves that all managers have accepted. Then these
-//! managers form a Raft group, which makes one final decision: the cluster is created, or
-//! the proposal is abandoned. If a manager cannot accept a proposal, it vetoes the proposal
-//! and writes the veto to disk. So no manager waits for ever.
+//! Several managers that belong to no cluster create one together. The manager with the lowest id
+//! makes a proposal. Each other manager accepts the proposal and writes its acceptance to disk.
+//! From then on, this manager *holds* the proposal, and accepts no other one. The proposer accepts
+//! last. So its acceptance proves that all managers have accepted. Then these managers form a Raft
+//! group, which makes one final decision: the cluster is created, or the proposal is abandoned. If
+//! a manager cannot accept a proposal, it vetoes the proposal and writes the veto to disk. The veto
+//! tells the other managers to stop waiting for this proposal.
 //!
 //! ```text
 //! ann (lowest) ── Propose ──▶ bo, cy          bo, cy: write, start the group
@@ -16,10 +16,10 @@
 //!          the group of ann, bo, cy decides: Created
 //! ```
 //!
-//! This module does no I/O: it handles events and returns [`Output`]s. The caller
-//! carries them out in their order. [`Output::Write`] must be durable before the
-//! next output is carried out. The checker in `bootstrap/checker.rs` runs this code
-//! with every order of events within its limits.
+//! This module does no I/O: it handles events and returns [`Output`]s. The caller carries them out
+//! in their order. [`Output::Write`] must be durable before the next output is carried out. The
+//! checker in `bootstrap/checker.rs` tests this code with every possible order of a limited number
+//! of events.
 
 #[cfg(test)]
 mod checker;
@@ -48,8 +48,8 @@ pub struct Proposal {
     voters: Vec<NodeId>,
 }
 
-/// The promises that a manager has made during the bootstrap. A fresh manager has the
-/// default record.
+/// The durable bootstrap state of a manager: its cluster, and the proposals that it has accepted,
+/// vetoed or abandoned. A new manager has the default record.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Record {
     /// The proposal that this manager has accepted. A manager holds at most one proposal at
@@ -78,10 +78,10 @@ pub enum Decision {
 pub enum Message {
     /// The proposer asks for acceptance.
     Propose,
-    /// The sender holds the proposal. If the sender is the proposer, all managers
-    /// of the proposal hold it.
+    /// The sender has accepted the proposal. The proposer sends this message only after all other
+    /// managers of the proposal have accepted.
     Accepted,
-    /// The sender holds the proposal, and asks for its status.
+    /// The sender has accepted the proposal, and asks for the status of the proposal.
     Query,
     /// The proposer is still collecting acceptances.
     Pending,
@@ -107,7 +107,7 @@ pub enum Output {
     },
     /// Start the Raft group of this proposal.
     StartGroup(Proposal),
-    /// Delete the data of this proposal's Raft group, if there are any.
+    /// Delete any stored data of this proposal's Raft group.
     DropGroup(Proposal),
     /// The managers have created the cluster with this id. Announce the id, and serve
     /// requests.
@@ -193,7 +193,7 @@ impl Record {
 }
 
 impl Bootstrap {
-    /// Starts a manager that has this record.
+    /// Creates the bootstrap state of the manager `id` from its stored `record`.
     pub fn new(id: NodeId, record: Record) -> Self {
         // The proposer accepts last. So if this manager is the proposer and holds
         // its proposal, all managers have accepted.
@@ -263,8 +263,8 @@ impl Bootstrap {
         self.current = None;
     }
 
-    /// If this manager holds a proposal, asks all other managers of the proposal for its status.
-    /// The caller repeats this call every second.
+    /// Asks the other managers for the status of the proposal that this manager has accepted. Does
+    /// nothing if there is no such proposal. The caller repeats this call every second.
     pub fn ask(&self) -> Vec<Output> {
         let Some(proposal) = &self.record.slot else {
             return Vec::new();
@@ -332,9 +332,9 @@ impl Bootstrap {
             }
             Message::Veto | Message::Decided(Decision::Abandoned) => {
                 // Ignore these answers if this manager already belongs to a cluster, because the
-                // decision `Created` is final. They can still arrive from a manager that has left
-                // the cluster, for example in a recovery. If this manager gave up the proposal now,
-                // it would lose its log and its vote.
+                // decision `Created` is final. Such an answer can still come from a manager that
+                // has left the cluster, for example during a recovery. If this manager gave up the
+                // proposal now, it would lose its log and its vote.
                 if self.holds(proposal) && self.record.member.is_none() {
                     self.give_up(&mut outputs);
                 }
@@ -385,8 +385,9 @@ impl Bootstrap {
         true
     }
 
-    /// Called on the proposer: accepts its own proposal when all other managers have
-    /// accepted it. So the proposer's acceptance proves that all managers have accepted.
+    /// If this manager is the proposer and all other managers have accepted, accepts the proposal
+    /// too. Because the proposer accepts last, its acceptance proves that all managers have
+    /// accepted.
     fn accept_last(&mut self, outputs: &mut Vec<Output>) {
         let Some(current) = &self.current else {
             return;
@@ -424,8 +425,7 @@ impl Bootstrap {
         }
     }
 
-    /// Answers a query. The answer shows whether the sender can stop waiting for
-    /// the proposal.
+    /// Returns the answer to another manager's query about the status of `proposal`.
     fn answer(
         &mut self,
         proposal: &Proposal,
@@ -445,9 +445,9 @@ impl Bootstrap {
         if proposal.proposer() == self.id {
             let collects = self.current.as_ref();
             let collects = collects.is_some_and(|current| current.proposal == *proposal);
-            // This manager is the proposer. If it no longer collects acceptances, it has
-            // given up the proposal, and answers with a veto. It never makes the same
-            // proposal again, so it does not have to store this veto.
+            // This manager is the proposer. If it no longer collects acceptances, it has dropped
+            // the proposal, so it answers with a veto. This veto does not have to be stored,
+            // because a proposer never repeats a proposal.
             return if collects || self.bugs.has(Bug::NobodyVetoes) {
                 Message::Pending
             } else {

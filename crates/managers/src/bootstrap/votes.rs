@@ -1,11 +1,10 @@
-//! Votes: tests that show why a vote must be counted by the id of the voter, and
-//! not by its address.
+//! Votes: tests that show why a candidate must identify each voter by its id, and not by its
+//! address.
 //!
-//! Managers may restart with swapped addresses. A candidate then still sends its
-//! requests to the old addresses. Suppose that the candidate attributed each answer
-//! to the manager that it meant to ask. Then it could count one vote twice, even
-//! its own vote. So one term could have two leaders. The tests try every order of
-//! requests.
+//! Managers can restart with swapped addresses. A candidate then still sends its requests to the
+//! old addresses. Suppose that the candidate attributed each answer to the manager that it meant to
+//! ask. Then it could count one vote twice, even its own vote. So one term could have two leaders.
+//! The tests try every order of requests.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 
@@ -19,9 +18,8 @@ struct Term {
     counted: [BTreeSet<usize>; MANAGERS],
 }
 
-/// Tries every order of events in one term. Manager `m` has the address `lives[m]`,
-/// but the others expect it at address `m`. Returns whether any order elects two
-/// leaders.
+/// Tries every order of events in one term. Manager `m` has the address `lives[m]`, but the other
+/// managers still use `m` as its address. Returns whether any order elects two leaders.
 fn two_lead(lives: [usize; MANAGERS], by_responder: bool) -> bool {
     let begin = Term {
         voted: [None; MANAGERS],

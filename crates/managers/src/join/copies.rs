@@ -13,7 +13,7 @@ use crate::status::LogEnd;
 /// What a manager has answered about its copy of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Copy {
-    /// The manager was asked, and has not answered yet.
+    /// The request was sent to the manager, but no answer has arrived yet.
     Asked,
     /// The manager has no copy of this cluster's log.
     None,
@@ -31,10 +31,9 @@ impl Copies {
         self.0.clear();
     }
 
-    /// Whether this manager (`me`) has the longest log. Its log ends at `log`, and `left`
-    /// lists the other remaining managers. Returns `false` if one of these managers has not
-    /// answered yet. If two logs are equally long, the log of the manager with the lower id
-    /// counts as shorter.
+    /// Whether this manager (`me`) has the longest log. `log` is the end of this manager's log, and
+    /// `left` lists the other remaining managers. Returns `false` until all of these managers have
+    /// answered. If two logs are equally long, the manager with the higher id wins.
     pub(super) fn are_shorter(&mut self, log: LogEnd, me: NodeId, left: &[NodeId]) -> bool {
         self.0.retain(|id, _| left.contains(id));
         for id in left {

@@ -3,17 +3,17 @@
 //!
 //! This module applies only to clusters that run on loopback and have their data only in memory. If
 //! the processes of most voters have exited, the majority is lost permanently: their data is gone,
-//! and their ids never come back. In other setups, an operator must confirm such a loss, because
-//! the voters may only be cut off. Loopback has no partitions, so no operator is needed. The
-//! remaining manager with the longest log creates a new cluster from its log. The other managers
-//! learn that the new cluster continues their old cluster, and they join it.
+//! and their ids never come back. On a real network, missing voters might only be cut off, so an
+//! operator must confirm the loss. On loopback, no voter can be cut off, so the managers can
+//! confirm the loss themselves. The remaining manager with the longest log creates a new cluster
+//! from its log. The other managers learn that the new cluster continues their old cluster, and
+//! they join it.
 //!
-//! The log of a manager might lack the latest change of the voters. Then the voters in
-//! this log may all have exited, although newer voters are alive. So the manager asks all
-//! remaining managers where their logs end. Only the manager with the longest log
-//! continues the cluster. If the answers change, two managers may both find that their
-//! log is the longest. Then a kernel lock allows only one of them to continue (see
-//! [`JoinAction::ContinueAlone`]).
+//! The log of a manager might lack the latest change of the voters. Then the voters in this log may
+//! all have exited, although newer voters are alive. So the manager asks all remaining managers
+//! where their logs end. Only the manager with the longest log continues the cluster. The answers
+//! can change over time, so two managers might each conclude that they have the longest log. Then a
+//! kernel lock allows only one of them to continue (see [`JoinAction::ContinueAlone`]).
 //!
 //! ```text
 //!   Voters ann, bo, cy. Bo and cy are killed. Ann continues alone.
@@ -31,9 +31,8 @@ use crate::bugs::Bug;
 use crate::ids::ClusterId;
 
 impl Join {
-    /// Returns the actions of this manager if its cluster has lost its majority
-    /// permanently. Returns `None` if a majority is still possible, or if this manager runs
-    /// no Raft group.
+    /// Returns the actions for recovering from a permanent loss of the majority. Returns `None` if
+    /// the cluster can still have a majority, or if this manager runs no Raft group.
     pub(super) fn continue_alone(
         &mut self,
         own: ClusterId,
@@ -44,8 +43,8 @@ impl Join {
             self.copies.clear();
             return None;
         }
-        // Check whether another manager has already created a successor of this cluster. Ignore a
-        // successor that is dead because its manager has exited.
+        // Another manager might already have created a new cluster that replaces this one. Ignore
+        // such a new cluster if it is already dead.
         if let Some(other) = self.other_cluster(own, observed) {
             let met = self.handle_other_cluster(own, other, group, observed);
             return Some([met, vec![JoinAction::WakeIn(CHECK_AGAIN)]].concat());
@@ -60,10 +59,10 @@ impl Join {
         Some(vec![next, JoinAction::WakeIn(CHECK_AGAIN)])
     }
 
-    /// Whether most voters of this manager's cluster have exited, according to the Raft log
-    /// and the leader news. A manager can be sure of this only on loopback, and only if no
-    /// voter has a data directory. In other setups, a missing voter may be cut off and
-    /// still work with other voters, or it may come back with its data.
+    /// Whether so many voters have exited that this manager's cluster has no majority, according to
+    /// the Raft log and the leader news. A manager can be sure of this only on loopback, and only
+    /// if no voter has a data directory. In other setups, a missing voter might only be cut off, or
+    /// might come back with its data.
     fn has_lost_its_majority(
         &self,
         own: ClusterId,

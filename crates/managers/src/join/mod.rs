@@ -1,11 +1,10 @@
-//! Join: decides which cluster a manager joins, and when the manager gives up its cluster.
+//! Join: decides which cluster a manager joins, and when the manager leaves a dead cluster.
 //!
-//! [`bootstrap`](crate::bootstrap) defines which managers may create a cluster. This
-//! module decides when a manager tries to create one, which managers it asks for their
-//! status, which cluster it joins, and when its own cluster is dead. A voter that cannot
-//! be reached may still be alive. So a cluster is dead only when all of its voters are
-//! gone permanently. Nodes keep gossiping about a cluster even after it is dead. So
-//! gossip alone is never a reason for a manager to join a cluster.
+//! [`bootstrap`](crate::bootstrap) defines which managers may create a cluster. This module decides
+//! when a manager tries to create a cluster, and which managers it asks for their status. A cluster
+//! is dead only when all of its voters are gone permanently, because an unreachable voter might
+//! still be alive. Nodes keep gossiping about a cluster even after it is dead. So a manager never
+//! joins a cluster because of gossip alone: a member of that cluster must answer first.
 //!
 //! The caller passes the current time and the observed members. Each check returns the
 //! [`JoinAction`]s that the caller must carry out, in order.
@@ -33,8 +32,7 @@ pub const BOOTSTRAP_TICK: Duration = Duration::from_millis(100);
 const QUERY_EVERY: Duration = Duration::from_secs(1);
 /// Time between two checks while a manager waits for other managers to start or to exit.
 const CHECK_AGAIN: Duration = Duration::from_secs(1);
-/// The time that a manager on loopback needs after its start to find all members that are
-/// alive.
+/// How long a newly started manager on loopback needs to discover all live members.
 const SETTLED: Duration = Duration::from_secs(1);
 /// The timeout of a manager's first proposal. If another manager has not accepted the
 /// proposal within this time, the proposer makes a new proposal.
@@ -42,10 +40,10 @@ const PROPOSAL_MIN: Duration = Duration::from_secs(2);
 /// The longest timeout of a proposal. The timeout doubles each time that a proposal times
 /// out, because a disk may be slow.
 const PROPOSAL_MAX: Duration = Duration::from_secs(64);
-/// How long a learner waits for a new leader after all known voters are gone. After this
-/// time, the learner gives up its cluster. The wait is needed because the learner may have
-/// become a voter without knowing it. In that case, another new voter knows about the
-/// change, and is elected within this time.
+/// How long a learner waits for a new leader after all known voters are gone. After this time, the
+/// learner gives up its cluster. The learner must wait because it might have become a voter without
+/// knowing it. In that case, another new voter knows about the change, and wins an election within
+/// this time.
 const ELECTED: Duration = Duration::from_secs(5);
 /// If no majority has answered a leader for this long, the leader stops reporting that it leads.
 const SILENT_MAX: Duration = Duration::from_secs(2);
@@ -80,11 +78,11 @@ pub struct Observed {
     pub forgotten: BTreeSet<NodeId>,
     /// The newest news of a leader.
     pub news: Option<LeaderNews>,
-    /// Whether no manager has confirmed `news` yet. Any node may have sent
-    /// unconfirmed news.
+    /// `true` until a manager confirms `news`. Unconfirmed news can come from any node, and can be
+    /// wrong.
     pub unconfirmed: bool,
-    /// Unconfirmed leader news other than `news`, if its revision is plausible. Such news may be
-    /// about a dead cluster.
+    /// Other leader news that this node has received, and that no manager has confirmed. The list
+    /// contains only news with a plausible revision. Such news can be about a dead cluster.
     pub claims: Vec<LeaderNews>,
 }
 
@@ -160,12 +158,11 @@ pub enum JoinAction {
     BootstrapIfFirst,
     /// Join this cluster.
     Join(ClusterId),
-    /// This manager's cluster is dead. Leave the cluster, and forget all promises from
-    /// its bootstrap.
+    /// This manager's cluster is dead. Leave the cluster, and clear the bootstrap record.
     StartOver,
-    /// Create a new cluster alone, from this manager's copy of the agreed state.
-    /// First take a kernel lock, so that no other manager does the same. The old
-    /// cluster can never have a majority again.
+    /// This manager's cluster can never have a majority again. Create a new cluster alone, from
+    /// this manager's copy of the agreed state. First take a kernel lock, so that no other manager
+    /// does the same.
     ContinueAlone,
     /// Ask the voters of the given cluster whether their cluster is the successor of this
     /// manager's cluster.
@@ -195,8 +192,8 @@ pub struct Join {
     /// members whose address another node has taken over.
     departed: BTreeSet<NodeId>,
     superseded: BTreeSet<NodeId>,
-    /// The ids of failed managers that were removed from the member list without proof of a
-    /// crash. Their processes may only be suspended, and may run again later.
+    /// The ids of managers that failed without proof of a crash, and were then removed from the
+    /// member list. Their processes might only be suspended, and might run again later.
     unseen: BTreeSet<NodeId>,
     /// When to ask the other managers of the proposal again whether the proposal is decided.
     ask_at: Duration,
@@ -205,7 +202,7 @@ pub struct Join {
     /// The time within which the other managers must accept the next proposal.
     proposal_timeout: Duration,
     crowd_reported: bool,
-    /// The time since which all voters of this manager's cluster have been gone.
+    /// The time at which this manager noticed that all voters of its cluster are gone.
     voterless_since: Option<Duration>,
     /// The log positions that the remaining managers have reported after the cluster lost
     /// its majority.
@@ -246,8 +243,8 @@ impl Join {
         self.own_news.as_ref()
     }
 
-    /// The managers that this manager may have to wait for. It stops waiting for a manager when an
-    /// operator removes that manager with `dui forget`.
+    /// The ids of the managers that this manager might be waiting for. The wait for a manager ends
+    /// when an operator removes that manager with `dui forget`.
     pub fn awaited(&self) -> impl Iterator<Item = &NodeId> {
         let voters = self.own_news.iter().flat_map(|news| &news.voters);
         voters.chain(&self.unseen)
@@ -274,11 +271,10 @@ impl Join {
         }
     }
 
-    /// Whether all voters in the news are gone permanently. A voter that cannot be
-    /// reached may still be alive, and a voter with a data directory can come back. A
-    /// voter without a data directory loses its id when its process exits. So such a
-    /// voter is gone when it is in the state *left*. On loopback, no partitions are
-    /// possible, so the state *failed* is enough as well.
+    /// Whether all voters that `news` lists are gone permanently. A voter is gone if an operator
+    /// has removed it, or if another node has taken over its address. A voter without a data
+    /// directory is also gone when its process exits, because its id is then lost. The state
+    /// *failed* proves an exit only on loopback, where no partitions are possible.
     pub fn is_over(&self, news: &LeaderNews, observed: &Observed) -> bool {
         let gone = |id| self.is_gone(id, news.ephemeral, observed);
         news.voters.iter().copied().all(gone)
@@ -290,9 +286,8 @@ impl Join {
         removed || (ephemeral && (self.has_ended(id, observed) || (failed && self.setup.loopback)))
     }
 
-    /// Whether it is proven that a manager's process has exited. A missing answer is no
-    /// proof, because the process may be suspended or cut off. If the manager has no data
-    /// directory, its id never comes back.
+    /// Whether there is proof that the process of the manager `id` has exited. A missing answer is
+    /// not proof, because the process might be suspended or cut off.
     pub fn has_ended(&self, id: NodeId, observed: &Observed) -> bool {
         if observed.forgotten.contains(&id) || self.superseded.contains(&id) {
             return true;
@@ -338,10 +333,11 @@ impl Join {
         raft.voters.contains(&me) && reported
     }
 
-    /// Decides how to handle a message about a proposal. `kind` says whether the sender has
-    /// a data directory. Returns `None` if the message must be ignored. Otherwise, returns
-    /// whether the proposer counts as reachable. If the proposer counts as unreachable,
-    /// this manager answers a query with a veto.
+    /// Decides how to handle a message about a proposal. `kind` says whether the sender has a data
+    /// directory. Returns `None` if the message must be ignored. Otherwise, returns whether this
+    /// manager can accept the proposal. For this, the proposer must be alive, and the proposal must
+    /// match this manager's settings. If the result is `false`, this manager answers a query with a
+    /// veto.
     ///
     /// Managers with a data directory and managers without one do not bootstrap together. If they
     /// did, a power loss could split them. The managers with a data directory would return to their
@@ -411,9 +407,9 @@ impl Join {
         }
     }
 
-    /// Handles the status that the manager `id` has sent. `status` is `None` if that
-    /// manager did not answer. If that manager belongs to a cluster and this manager is
-    /// fresh, this manager joins the same cluster.
+    /// Handles the status that the manager `id` has sent. `status` is `None` if that manager did
+    /// not answer. If the status reports a cluster, this manager joins that cluster, unless it
+    /// already has a cluster or a proposal.
     pub fn handle_status(
         &mut self,
         bootstrap: &Bootstrap,
@@ -456,15 +452,16 @@ impl Join {
         remember(&mut self.superseded, id);
     }
 
-    /// Handles the removal of a member from the member list. If a manager has failed, but
-    /// its crash is not proven, remembers that the manager may come back. A worker has no
-    /// log, so no manager waits for a worker.
+    /// Handles the removal of a member from the member list. If the member is a manager that failed
+    /// without proof of a crash, this function remembers that the manager might come back. Workers
+    /// are not remembered, because they have no Raft log.
     pub fn handle_reaped(&mut self, member: &Member) {
         let silent = member.state == MemberState::Failed && !member.crashed;
         if silent && member.role == Role::Manager {
             remember(&mut self.unseen, member.id);
         } else {
-            // The member may have come back after an earlier removal, and exited since then.
+            // `unseen` can still list this member from an earlier removal, if the member came back
+            // in between.
             self.unseen.remove(&member.id);
         }
     }
@@ -575,10 +572,10 @@ impl Join {
         actions
     }
 
-    /// Handles news of a cluster while this manager belongs to no cluster. A manager that
-    /// knows of a cluster does not create another one. But the cluster in the news may be
-    /// dead. So this manager first asks the voters, and joins only if a voter answers
-    /// that it belongs to the cluster.
+    /// Handles news of a cluster while this manager belongs to no cluster. A manager that knows of
+    /// a cluster does not create another one. But the cluster in `news` might be dead. So this
+    /// manager first asks the voters that `news` lists. It joins only if one of these voters
+    /// confirms its membership in the cluster.
     fn approach(&self, news: &LeaderNews, observed: &Observed) -> Vec<JoinAction> {
         let others = news.voters.iter().copied();
         let others = others.filter(|id| *id != self.setup.me);
@@ -601,7 +598,8 @@ impl Join {
         vec![JoinAction::WakeIn(CHECK_AGAIN), next]
     }
 
-    /// The newest leader news, if it is about a cluster other than `own` that is not dead.
+    /// The newest leader news. `None` if this news is about the cluster `own`, or about a dead
+    /// cluster.
     fn other_cluster<'a>(&self, own: ClusterId, observed: &'a Observed) -> Option<&'a LeaderNews> {
         let news = observed.news.as_ref();
         news.filter(|news| news.cluster_id != own.0 && !self.is_over(news, observed))
@@ -664,11 +662,10 @@ impl Join {
     /// manager can leave the cluster. Always `false` if this manager is a voter or has a
     /// data directory.
     ///
-    /// This function checks both the leader news and this manager's log, because each of
-    /// them may be stale. For example, this manager may be a voter although the news does
-    /// not list it. If this manager then left the cluster, it would forget its vote, and a
-    /// majority may depend on that vote. There may also be no news at all, if the cluster
-    /// died just after this manager joined.
+    /// This function checks both the leader news and this manager's log, because either can be
+    /// stale. For example, this manager can be a voter although the news does not list it. If this
+    /// manager then left the cluster, it would lose data on which a majority depends. If the
+    /// cluster died just after this manager joined, this manager might have no news at all.
     fn has_no_voters_left(
         &mut self,
         own: ClusterId,

@@ -115,7 +115,7 @@ fn proposals_of_managers_with_another_kind_of_disk_are_ignored() {
         // Cy will never accept this proposal. So it vetoes the proposal, and no
         // manager waits for Cy.
         assert_eq!(judge(Message::Query, unlike), Some(false));
-        // A manager of an older version does not send its kind.
+        // A manager that runs an older version of dui does not send its `ManagerKind`.
         assert_eq!(judge(Message::Propose, None), Some(true));
     }
 }

@@ -1,10 +1,9 @@
 //! Leadership: what a leader does while it leads.
 //!
-//! A leader writes a record to claim its leadership. The revision of this record is
-//! its fencing token. The leader also decides which managers vote, and creates
-//! numbered views from its own member list. A view is due when nothing has changed
-//! for 300 ms and no member is suspect. At the latest, a view is due 5 s after the
-//! first change.
+//! A new leader first writes an `Elected` record to the Raft log. The revision of this record is
+//! its fencing token. The leader also decides which managers vote, and creates numbered views from
+//! its own member list. After a change, the leader creates a view when the list has been stable for
+//! 300 ms and no member is suspect. The leader never delays a view for more than 5 s.
 //!
 //! The caller passes the current time and the state of the group. Each check returns the
 //! [`LeaderAction`]s that the caller must carry out. A *round* is an action on which the
@@ -31,15 +30,15 @@ const QUIET: Duration = Duration::from_millis(300);
 const VIEW_DELAY_MAX: Duration = Duration::from_secs(5);
 /// The shortest time between two checks while the leader delays a new view.
 const VIEW_TICK: Duration = Duration::from_millis(10);
-/// The longest time that the leader waits for the proposer to accept its own proposal.
-/// After this time, the Raft group abandons the proposal.
+/// The longest time that the leader waits for proof that all managers have accepted the bootstrap
+/// proposal. After this time, the Raft group abandons the proposal.
 const PROOF_MAX: Duration = Duration::from_secs(5);
 /// The pause before the leader retries a failed write or a failed change of the voters.
 const TRY_AGAIN: Duration = Duration::from_millis(50);
 /// Time between two checks while a manager is about to become a voter.
 const VOTERS_TICK: Duration = Duration::from_millis(100);
-/// Time between two routine checks of a leader. A leader makes these checks while there are
-/// other voters, or while a manager is gone.
+/// Time between two routine checks by the leader. The leader makes these checks only if there are
+/// other voters, or if a manager has failed or left.
 const LEADER_TICK: Duration = Duration::from_secs(1);
 
 /// The kinds of rounds. A *round* is an action of the leader on which the Raft group has
@@ -95,8 +94,8 @@ pub struct LeaderFacts<'a> {
     pub gives_up: bool,
     /// Whether an operator wants to abandon the proposal that this leader holds.
     pub abandons: bool,
-    /// Set if another node has sent news of this cluster that is newer than the
-    /// leader's own news. The value is the revision of that news.
+    /// The revision in another node's leader news for this cluster, if that news is newer than this
+    /// leader's own news.
     pub disputed: Option<u64>,
 }
 
@@ -112,8 +111,7 @@ pub struct Leadership {
     claimed: bool,
     stepping: bool,
     viewing: bool,
-    /// The time of the first change of the members since the newest view, and the
-    /// time of the last change.
+    /// The times of the first and the last change of the member list since the newest view.
     changed: Option<(Duration, Duration)>,
     /// For each missing manager, the time when this leader noticed that it was gone.
     gone: BTreeMap<NodeId, Duration>,
@@ -150,10 +148,9 @@ impl Leadership {
         self.claimed && !self.claiming
     }
 
-    /// Whether this leader may hand over leadership now, before it leaves. This is the
-    /// case when another manager has become a voter in its place, or when there is no
-    /// replacement. Only a leader that gets a new id at its next start waits for a
-    /// replacement.
+    /// Whether this leaving leader is ready to hand over leadership. It is ready when another
+    /// manager has replaced it as a voter, or when no replacement is available. A leader waits for
+    /// a replacement only if it will get a new id at its next start.
     pub fn is_prepared(&self) -> bool {
         self.prepared
     }
@@ -247,8 +244,8 @@ impl Leadership {
         LeaderAction::Write(Round::Claim, Command::Decide { decision, base })
     }
 
-    /// Adds the action that claims leadership, if a claim is due and no claim is being
-    /// written. Returns `true` if a claim is still due.
+    /// If this leader needs a new `Elected` record, adds the action that writes the record. Adds
+    /// nothing while such a write is in progress. Returns `true` if the record is still needed.
     fn claims(
         &mut self,
         facts: &LeaderFacts<'_>,
@@ -344,8 +341,8 @@ impl Leadership {
             self.stepping = true;
             return vec![LeaderAction::Take(step)];
         }
-        // Ask the managers that could become voters for their status, until there are
-        // enough voters.
+        // While there are too few voters, request the status of the managers that could become
+        // voters.
         let max = facts.rules.voters_max;
         let unknown: Vec<NodeId> = managers
             .iter()
@@ -386,8 +383,9 @@ impl Leadership {
         let here: BTreeSet<NodeId> = observed.managers().collect();
         let known = raft.voters.union(&raft.learners);
         let everybody: BTreeSet<NodeId> = known.chain(&here).copied().collect();
-        // A term can last for months, and a manager without a data directory has a new id
-        // at each start. So forget the managers that are neither alive nor in the group.
+        // A term can last for months, and a manager without a data directory has a new id at each
+        // start. To limit memory use, drop the data about managers that are neither alive nor in
+        // the group.
         self.statuses.retain(|id, _| everybody.contains(id));
         self.gone
             .retain(|id, _| everybody.contains(id) && !here.contains(id));

@@ -16,8 +16,8 @@ fn member(id: u128, state: MemberState) -> Member {
     join::tests::member(NodeId(id), state)
 }
 
-/// A test setup with the leader Ann, and everything that Ann observes. Ann is the only
-/// voter of its cluster.
+/// A test setup: a leader named Ann, and everything that Ann observes. Ann is the only voter in the
+/// cluster.
 struct Fixture {
     leadership: Leadership,
     raft: RaftStatus,
@@ -264,8 +264,8 @@ fn holder(voters: [NodeId; 2]) -> Fixture {
 
 #[test]
 fn a_leader_with_the_proof_decides_that_the_cluster_is_created() {
-    // Ann has the lowest id, so Ann is the proposer and accepts last. So if Ann has accepted the
-    // proposal, all managers have accepted it.
+    // Ann has the lowest id, so Ann is the proposer and accepts last. Ann's acceptance therefore
+    // proves that all managers have accepted.
     let mut fixture = holder([ANN, BO]);
     let (decision, base) = (Decision::Created, 0);
     let created = LeaderAction::Write(Round::Claim, Command::Decide { decision, base });
@@ -478,13 +478,13 @@ fn a_leader_claims_leadership_anew_above_news_that_it_did_not_send() {
         fixture.disputed = Some(disputed);
         fixture.settle(2);
         assert!(token(&fixture) > disputed.max(first), "{disputed}");
-        // The other nodes now have this leader's news, so the leader makes no further
-        // claim.
+        // The other nodes now have this leader's news, so the leader writes no further `Elected`
+        // record.
         fixture.disputed = None;
         assert!(!fixture.at(3).iter().any(is_claim));
     }
-    // The leader makes no new claim if the new revision would be too high for other nodes
-    // to decode. It also makes no claim if the disputed revision is older than its own.
+    // The leader writes no new `Elected` record if the new revision would be too high for other
+    // nodes to decode. It also writes no record if `disputed` is lower than its own revision.
     for disputed in [LEADER_NUMBER_MAX, u64::MAX, first] {
         fixture.disputed = Some(disputed);
         assert!(!fixture.at(4).iter().any(is_claim), "{disputed}");

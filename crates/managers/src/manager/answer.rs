@@ -30,9 +30,8 @@ impl Manager {
                 let status = self
                     .join
                     .status(&self.bootstrap, group, observed, departing);
-                // A manager that has lost the in-memory log of a Raft group can never take
-                // part in this group again. So it must not report that it belongs to the
-                // cluster of this group.
+                // If a manager has lost the in-memory log of its Raft group, it can never take part
+                // in the group again. So it must no longer report that it belongs to the cluster.
                 let unusable = &self.group.unusable;
                 let member = status.member.filter(|cluster| !unusable.contains(cluster));
                 Response::Status(crate::rpc::ManagerStatus { member, ..status })

@@ -163,7 +163,7 @@ impl Manager {
         }
     }
 
-    /// Forgets this manager's cluster and all bootstrap promises, because the cluster is
+    /// Leaves this manager's cluster and clears the bootstrap record. Called when the cluster is
     /// dead. Only managers without a data directory do this.
     pub(super) fn start_over(&mut self) {
         self.group.mark_unusable();
@@ -217,7 +217,7 @@ impl Manager {
         }
     }
 
-    /// Writes everything that this manager has promised to disk.
+    /// Writes the bootstrap record and the id of the Raft group to disk.
     pub(super) fn write(&mut self) {
         self.push(Output::Write(Written {
             record: self.bootstrap.record().clone(),

@@ -55,8 +55,9 @@ impl Manager {
         }
     }
 
-    /// Handles the result of the requests about a claim. `message` is the news from
-    /// the manager that confirmed the claim, or `None` if no manager confirmed it.
+    /// Handles the result of asking other managers to confirm `claim` (unconfirmed leader news).
+    /// `message` is the news from the manager that confirmed the claim, or `None` if no manager
+    /// confirmed it.
     pub(super) fn handle_claim(&mut self, claim: LeaderNews, message: Option<LeaderNews>) {
         self.confirming.asking = false;
         self.handle_answer(claim, message);

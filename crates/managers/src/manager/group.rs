@@ -114,7 +114,8 @@ impl Manager {
     }
 
     /// Reports that a file of the group is missing, and stops the group. The group is started again
-    /// soon, and then rewrites its files from memory. This must happen before the process exits.
+    /// soon, and then rewrites its files from memory. If the process exits before that, the missing
+    /// data is lost.
     pub(super) fn handle_missing(&mut self, why: &str, remedy: &str) {
         if self.group.runs.is_some() {
             self.group.trouble.report_missing(why, remedy);
@@ -218,8 +219,8 @@ impl Manager {
         }
     }
 
-    /// Starts an election if the leader is dead. The voters do this one after the other,
-    /// so this manager first waits for its turn.
+    /// Starts an election if the leader is dead. The voters campaign one after the other, so this
+    /// manager first waits for its turn.
     pub(super) fn campaign(&mut self) {
         let Some(group) = &self.facts.group else {
             return;
@@ -230,9 +231,9 @@ impl Manager {
         }
     }
 
-    /// Restarts the group if it needs a different election timeout. Returns `true` if the
-    /// group is restarted. The timeout must be longer if a majority of the voters is alive,
-    /// but no election succeeds. The timeout can be shorter when the disk is fast again.
+    /// Restarts the group if it needs a different election timeout. Returns `true` if the group is
+    /// restarted. The timeout is raised if no election succeeds although a majority of the voters
+    /// is alive. The timeout is lowered when the disk is fast again.
     pub(super) fn restart_if_timeout_changed(&mut self) -> bool {
         let Some(group) = &self.facts.group else {
             return false;

@@ -19,13 +19,14 @@ use crate::voters::Step;
 /// The id of a request. The answer carries the same id.
 pub type Ticket = u64;
 
-/// The data that a manager stores on disk: its bootstrap promises, and the id of its Raft
-/// group.
+/// The data that a manager stores on disk: its bootstrap record, and the id of its Raft group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Written {
-    /// What the manager has promised in the bootstrap.
+    /// The manager's cluster, and the bootstrap proposals that it has accepted, vetoed or
+    /// abandoned.
     pub record: Record,
-    /// The Raft group whose data must exist.
+    /// The id of the Raft group whose log this manager has created. This log must exist at the next
+    /// start.
     pub group: Option<ClusterId>,
 }
 
@@ -95,7 +96,8 @@ pub enum Input {
     },
     /// There is news of a leader.
     News(LeaderNews),
-    /// Leader news has arrived that this node must not use until a manager confirms it.
+    /// Unconfirmed leader news has arrived. This node must not use the news until a manager
+    /// confirms it.
     Claimed,
     /// Some events about members were lost.
     Missed,
@@ -115,9 +117,9 @@ pub enum Input {
     Status(NodeId, Option<ManagerStatus>),
     /// The answer to [`Output::AskViews`].
     Views(ClusterId, Option<Views>),
-    /// The answer to [`Output::AskWitnesses`]. It contains the claim, and the news from the
-    /// manager that confirmed the claim. This news is `None` if no manager confirmed the
-    /// claim.
+    /// The answer to [`Output::AskWitnesses`]. The first field is the leader news that had to be
+    /// confirmed. The second field is the news from the manager that confirmed it, or `None` if no
+    /// manager confirmed it.
     Claim(LeaderNews, Option<LeaderNews>),
     /// The answer to [`Output::AskOrigins`].
     Origins(ClusterId, Option<Vec<ClusterId>>),
@@ -137,8 +139,8 @@ pub enum Input {
     Depart(Ticket),
     /// This manager has finished handing over its duties, or has stopped trying.
     Departed(Option<Ticket>),
-    /// The result of an output. The manager waits for this result, so the caller
-    /// must not pass another input first.
+    /// The result of an output. The caller must pass this result before any other input, because
+    /// the manager is waiting for it.
     Done(Done),
 }
 
@@ -165,7 +167,7 @@ pub enum Done {
 /// not wait for such an answer.
 #[derive(Debug)]
 pub enum Output {
-    /// Write these promises to disk, and sync them before the next output.
+    /// Write this data to disk, and sync it before the next output.
     Write(Written),
     /// Start a group.
     Start {
@@ -195,7 +197,7 @@ pub enum Output {
     /// Write this command to the Raft log. Then report the result to the manager,
     /// together with the given `Round` and term.
     Record(Round, u64, Command),
-    /// Change the voters or learners. The number is the term of this leader.
+    /// Change the voters or learners. The `u64` is the term of this leader.
     Step(u64, Step),
     /// Hand leadership over to this manager.
     HandOver(NodeId),
@@ -242,7 +244,7 @@ pub enum Output {
     ConfirmLeader(LeaderNews),
     /// Report to `dui-core` that no manager has confirmed this leader news.
     DenyLeader(LeaderNews),
-    /// Publish these views, which follow the views that this node already has.
+    /// Publish these views. They come after the views that this node already has.
     Views(ClusterId, Views),
 
     /// Take a lock. The kernel gives each lock to only one process.
@@ -266,8 +268,8 @@ pub enum Output {
 /// A kernel lock. Only one process of a machine can hold it at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lock {
-    /// The right to bootstrap a cluster. If another manager already belongs to a cluster,
-    /// every attempt to take this lock fails.
+    /// The right to bootstrap a cluster. This lock cannot be taken while another manager of this
+    /// machine belongs to a cluster.
     Bootstrap,
     /// The right to create the successor of this cluster, after the cluster has lost its
     /// majority.
@@ -279,7 +281,7 @@ pub enum Lock {
 pub enum Order {
     /// Create a new cluster from this manager's own data.
     Quorum {
-        /// Whether to do this even if a majority is alive.
+        /// Whether to create the new cluster even if a majority of the voters is alive.
         force: bool,
     },
     /// Ask whether this manager can create a new cluster from a backup. A manager that
@@ -287,9 +289,9 @@ pub enum Order {
     MayRestore,
     /// Create a new cluster from a backup.
     Restore(Box<Backup>),
-    /// Give up all promises, and get a new id at the next start.
+    /// Give up this manager's cluster, proposal and vote, and get a new id at the next start.
     Reset,
-    /// Give up the proposal that this manager holds or makes.
+    /// Give up the bootstrap proposal that this manager has accepted or made.
     Abandon,
     /// Ask whether the given proposal is still undecided on this manager. The answer also
     /// contains the cluster to which this manager belongs.

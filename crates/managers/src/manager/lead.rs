@@ -98,9 +98,8 @@ impl Manager {
         self.push(Output::PublishLeader(news));
     }
 
-    /// Looks for news about this cluster that is newer than the last news that this leader
-    /// has published. Returns the highest revision of such news. Such news comes from
-    /// another node, and other nodes may believe it.
+    /// Checks whether another node has sent leader news for this cluster that is newer than this
+    /// leader's last published news. If so, returns the highest revision in the newer news.
     fn disputed(&self) -> Option<u64> {
         let reported = self.reported.news.as_ref()?;
         self.group_of(ClusterId(reported.cluster_id))?;

@@ -27,9 +27,8 @@ impl Manager {
         self.lead();
     }
 
-    /// Finishes the departure, after this manager has handed over its duties. Answers the
-    /// request with this `ticket`. After a reset, there is no ticket, and the manager stops
-    /// its group instead.
+    /// Called when this manager has handed over its duties. If there is a `ticket`, answers the
+    /// request to leave. A reset has no ticket. In that case, the manager stops its Raft group.
     pub(super) fn handle_departed(&mut self, ticket: Option<Ticket>) {
         match ticket {
             Some(ticket) => self.push(Output::Reply(ticket, Reply::Departed)),

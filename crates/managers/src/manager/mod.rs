@@ -103,8 +103,8 @@ pub struct Manager {
 }
 
 impl Manager {
-    /// Creates a manager from what it has written to disk before. Its first input
-    /// must be [`Input::Begin`].
+    /// Creates a manager. `written` is the data that the manager stored on disk in an earlier run.
+    /// The first input must be [`Input::Begin`].
     pub fn new(setup: Setup, written: Written) -> Self {
         let join = Join::new(join::Setup {
             me: setup.me,
@@ -162,7 +162,7 @@ impl Manager {
         }
     }
 
-    /// The promises that this manager has made during the bootstrap.
+    /// The durable bootstrap state of this manager.
     pub fn record(&self) -> &Record {
         self.bootstrap.record()
     }
@@ -177,16 +177,15 @@ impl Manager {
         self.group.doubts
     }
 
-    /// Whether this manager votes, as far as it knows. Only voters and learners get
-    /// all records.
+    /// Whether this manager votes, as far as it knows.
     pub fn votes(&self) -> bool {
         self.group.campaigns == Some(true)
     }
 
-    /// Returns the managers for which the caller must check whether an operator has
-    /// forgotten them. The caller puts the result into
-    /// [`Observed::forgotten`](join::Observed::forgotten). It must also check the voters in
-    /// the current leader news, because this list does not include them.
+    /// Returns the ids of the managers that are relevant to this manager. The caller must check
+    /// which of these ids an operator has removed with `dui forget`, and put the removed ids into
+    /// [`Observed::forgotten`](join::Observed::forgotten). The caller must do the same for the
+    /// voters in the current leader news, which the result does not include.
     pub fn concerned(&self) -> Vec<NodeId> {
         self.join
             .awaited()
@@ -300,9 +299,9 @@ impl Manager {
             return;
         }
         let undecided = self.bootstrap.record().member.is_none();
-        // The leader of a formed cluster usually does not need the checks of `Join`. On
-        // loopback, the leader runs them too, because it may be the last voter that is
-        // alive.
+        // The leader of a formed cluster usually skips the checks of `Join`. On loopback, the
+        // leader runs these checks too, because it might have to continue the cluster alone after
+        // the other voters have exited.
         let watches = undecided || self.leadership.is_none() || self.has_locks();
         if watches && !self.leaving.departing {
             let group = self.facts.own_group(self.group.written);
@@ -316,7 +315,8 @@ impl Manager {
         self.confirm_claims();
     }
 
-    /// Finds out what has changed, after some events about members were lost.
+    /// Checks the members and the leader news again. Called when some events about members were
+    /// lost.
     fn catch_up(&mut self) {
         self.asked.polling.note_change(self.now.mono);
         self.note_change();
@@ -343,12 +343,11 @@ impl Manager {
         self.wake_at = Some(self.wake_at.map_or(at, |set| set.min(at)));
     }
 
-    /// Handles a member that has failed or left. If this member was the leader, and it has
-    /// crashed or left, the voters campaign without a pre-vote.
+    /// Handles a member that has failed or left. If the leader has crashed or left, the voters
+    /// start an election and skip Raft's pre-vote.
     ///
-    /// If the leader has failed without proof of a crash, it may still lead the other
-    /// voters: perhaps only this node is cut off. In that case, Raft's normal election with
-    /// a pre-vote decides.
+    /// Without proof of a crash, a failed leader might still lead the other voters, because perhaps
+    /// only this node is cut off. In that case, Raft holds a normal election with a pre-vote.
     fn handle_gone(&mut self, member: &Member) {
         let is_only_silent = member.state == MemberState::Failed && !member.crashed;
         let campaigns = !is_only_silent && self.group.lost_leader(member.id, self.setup.me);

@@ -1,8 +1,8 @@
 //! Views: how a node learns what the managers have agreed on.
 //!
-//! The leader gossips its latest news to all nodes. The views themselves are too
-//! long for gossip, so the news contains only a view number. If a node does not
-//! have this view, and its own log does not contain it, the node asks a voter.
+//! The leader gossips its latest news to all nodes. Views (numbered member lists) are too large for
+//! gossip, so the news contains only the number of the newest view. A node that lacks this view
+//! reads it from its own Raft log, or requests it from a voter.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::join::BOOTSTRAP_TICK;
 use crate::rpc::{Response, Views};
 use crate::state::{State, View};
 
-/// Time until this node asks again for views that no voter has sent.
+/// The delay before this node repeats a request for views, if no voter has answered.
 const VIEWS_AGAIN: Duration = Duration::from_secs(1);
 
 impl Manager {
@@ -78,15 +78,15 @@ impl Manager {
             return;
         };
         let (cluster, me) = (ClusterId(news.cluster_id), self.setup.me);
-        // The news may be about another cluster, because two clusters have met. A
+        // The news can be about another cluster if two separate clusters have come into contact. A
         // manager uses only the views of its own cluster.
         let own = self.bootstrap.record().member;
         if own.is_some_and(|own| own != cluster) {
             return;
         }
         let after = self.seen_until(cluster);
-        // A voter does not have to ask, because it finds the views in its own log. A former
-        // voter has to ask, because its log may be stale.
+        // A voter reads the views from its own log. A former voter must request them, because its
+        // log might be stale.
         let votes = self.group_of(cluster).is_some() && news.voters.contains(&me);
         if self.asked.views || after >= news.view || votes {
             return;

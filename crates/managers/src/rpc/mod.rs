@@ -1,8 +1,8 @@
 //! Rpc: the requests that managers send to one another, and their encoding.
 //!
-//! Each request contains the id of the cluster that it is about. Each connection is bound
-//! to the node ids of its caller and its responder. So a manager never gets a request
-//! that was meant for an earlier manager at the same address. A response is always
+//! Each request contains the id of the cluster that it is about. Each connection is valid only for
+//! two node ids: the id of the caller and the id of the responder. So a manager never gets a
+//! request that was meant for an earlier manager at the same address. A response is always
 //! attributed to the manager that has sent it.
 //!
 //! The requests of the Raft library use other fields of the same messages. See the
@@ -29,9 +29,8 @@ pub const VOTERS_MAX: usize = 16;
 /// A manager's request to another manager.
 #[derive(Debug)]
 pub enum Request {
-    /// A message about a proposal to bootstrap a cluster. The last field is the kind of the
-    /// sender. This field is `None` if the sender runs an older version, which does not
-    /// send its kind.
+    /// A message about a proposal to bootstrap a cluster. The last field says whether the sender
+    /// has a data directory. Older versions of dui do not send this field, so it can be `None`.
     Proposal(Proposal, Message, Option<ManagerKind>),
     /// Asks for the manager's [`ManagerStatus`].
     Status,
@@ -40,7 +39,7 @@ pub enum Request {
     /// An operation that only the leader can do.
     Operate(ClusterId, Operation),
     /// Asks a leader to confirm that it can reach a majority. Despite the name of this request, the
-    /// answer is [`Response::Done`]. Only managers of earlier versions answer with a backup.
+    /// answer is [`Response::Done`]. Only older versions of dui answer with a backup.
     Backup(ClusterId),
     /// Asks for the predecessors of this cluster: the lost clusters from which it was
     /// recovered.
@@ -70,7 +69,7 @@ pub struct ManagerStatus {
     /// The number of managers that bootstrap the cluster together (`--expect`), or 0 if
     /// it is not set.
     pub expect: u32,
-    /// Whether this manager belongs to no cluster and has promised nothing.
+    /// Whether this manager has neither a cluster nor an accepted bootstrap proposal.
     pub fresh: bool,
     /// The formed cluster to which this manager belongs.
     pub member: Option<ClusterId>,
@@ -82,13 +81,13 @@ pub struct ManagerStatus {
     pub log: Option<LogEnd>,
 }
 
-/// The views that follow a given view.
+/// The views that a manager sends to bring another node up to date.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Views {
     /// The next views, without a gap.
     Next(Vec<View>),
-    /// The newest view alone. Its field `joined` lists all members. This is sent if the
-    /// requesting node has no views, or needs views that are no longer kept.
+    /// Only the newest view, with all members in its field `joined`. A manager sends this variant
+    /// if the requesting node has no views, or needs views that are no longer kept.
     Whole(View),
 }
 
@@ -108,7 +107,7 @@ pub enum Response {
     Status(ManagerStatus),
     /// The answer to [`Request::Views`].
     Views(Views),
-    /// The answer of earlier versions to [`Request::Backup`]: the bytes of the file.
+    /// The bytes of a backup file. Older versions of dui send this answer to [`Request::Backup`].
     Backup(Vec<u8>),
     /// The answer to [`Request::Origins`]. The oldest cluster comes first.
     Origins(Vec<ClusterId>),
@@ -119,7 +118,7 @@ pub enum Response {
     Refused {
         /// An error code of the API, for programs.
         code: String,
-        /// What failed, the value that caused it, and what to do.
+        /// A message for the user: what failed, which value caused the failure, and what to do.
         why: String,
     },
 }

@@ -12,8 +12,8 @@ pub const VIEW_CHANGES_MAX: usize = 4_096;
 /// A change that a leader proposes to the group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Decides whether the cluster of this group exists. Only the first decision
-    /// counts.
+    /// Decides the bootstrap proposal: the cluster is either created or abandoned. Later `Decide`
+    /// commands have no effect.
     Decide {
         /// The proposed decision.
         decision: Decision,

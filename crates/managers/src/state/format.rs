@@ -1,9 +1,8 @@
 //! Format: how commands and the agreed state are encoded.
 //!
-//! Managers of different versions read these bytes. So the encoding is Protocol
-//! Buffers, in which an unknown field is skipped. The crate `dui-raft` adds fields
-//! of the Raft library to the same messages. So the two crates must not use the
-//! same field number. A field number is never reused for another meaning.
+//! The encoding is Protocol Buffers, so that managers with different versions of dui can skip
+//! unknown fields. The crate `dui-raft` adds its own fields to the same messages, so the two crates
+//! must use different field numbers. A field number is never reused for another meaning.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter;
@@ -20,7 +19,7 @@ use crate::ids::ClusterId;
 /// The maximum number of members in a view that lists all members.
 const MEMBERS_MAX: usize = 65_536;
 
-/// The bytes are not valid, or a newer dui has written them.
+/// A decoding error: the bytes are invalid, or a newer version of dui has written them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no record of the managers' log: {0}")]
 pub struct BadRecord(pub &'static str);

@@ -76,9 +76,9 @@ impl State {
     }
 }
 
-/// Parses the first field in `bytes`. Returns `None` if the field is incomplete.
-/// Otherwise, returns the value and the length of the field. The value is `None`
-/// unless the field holds a part of the consistent entries.
+/// Parses the first field in `bytes`. Returns `None` if the field is incomplete. Otherwise, returns
+/// a pair. The first element is the field's value if the field contains consistent entries, and
+/// `None` for all other fields. The second element is the total length of the field.
 fn first_field(bytes: &[u8]) -> Option<(Option<&[u8]>, usize)> {
     let mut rest = bytes;
     let (number, kind) = decode_key(&mut rest).ok()?;

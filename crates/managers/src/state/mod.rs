@@ -1,9 +1,9 @@
-//! State: the result of all records of the log.
+//! State: the data that the managers replicate with Raft.
 //!
-//! Each manager applies the same records in the same order, so each has the same
-//! [`State`]. Each record that changes something increases the revision. The
-//! revision of an election is the leader's fencing token. Terms and log indexes
-//! cannot be fencing tokens, because they are reset when a cluster is recovered.
+//! All managers apply the same log records in the same order, so they all have the same [`State`].
+//! Each record that changes something increases the revision. The revision of an election is the
+//! leader's fencing token. Terms and log indexes cannot be fencing tokens, because they are reset
+//! when a cluster is recovered.
 
 mod command;
 pub mod format;
@@ -22,17 +22,16 @@ pub use loading::Loading;
 /// The maximum number of views that the state keeps. Nodes that were offline need old
 /// views to catch up.
 pub const VIEWS_MAX: usize = 1_024;
-/// How much the revision increases when an operator creates a new cluster from a
-/// copy. The copy may be old, and fencing tokens must never decrease.
+/// How much the revision increases when an operator creates a new cluster from a copy of the state.
+/// The increase is large because the copy might be old, and fencing tokens must never decrease.
 pub const RAISE: u64 = 1 << 40;
-/// The smallest increase of the revision in a recovery. The code assumes that a manager of an
-/// in-memory cluster is never behind by more revisions than this. Near the upper limit of
-/// revisions, a recovery uses only half of the remaining range. If this half is smaller than this
-/// value, the recovery fails.
+/// The smallest increase of the revision in a recovery. This value is assumed to be larger than the
+/// number of revisions that a manager of an in-memory cluster can have missed. A recovery fails if
+/// the remaining range of revisions is less than twice this value.
 const RAISE_MIN: u64 = 1 << 20;
 
-/// The number of bits by which a time in ms is shifted to get a revision. So each
-/// millisecond has 2^10 revisions.
+/// To convert a time in ms to a revision, shift it left by this number of bits. This allows 2^10
+/// revisions per millisecond.
 const PER_MS_BITS: u32 = 10;
 /// 2026-01-01 UTC, in ms since the Unix epoch. Timestamps count from this date, so that
 /// revisions stay below 2^53 for longer. JSON numbers are exact only up to 2^53.
@@ -126,24 +125,21 @@ impl State {
         &self.kv
     }
 
-    /// Returns the first revision of a new cluster that an operator creates from this state
-    /// at the time `wall_ms`. The result is higher than all revisions of this cluster, and
-    /// higher than `above`. Returns `None` if such a revision would be too close to the
-    /// upper limit.
+    /// Returns the first revision for a new cluster that an operator creates from this state.
+    /// `wall_ms` is the current Unix time in ms. The result is higher than all revisions of this
+    /// cluster, and higher than `above`. Returns `None` if such a revision would be too close to
+    /// the upper limit.
     ///
-    /// An operator may restore the same backup twice, because the first new cluster was
-    /// lost as well. Perhaps no node knows the last revision of that first cluster. The
-    /// second cluster must still begin with a higher revision. So the result grows with the
-    /// clock, and is at least `wall_ms << 10`. If the revision of this state is already
-    /// above `wall_ms << 10`, this method adds an amount that grows with the clock. So the
-    /// result is still higher than all revisions that the first new cluster can have
-    /// reached.
+    /// An operator might restore the same backup twice, for example if the first restored cluster
+    /// is lost too. The second cluster must have higher revisions than the first, even if no node
+    /// remembers those revisions. To achieve this, the result grows with the current time, faster
+    /// than a running cluster uses revisions.
     pub fn raised(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let clock = |ms: u64| ms.saturating_mul(1 << PER_MS_BITS);
         let known = self.revision.max(above);
         let later = RAISE.saturating_add(clock(wall_ms.saturating_sub(EPOCH_MS)));
-        // Limit the value from the clock, so that enough revisions remain even if the clock
-        // is far ahead.
+        // Limit the revision that is derived from the time. Then enough revisions remain even if
+        // the clock is far ahead.
         let by_clock = clock(wall_ms).min(LEADER_NUMBER_MAX / 2);
         Some(increased(known, later)?.max(by_clock))
     }
@@ -152,16 +148,16 @@ impl State {
     /// recovery, a remaining manager of an in-memory cluster creates the new cluster by
     /// itself.
     ///
-    /// This manager's copy may lack the newest records. The first revision of an in-memory
-    /// cluster is its creation time in ms, and its revisions increase much more slowly than
-    /// the clock. So all revisions of the old cluster are lower than `wall_ms`, and the new
-    /// cluster begins at `wall_ms`. The new cluster must not begin higher. Otherwise, a
-    /// later cluster, which also begins at its creation time, would have lower revisions.
+    /// Normally the result is `wall_ms`, the current Unix time in ms. An in-memory cluster uses its
+    /// creation time in ms as its first revision, and uses far less than one revision per ms. So
+    /// `wall_ms` is higher than all revisions of the old cluster, even revisions that this manager
+    /// has missed. A higher result would be wrong, because a cluster that is created later could
+    /// then begin with a lower revision.
     ///
-    /// An operator may already have raised the revision above the clock. Then the revision
-    /// increases by a million plus the ms since `EPOCH_MS`. This increase is larger than
-    /// the number of revisions that the copy can lack. The result is also higher than any
-    /// revision that another cluster from the same copy can have reached.
+    /// After an earlier recovery by an operator, the revision can already be higher than `wall_ms`.
+    /// The revision then increases by `RAISE_MIN` plus the number of ms since `EPOCH_MS`. This
+    /// increase covers all revisions that this manager can have missed. It also covers the
+    /// revisions of any earlier cluster that was created from the same state.
     pub fn raised_by_itself(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let known = self.revision.max(above);
         let by_clock = wall_ms.min(LEADER_NUMBER_MAX / 2);
@@ -174,10 +170,10 @@ impl State {
         increased(known, later)
     }
 
-    /// Returns the first state of a new cluster that `me` creates alone. `self` is
-    /// the last state of the cluster `origin`, which the new cluster continues. The
-    /// new cluster has no leader yet, and begins at `revision`. `me` may vote, even
-    /// if an operator had demoted it.
+    /// Returns the first state of a new cluster that `me` creates alone. `self` is the last state
+    /// of the cluster `origin`, which the new cluster continues. The new cluster has no leader yet,
+    /// and begins at `revision`. If an operator had excluded `me` from voting, this exclusion is
+    /// removed.
     #[must_use]
     pub fn continued(mut self, me: NodeId, origin: ClusterId, revision: u64) -> State {
         Arc::make_mut(&mut self.demoted).remove(&me);

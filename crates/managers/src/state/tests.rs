@@ -89,16 +89,16 @@ fn every_election_has_a_token_above_all_before() {
         );
         last = token;
     }
-    // A restarted process that leads in its old term claims leadership again, and gets a
-    // higher token.
+    // If a restarted process leads in its old term, it writes another `Elected` record and gets a
+    // higher fencing token.
     let again = Command::Elected {
         leader: ANN,
         term: 6,
         above: 0,
     };
     assert!(state.apply(&again).revision > last);
-    // The leader knows a cluster with a higher revision, so its own revision must
-    // become higher.
+    // The leader knows that an earlier cluster reached revision 100. So the new revision must be
+    // higher than 100.
     let above = Command::Elected {
         leader: ANN,
         term: 6,
@@ -172,8 +172,8 @@ fn a_cluster_that_continues_another_begins_at_a_revision_that_every_node_can_dec
     for (own, known, begins) in [
         (9, 0, 9 + RAISE),
         (9, 1 << 61, (1 << 61) + RAISE),
-        // Near the upper limit, the increase is half of the remaining range. So the
-        // revision never decreases.
+        // Near the upper limit, the increase is half of the remaining range. So the revision still
+        // increases, but stays within the limit.
         (MAX - RAISE, 0, MAX - RAISE / 2),
         (MAX - RAISE / 2, 9, MAX - RAISE / 4),
         (9, MAX - RAISE, MAX - RAISE / 2),
@@ -193,8 +193,8 @@ fn a_cluster_that_continues_another_begins_at_a_revision_that_every_node_can_dec
     }
 }
 
-/// The new cluster must not begin above the clock. A cluster that is created later takes
-/// its first revision from the clock, and must have higher revisions.
+/// The first revision of the new cluster must not exceed the current time in ms. A later cluster
+/// uses its creation time as its first revision, and must have higher revisions.
 #[test]
 fn a_cluster_in_memory_that_continues_by_itself_stays_at_the_clock() {
     let at = |revision| State {
@@ -204,8 +204,8 @@ fn a_cluster_in_memory_that_continues_by_itself_stays_at_the_clock() {
     let begins = |own: u64, known| at(own).raised_by_itself(known, NOW_MS);
     assert_eq!(begins(9, 99), Some(NOW_MS));
     assert_eq!(begins(NOW_MS - 1, 0), Some(NOW_MS));
-    // If an operator has raised the revision above the clock, the revision increases by
-    // `room`. This is more than the number of revisions that the copy can lack.
+    // If the revision is already higher than the current time in ms, the revision increases by
+    // `room`. A manager cannot have missed that many revisions.
     let room = RAISE_MIN + NOW_MS - EPOCH_MS;
     assert_eq!(begins(NOW_MS + RAISE, 9), Some(NOW_MS + RAISE + room));
     assert_eq!(begins(9, NOW_MS), Some(NOW_MS + room));

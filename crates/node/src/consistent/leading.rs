@@ -18,15 +18,15 @@ use super::replica::{Lead, Replica, entries_of};
 use super::seen::Seen;
 use crate::clock;
 
-/// The shortest time between two checks for expired leases and old history. This limit applies only
-/// to checks that are caused by a change of the entries.
+/// The shortest time between two checks for expired leases and old history, if a change of the
+/// entries triggers the second check. A check that is due at a fixed time can run earlier.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// If no majority has answered the leader for this long, leases stop expiring. The leader contacts
-/// the other managers at shorter intervals than this.
+/// If no majority has answered the leader for this long, leases stop expiring. This time is longer
+/// than the interval between the leader's heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// Passes the manager's knowledge in `seen` to the replica. If this manager has just become the
-/// leader, also starts the leader's background task.
+/// Updates the replica with the current cluster and leader (`seen`). If this manager has just
+/// become the leader, also starts the leader's background task.
 pub(crate) fn see(replica: &Arc<Replica>, seen: Seen, group: Option<Group>) {
     replica.see(seen, |term| {
         let group = Arc::new(group?);
@@ -53,8 +53,8 @@ async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(),
         let checked = Instant::now();
         changes.mark_unchanged();
         let now_ms = replica.now_ms();
-        // Do not keep this copy of the entries in a variable. As long as the copy exists, each
-        // write has to copy more data.
+        // Drop the snapshot from `entries_of` at once. The entries are copy-on-write, so writes are
+        // slower while a snapshot exists.
         let next = replica.next(&entries_of(&group), now_ms);
         let next_ms = match next {
             Next::Propose(change) => {
@@ -90,8 +90,8 @@ pub(super) async fn carry_out(
 }
 
 /// If no majority of the voters has answered for `silence_max` or longer, waits until a majority
-/// answers. Otherwise, returns at once. No lease expires during this wait, because clients cannot
-/// renew their leases.
+/// answers. Otherwise, returns at once. The time without a majority does not count towards the
+/// expiry of leases, because clients cannot renew leases in this time.
 async fn await_majority(
     replica: &Replica,
     group: &Group,

@@ -1,5 +1,5 @@
-//! News: keeps track of the leader while a manager loads its state, so that its clients
-//! still find the leader.
+//! News: tracks the leader while a manager loads its state, so that clients of this node can still
+//! find the leader.
 //!
 //! If the state is large, the manager handles no input for several seconds after its start. The
 //! leader can change in this time, for example during a rolling restart. So in this time, the node

@@ -9,14 +9,16 @@ use super::renewals::Renewals;
 /// the agreed time (the clock for leases). A restarted manager knows only the time in the last
 /// command, so this time must be recent.
 pub(super) const TIME_EVERY_MS: u64 = 5_000;
-/// The time between two checks whether a majority answers the leader, in ms. The leader checks only
-/// while there are leases, because leases must not expire without a majority.
+/// How often the leader checks that it can reach a majority, in ms. The leader checks only while
+/// leases exist. Without a majority, clients cannot renew their leases, so the leases must not
+/// expire.
 const LOOK_EVERY_MS: u64 = 1_000;
-/// The delay until the leader checks an expired lease again, in ms. The delay applies if a client's
-/// renewal of this lease is still in progress.
+/// How long the leader waits before it checks a lease again, in ms, if the lease is due to expire
+/// but a renewal is in progress.
 const RENEWAL_MS: u64 = 20;
 
-/// The settings that decide what a leader does.
+/// The settings for the leader's maintenance of the consistent entries, such as the quota and the
+/// compaction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Policy {
     settings: Settings,
@@ -29,16 +31,17 @@ pub(crate) struct Policy {
 pub(super) enum Next {
     /// The leader writes this command.
     Propose(Change),
-    /// The leader checks again when the entries have changed, or when the agreed time (the clock
-    /// for leases, in ms) reaches this value.
+    /// There is nothing to do now. Check again when the entries change, or when the agreed time
+    /// (the clock for leases, in ms) reaches this value.
     Wait(Option<u64>),
 }
 
 impl Policy {
     /// Creates the policy.
     ///
-    /// - `is_alarm_manual`: the alarm for a full quota stays until a client clears it.
-    /// - `compacts`: the leader removes old history.
+    /// - `is_alarm_manual`: if `true`, the alarm for an exceeded quota stays active until a client
+    ///   clears it.
+    /// - `compacts`: if `true`, the leader removes old history.
     pub(crate) fn new(quota_bytes: u64, is_alarm_manual: bool, compacts: bool) -> Self {
         // In the store's settings, 0 means the default quota. So with the default quota, the leader
         // does not have to write the quota to the log.
@@ -112,7 +115,7 @@ mod tests {
             Next::Propose(tell_time.clone())
         );
         let told = apply(10_000, tell_time);
-        // The leader checks every second whether clients can renew their leases.
+        // While a lease exists, the leader checks every second that it can reach a majority.
         assert_eq!(next(&policy, &told, 10_000), Next::Wait(Some(11_000)));
         assert_eq!(next(&policy, &told, 12_500), Next::Wait(Some(13_000)));
         let expire = Change::Expire(LeaseIds { ids: vec![7] });

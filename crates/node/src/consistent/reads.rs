@@ -1,16 +1,17 @@
 //! Reads: batches concurrent reads, so that they share one confirmation that this manager
 //! is the leader.
 //!
-//! A read must not use a confirmation that began before the read (Raft dissertation,
-//! section 6.4). So a read joins the next round of confirmation. When a round begins, it
-//! accepts no more reads. Only one round runs at a time.
+//! A *round* is one such confirmation. A read must not use a round that began before the read (Raft
+//! dissertation, section 6.4). So each read waits for the next round, and no read can join a round
+//! that has already begun. Only one round runs at a time.
 
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::OnceCell;
 
-/// The reads that wait for a round of confirmation. `T` is the result of a round.
+/// Groups concurrent reads into rounds. All reads of a round share one check that this manager is
+/// still the leader. `T` is the result of a round.
 #[derive(Debug)]
 pub(super) struct Reads<T> {
     /// The round that has not begun yet.

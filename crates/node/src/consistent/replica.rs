@@ -1,8 +1,8 @@
 //! Replica: the state that this node keeps for the consistent entries.
 //!
-//! Every node has a replica, which knows the leader. On a voter, the Raft group has a copy
-//! of the entries, and the replica measures the agreed time. On the leader, the replica
-//! also writes changes.
+//! Every node has a replica, which tracks the current leader. On a voter, the replica also tracks
+//! the agreed time (the clock for leases). The entries themselves are stored in the voter's Raft
+//! group. On the leader, the replica also writes changes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -61,8 +61,8 @@ pub(super) struct Lead {
     group: Arc<Group>,
     /// The task that does the leader's own work.
     task: AbortHandle,
-    /// Whether this manager knows the agreed time. The manager must not write before it knows this
-    /// time.
+    /// Whether this leader has determined the agreed time (the clock for leases). Until then, the
+    /// leader must not write.
     is_ready: bool,
 }
 
@@ -125,7 +125,7 @@ impl Replica {
         self.known.borrow().seen.votes
     }
 
-    /// Returns a receiver that is notified when the visible entries may have changed.
+    /// Returns a receiver that is notified when this node's copy of the entries might have changed.
     pub(super) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
@@ -180,8 +180,8 @@ impl Replica {
 
     // --- events ---
 
-    /// Stores new facts from the managers' task. If this manager has just become the leader, calls
-    /// `lead` with the term.
+    /// Stores the current cluster and leader (`seen`). If this manager has just become the leader,
+    /// calls `lead` with the term.
     pub(super) fn see(&self, seen: Seen, lead: impl FnOnce(u64) -> Option<Lead>) {
         let mut copy_changed = false;
         self.known.send_if_modified(|known| {
@@ -279,9 +279,9 @@ impl Replica {
         let is_alone = self.room.available_permits() == ROOM_KIB;
         let _room = self.room.acquire_many(kib.min(ROOM_KIB) as u32).await;
         if !is_alone {
-            // Other changes are in progress. Yield, so that this thread first reads the other
-            // requests that have arrived. Then their changes go to the log together, and share one
-            // sync and one request to each follower.
+            // Other changes are in progress. Yield, so that this thread first reads all requests
+            // that have arrived. The changes of these requests are then written together, and share
+            // one sync and one request to each follower.
             tokio::task::yield_now().await;
         }
         self.propose(&group, change).await
@@ -348,7 +348,8 @@ impl Replica {
         }
     }
 
-    /// The Raft group that this manager leads.
+    /// Returns the Raft group if this manager leads it and can accept requests. Otherwise, returns
+    /// an error.
     fn led_group(&self) -> Result<Arc<Group>, Failure> {
         let known = self.known.borrow();
         let lead = known.lead.as_ref().filter(|lead| lead.is_ready);

@@ -10,10 +10,10 @@ use dui_managers::status::RaftStatus;
 /// What a node's manager knows about the cluster and its leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Seen {
-    /// The cluster; `None` if there is none yet.
+    /// The id of the cluster; `None` if no cluster is known yet.
     pub(super) cluster: Option<ClusterId>,
     pub(super) term: u64,
-    /// The leader of the term; `None` if no leader was elected in this term.
+    /// The leader in `term`; `None` if no leader is known for this term.
     pub(super) leader: Option<NodeId>,
     /// Whether the leader is alive.
     pub(super) is_here: bool,
@@ -47,8 +47,8 @@ impl Seen {
         }
     }
 
-    /// Returns a copy in which `is_doubted` and `votes` come from `manager`. Call this after the
-    /// manager has handled the facts.
+    /// Returns a copy in which `is_doubted` and `votes` come from `manager`. Call this after
+    /// `manager` has handled its latest input, so that both values are current.
     pub(crate) fn with(self, manager: &Manager) -> Self {
         Self {
             is_doubted: manager.doubts(),
@@ -57,10 +57,9 @@ impl Seen {
         }
     }
 
-    /// Takes the leader either from the manager's own Raft status or from the leader news. A
-    /// manager trusts its own log more than the news, unless the news has a later term. The
-    /// exception is needed for a former voter: it gets no more records, so its log does not show
-    /// later terms.
+    /// Determines the leader from this manager's Raft status (`group`) or from gossip (`news`). The
+    /// Raft status is preferred, unless `news` has a later term. This can happen to a former voter,
+    /// because it no longer receives Raft messages.
     fn newest(group: Option<(ClusterId, &RaftStatus)>, news: Option<&LeaderNews>) -> Self {
         let is_old = |cluster: ClusterId, raft: &RaftStatus| {
             news.is_some_and(|news| news.cluster_id == cluster.0 && news.term > raft.term)

@@ -1,5 +1,4 @@
-//! Tests: the consistent entries on a single manager that leads, without the rest
-//! of a node.
+//! Tests: runs the consistent entries on a leading manager, without the rest of a node.
 
 #![allow(clippy::unwrap_used)]
 
@@ -44,7 +43,7 @@ fn led_by(leader: NodeId, term: u64) -> Seen {
     }
 }
 
-/// Starts a manager that leads, and its group.
+/// Starts a Raft group, and returns it together with the replica of its leader.
 async fn leader() -> (Arc<Replica>, Group) {
     let group = Group::start(
         CLUSTER,

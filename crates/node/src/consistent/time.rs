@@ -1,8 +1,9 @@
 //! Time: how a manager knows the agreed time, which decides when leases expire.
 //!
-//! The agreed time comes from the leader's clock. Each command of the leader contains the current
-//! agreed time. The other managers measure how much time has passed since the last command. So the
-//! next leader knows the agreed time as well, and can continue from there.
+//! The agreed time comes from the leader's clock. The leader puts the current agreed time into each
+//! command that it writes to the Raft log. Every other manager takes the time from the last
+//! command, and adds the time that has passed since then. So any manager can continue this clock
+//! when it becomes the leader.
 
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use dui_kv::Clock;
 
 use super::policy::TIME_EVERY_MS;
 
-/// The agreed time, as this manager knows it. `now` is always the time of this
-/// machine's own clock, which also runs while the machine sleeps.
+/// This manager's estimate of the agreed time (the clock for leases). In all methods, `now` is the
+/// time of this machine's monotonic clock, which keeps running while the machine sleeps.
 #[derive(Debug, Default)]
 pub(super) struct AgreedTime {
     clock: Clock,
@@ -36,7 +37,7 @@ impl AgreedTime {
         self.agreed = now;
         self.heard.applied(agreed_ms, now);
         // Only a follower sets its clock from the command. A leader applies its own commands with a
-        // delay, so their timestamps are already too old for the leader's clock.
+        // delay, so their timestamps would set its clock back.
         if !self.leads {
             self.clock = self.heard;
         }
@@ -51,26 +52,27 @@ impl AgreedTime {
     pub(super) fn lead(&mut self, now: Duration) {
         self.follow(now);
         self.leads = true;
-        // The previous leader may have lost its majority. Then its messages still arrived, but no
-        // command was committed, so clients could not renew their leases. So the agreed time
-        // advances by at most `TIME_EVERY_MS` after the last applied command.
+        // Continue the clock from the last message of the previous leader, but count at most
+        // `TIME_EVERY_MS` after the last applied command. A longer time without commands means that
+        // the previous leader had lost its majority. Clients could not renew their leases in that
+        // period, so the period must not count.
         let agreed = self.agreed + Duration::from_millis(TIME_EVERY_MS);
         self.clock.lead(self.led.min(agreed), now);
     }
 
-    /// Sets the clock back to its value at the time `lost`, when this leader lost its majority.
-    /// Called when a majority answers this leader again.
+    /// Sets the clock back to the value that it had at `lost`. `lost` is the time at which this
+    /// leader lost its majority. Called when a majority answers this leader again.
     pub(super) fn resume(&mut self, lost: Duration, now: Duration) {
         self.clock.lead(lost, now);
     }
 
-    /// Switches from the leader's clock to that of a follower. Called when this manager no longer
+    /// Switches the clock from leader mode to follower mode. Called when this manager no longer
     /// leads.
     pub(super) fn follow(&mut self, now: Duration) {
         if std::mem::take(&mut self.leads) {
             self.led = now;
-            // Another manager may have led in the meantime, and the time in its commands may be
-            // behind our clock. In that case, use the time from the commands.
+            // Another manager might already be the leader. If the time in its commands is behind
+            // this manager's clock, use the time from the commands.
             if self.heard.now_ms(now) < self.clock.now_ms(now) {
                 self.clock = self.heard;
             }

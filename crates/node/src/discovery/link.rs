@@ -1,16 +1,16 @@
 //! Link: sends one packet to every node on the network, by multicast or broadcast.
 //!
-//! There are two sockets. One socket receives. It is bound to the address of the multicast group,
-//! or to the broadcast address. All nodes of a host share this address, and the kernel gives each
-//! of them a copy of every packet. The other socket sends. It is bound to the address of the
-//! interface, so that receivers see the real sender. The receiving socket cannot be used for
-//! sending, because it is bound to the group's address. Both sockets select their interface
-//! explicitly, so no route is needed.
+//! There are two sockets. The receiving socket is bound to the address of the multicast group, or
+//! to the broadcast address. All nodes of a host share this address, and the kernel gives each of
+//! them a copy of every packet. The sending socket is bound to the address of the interface, so
+//! that receivers see the real sender. The receiving socket cannot be used for sending, because it
+//! is bound to the group's address. Both sockets select their interface explicitly, so no route is
+//! needed.
 //!
-//! Switches can forget which hosts belong to a multicast group, if the hosts' membership
-//! reports were lost. An interface that was switched off belongs to no group. So both
-//! sockets are opened again every minute, and after each change of the network. On loopback
-//! this is not needed.
+//! A host can lose its membership in a multicast group. This happens if a network switch misses the
+//! host's membership reports, or if the interface goes down. To renew the membership, both sockets
+//! are opened again every minute, and after each change of the network. On loopback this is not
+//! needed.
 
 use std::future::Future;
 use std::io;
@@ -105,8 +105,8 @@ impl Link {
     }
 
     fn reopen(&mut self) {
-        // Close the old sockets first. The kernel joins the multicast group again only if no other
-        // socket is still a member of the group.
+        // Close the old sockets first. The kernel announces its membership in the multicast group
+        // again only if no other socket is still a member.
         self.sockets = None;
         match Sockets::open(self.kind, self.here, self.port) {
             Ok(sockets) => {
@@ -166,7 +166,7 @@ impl Provider for Link {
             let Poll::Ready((length, from)) = sockets.hears.poll_receive(context, buffer) else {
                 return Poll::Pending;
             };
-            // Ignore our own packet. Also ignore a packet that fills the buffer,
+            // Ignore packets that this node has sent. Also ignore a packet that fills the buffer,
             // because it is too long for a beacon.
             if from != sockets.spoken_from && length < buffer.len() {
                 return Poll::Ready(Find::Beacon {
@@ -191,8 +191,8 @@ impl Sockets {
                 let speaks = speaker(SocketAddr::from((address, 0)))?;
                 speaks.set_multicast_if_v4(&address)?;
                 speaks.set_multicast_ttl_v4(1)?;
-                // With this option, other nodes of this host also receive our
-                // packets.
+                // With this option, other nodes of this host also receive the packets that this
+                // node sends.
                 speaks.set_multicast_loop_v4(true)?;
                 (hears, speaks, to)
             }

@@ -2,10 +2,10 @@
 //! periodically.
 //!
 //! In an orchestrator, the name of a service resolves to the addresses of all its tasks. Examples
-//! are `tasks.web` in Swarm and headless services in Kubernetes. Such an answer has a time to live,
-//! but this time does not show when the answer will change. So the node uses its own intervals: one
-//! second while it knows no other node, and ten seconds otherwise. If a later query gets no answer,
-//! the node keeps the addresses that it has found.
+//! are `tasks.web` in Swarm and headless services in Kubernetes. The time to live of such a DNS
+//! answer does not predict when the addresses will change. So the node repeats the lookup every
+//! second while it knows no other node, and every ten seconds otherwise. If a later query gets no
+//! answer, the node keeps the addresses that it has found.
 
 use std::net::SocketAddr;
 use std::time::Duration;

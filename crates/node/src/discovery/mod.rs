@@ -1,4 +1,4 @@
-//! Discovery: runs the providers, which find the addresses of other nodes. They run
+//! Discovery: runs the providers, which find the addresses of other nodes. All providers run
 //! concurrently until the node stops.
 //!
 //! A provider receives beacons, or looks up addresses, or both. If a provider does
@@ -44,8 +44,8 @@ impl Discovery {
         let board = Board::default();
         let mut providers: Vec<Box<dyn Provider>> = Vec::new();
         // Collect all fixed addresses in one list, and all DNS names in another. The core keeps
-        // only the latest address list for each provider name. So with one list for each option,
-        // the options would overwrite each other.
+        // only the latest address list for each provider name. So if each option had its own list,
+        // the lists would overwrite each other.
         let (mut fixed, mut names): (Vec<PeerPlace>, Vec<PeerPlace>) = Default::default();
         for choice in choices {
             let kind = match choice {
@@ -65,8 +65,8 @@ impl Discovery {
                     continue;
                 }
             };
-            // Skip broadcast on loopback, because multicast reaches all nodes there. IPv6 has no
-            // broadcast. So also skip broadcast on IPv6 if multicast is enabled (the default).
+            // Skip broadcast on loopback, because multicast reaches all nodes there. Also skip
+            // broadcast on IPv6, which does not support it, if multicast is enabled (the default).
             let multicast = choices.contains(&options::Provider::Multicast);
             if kind == Kind::Broadcast
                 && (here.ip().is_loopback() || here.ip().is_ipv6() && multicast)
@@ -127,8 +127,8 @@ impl Discovery {
         }
     }
 
-    /// Waits until a provider has found something. Safe to cancel. Without a
-    /// provider, this waits for ever.
+    /// Waits until a provider has found something. Safe to cancel. If there is no provider, this
+    /// function never returns.
     pub(crate) async fn next(&mut self, buffer: &mut [u8]) -> Find {
         std::future::poll_fn(|context| self.poll(context, buffer)).await
     }

@@ -8,7 +8,7 @@ use crate::host_ip::HostIp;
 /// What a provider has found.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Find {
-    /// A beacon. Its bytes are in the buffer.
+    /// A received beacon. Its bytes are in the buffer that was passed to `poll_find`.
     Beacon {
         /// The provider that has received the beacon.
         provider: &'static str,
@@ -28,7 +28,7 @@ pub(crate) enum Find {
 
 /// A discovery method, which finds the addresses of other nodes.
 pub(crate) trait Provider: Send + std::fmt::Debug {
-    /// Sends a beacon to all nodes in reach. A provider that only looks up
+    /// Sends a beacon to all nodes that this provider can reach. A provider that only looks up
     /// addresses does nothing.
     fn announce(&mut self, beacon: &[u8]);
 
@@ -45,7 +45,7 @@ pub(crate) trait Provider: Send + std::fmt::Debug {
     fn poll_find(&mut self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<Find>;
 }
 
-/// What providers that look up addresses must know about their node.
+/// The facts about the local node that a provider needs for looking up addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Situation {
     /// `true` if the node knows no other nodes. In that case, DNS names are looked up more often.

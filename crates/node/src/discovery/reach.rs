@@ -13,11 +13,11 @@ use crate::interfaces::own_addresses;
 use crate::links::links;
 use crate::options::{Host, PeerPlace};
 
-/// The address of a node. It decides which peers the node can reach.
+/// Determines from a node's own address which peer addresses the node can reach.
 pub(crate) struct Reach {
     here: HostIp,
-    /// If the node is on loopback, these are the other addresses of its host, which the node can
-    /// reach as well. For all other nodes, the set is empty.
+    /// The other addresses of this host, if the node is bound to loopback. The node can reach these
+    /// addresses too. The set is empty if the node is not bound to loopback.
     own: BTreeSet<IpAddr>,
 }
 

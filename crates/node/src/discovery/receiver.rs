@@ -1,12 +1,12 @@
 //! Receiver: reads a discovery socket, without a wake-up for each beacon.
 //!
 //! Every node of a network receives every beacon, but only a few nodes have to answer it. When
-//! hundreds of nodes start one after another, each node would wake up hundreds of times for
-//! nothing. So if many packets arrive within a second, the node switches to a timer. It then reads
-//! the socket every 100 ms, and also when it wakes up for another reason. If packets keep coming,
-//! the interval grows to 300 ms. During a flood the node reads more often, because the kernel drops
-//! packets when the socket is full. After an interval without packets, the node stops the timer,
-//! and wakes up for each packet again.
+//! hundreds of nodes start one after another, each node would have hundreds of useless wake-ups. So
+//! if many packets arrive within a second, the node switches to a timer. It then reads the socket
+//! every 100 ms, and also when it wakes up for another reason. If packets keep coming, the interval
+//! grows to 300 ms. During a flood the node reads more often, because the kernel drops packets when
+//! the socket is full. After an interval without packets, the node stops the timer, and wakes up
+//! for each packet again.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -21,8 +21,8 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::udp;
 
-/// The largest number of packets that wake the node within [`WAKES_SPAN`]. After that, the node
-/// reads the socket on a timer.
+/// The largest number of packets within [`WAKES_SPAN`] for which the node wakes up individually. If
+/// more packets arrive, the node reads the socket on a timer instead.
 const WAKES_MAX: u32 = 8;
 const WAKES_SPAN: Duration = Duration::from_secs(1);
 /// The first interval between two reads when the node reads the socket on a timer. Each further
@@ -44,7 +44,7 @@ pub(super) struct Receiver {
     since: Instant,
 }
 
-/// What wakes the node, so that it reads the socket.
+/// The event that triggers the next read of the socket.
 #[derive(Debug)]
 enum Wakes {
     Packet(AsyncFd<Arc<UdpSocket>>),
@@ -87,8 +87,8 @@ impl Receiver {
                 Wakes::Time(at, waited) => match self.socket.recv_from(buffer) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                         // The socket is empty. If at least `LOOK_INTERVAL` has passed, restart the
-                        // timer, even if it has not fired yet. A busy node often wakes up for other
-                        // reasons, so its timer rarely fires.
+                        // timer, even if it has not fired yet. This saves wake-ups: a busy node
+                        // often reads the socket when it wakes up for other reasons.
                         let is_early = self.since.elapsed() < LOOK_INTERVAL;
                         if is_early && at.as_mut().poll(context).is_pending() {
                             return Poll::Pending;
@@ -100,7 +100,8 @@ impl Receiver {
                     result => result,
                 },
             };
-            // Ignore errors. The socket reports each error only once.
+            // Ignore errors. The socket reports each error only once, so this loop cannot spin on
+            // an error.
             if let Ok(packet) = result {
                 self.count();
                 return Poll::Ready(packet);

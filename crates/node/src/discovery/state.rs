@@ -17,8 +17,8 @@ pub struct ProviderState {
     pub tried: bool,
 }
 
-/// The states of all providers. The providers write them, and handles read them.
-/// Clones are cheap.
+/// The states of all providers. Each provider updates its own state, and the node's `Handle` reads
+/// all states. Clones are cheap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Board(Arc<Mutex<Vec<ProviderState>>>);
 
@@ -48,7 +48,7 @@ impl Board {
     }
 }
 
-/// Writes the state of one provider. Each change is logged once.
+/// A handle with which one provider updates its `ProviderState`. Each change is logged once.
 #[derive(Debug)]
 pub(super) struct Line {
     board: Board,

@@ -1,9 +1,9 @@
 //! Format: how a record of the log stores changes of entries.
 //!
-//! A record is a list of changes. Each change has three parts: a byte for the kind
-//! of the change, the length of the entry as four bytes (little-endian), and the
-//! entry itself, as the core encodes it. A removal has a tombstone in place of the
-//! entry. The tombstone has the version of the removed write.
+//! A record is a list of changes. Each change has three parts: a byte for the kind of the change,
+//! the length of the entry as four bytes (little-endian), and the entry itself, as the core encodes
+//! it. If the change is a removal, the third part is a tombstone with the key and the version of
+//! the removed entry.
 
 use std::collections::HashMap;
 
@@ -35,14 +35,15 @@ fn push(record: &mut Vec<u8>, change: u8, entry: &Entry) {
     record.extend_from_slice(bytes);
 }
 
-/// Computes the entries that result from all records.
+/// Rebuilds the entries by applying the records of the log in order.
 #[derive(Debug, Default)]
 pub(crate) struct Loader {
     /// All writes in their order, including older writes of the same key. The core later selects
     /// the newest write of each key. That is faster than using a map here.
     entries: Vec<Entry>,
-    /// For each removed write, the length that `entries` had at the time of the removal. The
-    /// removal applies only to entries before this position. Removals are rare.
+    /// For each removed version of an entry, the length of `entries` at the time of the removal. A
+    /// removal does not affect entries that were added later. This map stays small, because
+    /// removals are rare.
     removed: HashMap<[u8; 24], usize>,
 }
 
@@ -71,7 +72,7 @@ impl Loader {
         Ok(())
     }
 
-    /// The entries that remain after all records.
+    /// Returns the loaded entries, without the removed ones. Call this after the last record.
     pub(crate) fn finish(self) -> Vec<Entry> {
         let Self {
             mut entries,

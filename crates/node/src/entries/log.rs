@@ -1,5 +1,6 @@
-//! Log: stores the changes of shared entries in order. Its file format reveals damage from
-//! crashes and bad disks.
+//! Log: stores the shared entries on disk, as a checkpoint (a full copy) and numbered log files
+//! with later changes. The file format makes it possible to detect damage from crashes and bad
+//! disks.
 //!
 //! ```text
 //!   checkpoint-7   all entries after log 7
@@ -8,17 +9,17 @@
 //! ```
 //!
 //! Each record is synced before the next one is written. So a crash leaves at most one incomplete
-//! record, at the end of the last log. No client was told that this record was stored. Any other
-//! defect means that a file is damaged. Then opening the log fails, with an error that contains the
-//! file name. After a failed write, the contents of the file are unknown, so the log continues in a
-//! new file. The new file says where the valid part of the old one ends. But if the write failed
-//! only because the disk was full, the log continues in the same file. Otherwise, each refused
-//! record would create a file, and use even more disk space.
+//! record, at the end of the last log. Such a record was never acknowledged to a client. Any other
+//! defect means that a file is damaged, so opening the log fails with an error that names the file.
+//! After a failed write, the contents of the file are unknown, so the log continues in a new file.
+//! The header of the new file stores the valid length of the old file. If the write failed only
+//! because the disk was full, the log continues in the same file. A new file for each refused
+//! record would use even more disk space.
 //!
-//! When the logs have become larger than the checkpoint, a new checkpoint is made
-//! from the core's entries. Meanwhile, writes go to the next log. The checkpoint
-//! may contain some of these writes as well. This does no harm, because an entry can
-//! be applied twice.
+//! When the log files have become larger than the checkpoint, the node writes all current entries
+//! to a new checkpoint. Meanwhile, new changes go to the next log file. A change can end up in both
+//! files. This does no harm, because applying a change twice has the same result as applying it
+//! once.
 //!
 //! If another process removes a file while the node runs, the node can still write to the open
 //! file, but the data can never be read again. So a record counts as durable only if it is synced
@@ -35,17 +36,17 @@ use dui_disk::{
 use super::segment::{self, AHEAD_BYTES, End, FORMAT, Kind};
 use crate::clock;
 
-/// The smallest size limit for all log files together, in bytes. When the files exceed their limit,
-/// a new checkpoint is due.
+/// The initial value of `bytes_max`, in bytes. A new checkpoint is due when the total size of the
+/// log files exceeds `bytes_max`.
 const LOG_BYTES_MIN: u64 = 64 << 20;
 
 /// How many bytes of a checkpoint are written between two syncs. A sync delays all writes of
 /// entries, so several short syncs are better than one long sync.
 const SYNC_BYTES: u64 = 4 << 20;
 
-/// The largest number of log files after a checkpoint. With more files, a new checkpoint is made.
-/// The limit is needed because disk errors cause new log files, and each write has to check that
-/// all log files exist.
+/// The largest number of log files after a checkpoint. With more files, a new checkpoint is made. A
+/// disk error can start a new log file, and each write checks that all log files exist. So without
+/// this limit, writes could become slow.
 const LOGS_MAX: u64 = 16;
 
 /// The last record of a checkpoint. It shows that the checkpoint is complete.
@@ -63,8 +64,8 @@ pub(crate) enum LogError {
 /// The findings of `Log::open` that must be reported to the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Opened {
-    /// The file that ends with an incomplete record, and how many bytes of this record are
-    /// in the file. A crash has truncated the record, so it is not used.
+    /// Set if a crash has left an incomplete record at the end of a file. Contains the file name
+    /// and the length of the incomplete record in bytes. That record is ignored.
     pub(crate) torn: Option<(String, u64)>,
 }
 
@@ -77,7 +78,7 @@ pub(crate) struct Log {
     current: Option<Appender>,
     /// The sequence number of the newest log file. It is 0 if there is no log file yet.
     number: u64,
-    /// The offset at which the last log ends.
+    /// The valid length of the newest log file, in bytes.
     end: u64,
     /// The total size of all log files since the checkpoint, in bytes.
     bytes: u64,
@@ -85,8 +86,8 @@ pub(crate) struct Log {
     bytes_max: u64,
     /// The limit for `number`. Above this limit, a new checkpoint is due.
     number_max: u64,
-    /// The checkpoint that is being written. The fields are the sequence number of the last log
-    /// file that the checkpoint replaces, and the checkpoint's file.
+    /// Set while a checkpoint is being written. The `u64` is the sequence number of the last log
+    /// file that the checkpoint replaces. The `Appender` writes the checkpoint's file.
     making: Option<(u64, Appender)>,
     /// Whether another process has removed files. If so, the log accepts no records
     /// until all entries are written again.
@@ -133,8 +134,8 @@ impl Log {
             if !found.logs.contains(&number) {
                 return Err(wrong(&name, damaged(0, "the file is missing")));
             }
-            // The header of the next log says where this log ends. For the last log, the end is
-            // unknown.
+            // The header of the next log file stores the valid length of this file. For the last
+            // log file, the valid length is unknown.
             let end = match last {
                 Some(last) if number < last => {
                     let next = name_of(Kind::Log, number + 1);
@@ -160,7 +161,7 @@ impl Log {
         Ok((log, opened))
     }
 
-    /// Checks that the files of all earlier records still exist.
+    /// Checks that no file of the log has been removed.
     ///
     /// # Errors
     /// An error of the disk.
@@ -190,8 +191,8 @@ impl Log {
         self.room_bytes = bytes.max(AHEAD_BYTES);
     }
 
-    /// Whether the disk had enough space for the bytes that are allocated in
-    /// advance. A disk that is almost full may still accept a small record.
+    /// Whether the log could reserve disk space for future records. If not, the disk is almost
+    /// full, even if writing a small record still succeeds.
     pub(crate) fn is_roomy(&self) -> bool {
         self.roomy
     }
@@ -207,8 +208,8 @@ impl Log {
         if self.current.is_none()
             && let Err(error) = self.begin_log()
         {
-            // `NotFound` means that the directory is missing. Then the earlier files are gone as
-            // well, so the log is lost.
+            // `NotFound` means that the directory is missing. Then all earlier files of the log are
+            // gone too, so mark the log as lost.
             self.note_loss(error.kind() == io::ErrorKind::NotFound || is_loss(&error));
             return Err(error);
         }
@@ -230,8 +231,9 @@ impl Log {
             }
             Err(error) => {
                 let lacked_space = is_full(&error) && current.unsynced() == 0;
-                // Continue in the same file only if the disk was full and the failed record could
-                // be cut off. After any other error, the contents of the file are unknown.
+                // Continue in the same file only if the disk was full, and truncating the file has
+                // removed the failed record. After any other error, the contents of the file are
+                // unknown.
                 if !current.cut() || !lacked_space {
                     self.current = None;
                 }
@@ -271,9 +273,9 @@ impl Log {
         self.making.is_none() && !self.lost && outgrown
     }
 
-    /// Begins to write all entries again, after another process has removed files.
-    /// This starts a checkpoint with a higher number than all files that exist now.
-    /// The log accepts records again when the checkpoint is finished.
+    /// Begins to write all entries again, after another process has removed files. This starts a
+    /// checkpoint that will replace all remaining files. The log accepts records again when the
+    /// checkpoint is finished.
     ///
     /// # Errors
     /// An error of the disk. Then nothing has changed.
@@ -289,8 +291,8 @@ impl Log {
         Ok(())
     }
 
-    /// Begins a checkpoint. The caller must then add all current entries to the checkpoint. These
-    /// entries may include changes that are made after this call.
+    /// Begins a checkpoint. The caller must then add all current entries to the checkpoint. The
+    /// entries can keep changing while the caller adds them.
     ///
     /// # Errors
     /// An error of the disk. The logs stay.
@@ -325,8 +327,8 @@ impl Log {
             if file.unsynced() >= SYNC_BYTES {
                 file.sync()?;
                 file.uncache();
-                // Make sure that the checkpoint leaves free space for the log. A lost log accepts
-                // no records, so it needs no such space yet.
+                // Make sure that the checkpoint leaves free disk space for new records. Skip this
+                // check if `lost` is set, because the log then accepts no records.
                 if !self.lost {
                     leave_space(&*self.disk)?;
                 }
@@ -339,7 +341,8 @@ impl Log {
         added
     }
 
-    /// Finishes the checkpoint. It replaces the older files.
+    /// Finishes the checkpoint, which then replaces the previous checkpoint and the older log
+    /// files.
     ///
     /// # Errors
     /// An error of the disk. The checkpoint is then given up, and the logs stay.
@@ -409,8 +412,8 @@ impl Log {
         }
     }
 
-    /// Begins a new log file. It gets its final name only after its header is complete. So
-    /// an incomplete header in a log always means damage.
+    /// Creates a new log file. The file gets its final name only after its header is complete. So
+    /// if a log file has an incomplete header, the file is damaged.
     fn begin_log(&mut self) -> io::Result<()> {
         let number = self.number + 1;
         let log = self.begin_segment(Kind::Log, number, self.end)?;

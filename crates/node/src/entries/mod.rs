@@ -1,8 +1,8 @@
-//! Shared entries on disk: written in groups, and read once at the start.
+//! Stores shared entries on disk. They are written in groups, and read only when the node starts.
 //!
-//! The core has all entries in memory and answers all reads. The disk is needed
-//! only to restore the entries after a crash. So there is a log, and now and then a
-//! checkpoint, but no index.
+//! The core has all entries in memory and answers all reads. The disk is needed only to restore the
+//! entries after a crash. So the disk stores only a log of the writes and an occasional checkpoint
+//! (a copy of all entries). It needs no index.
 
 mod format;
 mod log;
@@ -26,7 +26,7 @@ pub(crate) use writer::{Outcome, Writer};
 /// The directory of the log, inside of the data directory.
 const DIRECTORY: &str = "entries";
 
-/// The entries of a data directory, and the log for further entries.
+/// The entries that were read from a data directory, and the log to which new entries are appended.
 #[derive(Debug)]
 pub(crate) struct Kept {
     pub(crate) entries: Vec<Entry>,

@@ -1,7 +1,8 @@
 //! Queue: the jobs that wait for the thread that writes entries.
 //!
-//! Waking a thread takes a system call and often a thread switch. So the thread registers how many
-//! client requests it waits for. A new job wakes the thread only when this number is reached.
+//! Waking a thread takes a system call and often a thread switch. So the thread states how many
+//! client requests it wants to collect. It is not woken before this number is reached, unless a job
+//! is urgent.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -17,7 +18,7 @@ struct State<T> {
     jobs: Vec<T>,
     /// The number of client requests that wait for these jobs.
     requests: usize,
-    /// Whether one of the jobs must not wait for more requests.
+    /// Whether a queued job is urgent. If so, the writer thread does not wait for more requests.
     urgent: bool,
     closed: bool,
     /// The number of client requests that the writer thread waits for; `None` if the thread is not
@@ -66,8 +67,8 @@ impl<T> Queue<T> {
         self.wake(state);
     }
 
-    /// Waits until there are jobs for this many client requests, or an urgent job, or until
-    /// the queue is closed. Returns `false` if the deadline passes first.
+    /// Waits until the queued jobs cover `requests` client requests. The wait also ends if a job is
+    /// urgent or the queue is closed. Returns `false` if the deadline passes first.
     pub(super) fn wait(&self, requests: usize, deadline: Option<Instant>) -> bool {
         let mut state = self.state();
         while !state.has(requests) {

@@ -1,14 +1,15 @@
 //! Segments: the files of the entry log. Each record is a frame with checksums.
 //!
 //! A crash leaves at most one incomplete record, at the end of the file. The reader must
-//! distinguish such a record from damage.
+//! distinguish an incomplete record from a damaged file.
 //!
-//! The header of each log file stores the valid length of the previous log file. An invalid record
-//! within this length means damage. Data beyond this length was never acknowledged, and is ignored.
+//! The header of each log file stores how many bytes of the previous log file are valid. If an
+//! invalid record is within these bytes, the previous file is damaged. Any data after these bytes
+//! was never acknowledged, and is ignored.
 //!
-//! The newest log file has no stored length. In this file, an invalid record means damage if a
-//! valid record follows it. A crash cannot cause this, because each record is synced before the
-//! next one is written.
+//! No header stores this number for the newest log file. The newest file is damaged if a valid
+//! record follows an invalid record. A crash cannot cause this sequence, because each record is
+//! synced before the next record is written.
 
 use dui_disk::{FRAME_BYTES_MAX, Format, Frames, ReadError};
 
@@ -18,31 +19,30 @@ pub(crate) const FORMAT: Format = Format {
     mismatch: "not a file of entries",
 };
 
-/// How many bytes are allocated in advance for records.
+/// The file space that is preallocated for future records, in bytes.
 pub(crate) const AHEAD_BYTES: usize = 512 << 10;
 
 /// The kind of a segment file. In the header of a log file, the field `mark` is the valid length of
 /// the previous log file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Changes in their order.
+    /// A log file: changes in the order in which they were made.
     Log = 1,
-    /// The entries that result from all logs up to the number of the checkpoint.
+    /// A copy of all entries. Files are numbered, and checkpoint N replaces the log files up to N.
     Checkpoint = 2,
 }
 
 /// The place where the records of a segment end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct End {
-    /// The end of the last valid record.
+    /// The file offset at which the last valid record ends.
     pub(crate) offset: u64,
-    /// How many bytes of a torn record are in the file. A torn record is one that a crash
-    /// has truncated.
+    /// The size in bytes of the incomplete record that a crash left at the end of the file.
     pub(crate) torn_bytes: u64,
 }
 
-/// Passes every record to `take`, up to `end`. If `end` is `None`, stops at the first torn
-/// record.
+/// Passes every record to `take`, up to `end`. If `end` is `None`, stops at the first record that a
+/// crash left incomplete.
 pub(crate) fn read(
     mut frames: Frames,
     end: Option<u64>,

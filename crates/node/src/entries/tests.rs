@@ -85,8 +85,8 @@ fn what_was_acknowledged_survives_a_crash_at_every_call_to_the_disk() {
             with_last.extend(in_flight);
             assert!(found == kept || found == with_last, "{story}");
 
-            // The log continues after the valid records. The incomplete record
-            // never appears again.
+            // The next record is appended after the valid records. The incomplete record is never
+            // read again.
             log.append(&record(200, b"after")).unwrap();
             let (_, _, again) = open(&disk).unwrap();
             let mut expected = found;
@@ -270,15 +270,16 @@ fn a_newer_format_is_told_apart_from_damage() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
-    /// Tests that any flipped bit is reported as damage. A flipped bit in the last record can look
-    /// like the result of a crash. Then this record is reported as torn, and is left out.
+    /// Tests that a flipped bit is reported as damage. The exception is the last record, where a
+    /// flipped bit can look like an incomplete write before a crash. In that case, the record is
+    /// reported as incomplete and is skipped.
     #[test]
     fn a_flipped_bit_is_named_and_never_served(at in any::<prop::sample::Index>(), bit in 0..8_u8, which in any::<prop::sample::Index>()) {
         let disk = Memory::default();
         let (kept, _) = live(&disk);
         let mut without_last = kept.clone();
-        // Compute the entries without the last record. The last step of `live` was step 39. Without
-        // step 39, the key of that step has the value from step 32.
+        // Compute the entries that are expected if the last record is lost. `live` wrote that
+        // record in step 39. The previous write to the same key was in step 32.
         without_last.insert(39 % 7, vec![32; 32 * 97 % 3_000 + 1]);
         let names = disk.names();
         let name = &names[which.index(names.len())];

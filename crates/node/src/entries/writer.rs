@@ -1,12 +1,14 @@
 //! Writer: a thread that makes all waiting entries durable with one sync.
 //!
-//! Entries that arrive during a sync form the next group. So a slower disk has larger groups, and
-//! no write waits much longer than two syncs. After a client gets its answer, it often writes again
-//! at once. So if there are several clients, the thread waits for a moment to collect their next
-//! writes in one group. Without this wait, the same writes would need more syncs.
+//! Entries that arrive during a sync are written together in the next group. So groups are larger
+//! on a slow disk, and no write waits much longer than two syncs.
 //!
-//! If another process has removed files, the thread writes all entries again, as soon as the
-//! directory exists. Until then, no write is reported as stored.
+//! A client often sends its next write as soon as the previous write is acknowledged. So if there
+//! are several clients, the thread waits briefly to collect their next writes in one group. This
+//! reduces the number of syncs.
+//!
+//! If another process removes the log files, the thread writes all entries again as soon as the log
+//! directory exists. Writes are not reported as stored until this rewrite is complete.
 //!
 //! A sync blocks its thread. So the writer has its own thread, and the node can answer probes
 //! during a sync.
@@ -26,8 +28,8 @@ use super::{Kept, format};
 use crate::storage::{GONE_REMEDY, Store};
 use crate::timings::Timings;
 
-/// The size in bytes at which a group of entries is written as one log record. A record has room
-/// for this many bytes plus one more entry.
+/// The size limit for a group of entries, in bytes. When a group reaches the limit, the group is
+/// written as one log record. The last entry may exceed the limit, and still fits into the record.
 const GROUP_BYTES: usize = 4 << 20;
 /// Time between two attempts to write all entries again, after another process has removed files of
 /// the log.
@@ -46,7 +48,7 @@ enum Job {
     Copy { entries: Vec<Entry>, last: bool },
 }
 
-/// The results that the thread reports, in their order.
+/// A result that the writer thread reports. Results arrive in the order in which they occurred.
 #[derive(Debug)]
 pub(crate) enum Outcome {
     /// All batches up to and including `batch` are durable, except those that were already reported
@@ -60,8 +62,8 @@ pub(crate) enum Outcome {
         /// Whether the disk is full.
         full: bool,
     },
-    /// The thread has begun a checkpoint. All batches before it were already
-    /// reported. Now the core must send copies of all entries.
+    /// The thread has begun a checkpoint. The results of all earlier batches were already reported.
+    /// Now the core must send copies of all entries.
     Checkpoint,
     /// The thread has written a part of the checkpoint, and needs the next one.
     Copied,
@@ -77,7 +79,8 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Starts the thread. The directory stays locked until the thread has finished its last write.
+    /// Starts the thread. The data directory stays locked until the thread has finished its last
+    /// write.
     ///
     /// # Errors
     /// If the system cannot start a thread.
@@ -119,8 +122,8 @@ impl Writer {
         self.syncs.clone()
     }
 
-    /// Stores some entries and removes others. An [`Outcome`] follows. `requests` is the number of
-    /// client requests that wait for this batch.
+    /// Stores some entries and removes others. The result is reported later as an [`Outcome`].
+    /// `requests` is the number of client requests that wait for this batch.
     pub(crate) fn store(
         &self,
         batch: u64,
@@ -137,7 +140,8 @@ impl Writer {
         self.jobs.push(job, Some(requests));
     }
 
-    /// Sends a part of the entries for a checkpoint. An [`Outcome`] follows.
+    /// Sends a part of the entries for a checkpoint. The result is reported later as an
+    /// [`Outcome`].
     pub(crate) fn copy(&self, entries: Vec<Entry>, last: bool) {
         self.jobs.push(Job::Copy { entries, last }, None);
     }
@@ -152,7 +156,7 @@ impl Writer {
         self.outcomes.try_recv().ok()
     }
 
-    /// Writes everything that is left, and unlocks the directory.
+    /// Writes all queued entries, and then unlocks the data directory.
     pub(crate) async fn finish(mut self) {
         self.jobs.close();
         if let Some(thread) = self.thread.take() {
@@ -176,8 +180,8 @@ struct Desk {
     /// The size in bytes of the largest record that could not be written. The value becomes `None`
     /// again when the disk can store a record of this size.
     failing: Option<usize>,
-    /// Whether the core is sending entries for a checkpoint. The checkpoint may
-    /// already have failed.
+    /// Whether the core is sending entries for a checkpoint. The flag stays set until the last part
+    /// arrives, even if writing the checkpoint has failed.
     copying: bool,
     /// Whether the last checkpoint has failed.
     copies_fail: bool,
@@ -270,8 +274,7 @@ impl Desk {
         self.anew_at = Instant::now() + ANEW_INTERVAL;
         match self.log.begin_anew() {
             Ok(()) => self.ask_for_copy(),
-            // Log this only at debug level, because the reason was already reported when the log
-            // was lost.
+            // Debug level is enough. The cause was already reported when the log files were lost.
             Err(error) => tracing::debug!(
                 target: "dui", event = "entries_not_begun_anew", dir = self.path, %error,
             ),
@@ -318,8 +321,8 @@ impl Desk {
         let Some(batch) = group.batch.take() else {
             return;
         };
-        // With an empty batch, the core only asks whether earlier entries are durable. So check
-        // that the files of the log still exist.
+        // The core sends an empty batch to ask whether earlier entries are durable. So check that
+        // the files of the log still exist.
         if empty
             && group.failed.is_none()
             && let Err(error) = self.log.check()
@@ -390,9 +393,9 @@ impl Desk {
         self.copies_fail = copied.is_err();
     }
 
-    /// Decides after a successful write whether the disk works again. A full disk may still accept
-    /// small records. So the disk counts as working again only if it has room for the largest
-    /// failed record.
+    /// Checks whether the disk has recovered from a failure. Called after a successful write. A
+    /// full disk may still accept small records. So the disk counts as working again only if it has
+    /// room for the largest failed record.
     fn note_success(&mut self, bytes: usize) {
         let Some(largest) = self.failing else {
             return;
@@ -408,8 +411,8 @@ impl Desk {
         tracing::info!(target: "dui", event = "entries_stored", dir = self.path);
     }
 
-    /// Returns a human-readable reason, and whether the disk is full. Logs only the first
-    /// error, until the disk works again.
+    /// Returns a human-readable reason, and whether the disk is full. After one error is logged,
+    /// further errors are not logged until the disk has recovered.
     fn complain(&mut self, error: &io::Error) -> (String, bool) {
         let remedy = remedy(error);
         if self.failing.is_none() {
@@ -422,12 +425,12 @@ impl Desk {
     }
 
     fn tell(&self, outcome: Outcome) {
-        // This fails only when the node stops. Then nothing needs the outcome.
+        // Sending fails only when the node is stopping, and then the outcome is no longer needed.
         let _ = self.outcomes.send(outcome);
     }
 }
 
-/// What to do about an error of the disk.
+/// Returns advice for the operator on how to fix this disk error.
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         _ if is_full(error) => "free some space",
@@ -525,8 +528,8 @@ mod tests {
         desk.write(&mut group, &Queue::default());
     }
 
-    /// Tests that a full disk keeps the state `failing`, even if small writes succeed. So the error
-    /// is logged only once.
+    /// Tests that `failing` stays set while the disk is full, even if small writes succeed. So the
+    /// error is logged only once.
     #[test]
     fn a_disk_that_stays_full_is_told_once_whatever_little_it_takes() {
         let disk = Memory::default();
@@ -563,8 +566,8 @@ mod tests {
         ));
         std::fs::remove_dir_all(&dir).unwrap();
         for batch in 2..4 {
-            // Batch 3 is empty. It only asks whether the earlier entries are durable, and must fail
-            // as well.
+            // Batch 3 is empty, and only checks whether the earlier entries are durable. So batch 3
+            // must fail too.
             let entries = (batch == 2).then(|| entry("b", b"1"));
             writer.store(batch, entries.into_iter().collect(), vec![], 1);
             let outcome = writer.outcome().await;

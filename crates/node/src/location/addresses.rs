@@ -42,7 +42,8 @@ impl Location {
         self.rule.to_string()
     }
 
-    /// The earlier rules that selected no address. Each string describes why a rule failed.
+    /// The address selection rules that were tried without success. Each string describes why a
+    /// rule found no address.
     pub fn skipped(&self) -> &[String] {
         &self.skipped
     }

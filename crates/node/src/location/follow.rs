@@ -1,11 +1,11 @@
 //! Follow: finds the address that a node has to use after a change of the network.
 //!
-//! This is a task of its own, because DNS lookups take time, and the driver must not wait.
-//! When the kernel reports a change, the task reacts at once, and uses the DNS answers that
-//! it already has. At the same time, it looks the names up again, and corrects the result
-//! if necessary. One change of the network causes several notifications: for example, an
-//! address is removed, another one is added, and then a route. So the task handles all
-//! notifications within a few milliseconds together.
+//! The search runs in a separate task, because DNS lookups are slow and must not block the node's
+//! main loop. When the kernel reports a change, the task reacts at once, and uses cached DNS
+//! answers. At the same time, the task repeats the DNS lookups, and corrects the address if
+//! necessary. One change of the network causes several notifications: for example, an address is
+//! removed, another one is added, and then a route. So notifications that arrive within a few
+//! milliseconds are handled as one change.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -27,7 +27,7 @@ const GATHER: Duration = Duration::from_millis(20);
 /// How often the task checks the node's address if the kernel sends no notification.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// The largest number of reports about network changes that can wait for the driver.
+/// The capacity of the channel that carries reports about network changes to the node's main loop.
 const NEWS_MAX: usize = 8;
 
 /// Reports that the network has changed, or may have changed.
@@ -48,8 +48,8 @@ pub(crate) struct Follower {
 }
 
 impl Follower {
-    /// Starts the task. `location` is the node's present address, and `known` has
-    /// the last addresses of its peers.
+    /// Starts the task. `location` is the node's current address, and `known` contains the last
+    /// known addresses of its peers.
     pub(crate) fn start(
         rules: Rules,
         location: Location,
@@ -202,7 +202,8 @@ impl Follow {
     }
 }
 
-/// Waits for the next notification from the kernel. If `watch` is `None`, this waits for ever.
+/// Waits for the next notification from the kernel. If `watch` is `None`, this function never
+/// returns.
 async fn changed(watch: &Option<Watch>) {
     match watch {
         Some(watch) => watch.changed().await,
@@ -210,7 +211,7 @@ async fn changed(watch: &Option<Watch>) {
     }
 }
 
-/// Waits for the results of the DNS lookups. If no lookup is running, this waits for ever.
+/// Waits for the results of the DNS lookups. If no lookup is running, this function never returns.
 async fn answered(asking: &mut Option<JoinHandle<Answers>>) -> Answers {
     match asking {
         // If the lookup task was cancelled or has panicked, treat this as a lookup without answers.

@@ -20,12 +20,12 @@ pub(super) struct Candidate {
     /// The network mask of an IPv4 address.
     pub(super) netmask: Option<Ipv4Addr>,
     pub(super) rank: Rank,
-    /// Whether the interface seems to lead only to containers or virtual machines
-    /// of this host.
+    /// Whether the interface seems to be connected only to containers or virtual machines of this
+    /// host.
     pub(super) inside: bool,
 }
 
-/// How long an address will probably be used. Smaller ranks are better.
+/// Ranks addresses by their expected lifetime. A smaller rank means a longer lifetime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
     Stable,
@@ -47,7 +47,7 @@ impl Candidate {
 
     /// Whether `address` is a broadcast address of this candidate's network. The broadcast address
     /// is the last address of the network. Some hosts also use the first address for broadcasts, as
-    /// old standards allowed. So both addresses count.
+    /// old standards allowed. So the result is `true` for both addresses.
     pub(super) fn is_for_all(&self, address: IpAddr) -> bool {
         let (IpAddr::V4(own), IpAddr::V4(it)) = (self.address, address) else {
             return false;
@@ -58,32 +58,32 @@ impl Candidate {
         same && mask.count_zeros() > 1 && (host == 0 || host == !mask)
     }
 
-    /// How suitable this address is for a node. Smaller values are better. IPv4 is
-    /// preferred, because operators often configure the other nodes with IPv4 addresses.
-    /// These nodes must be able to reach this node.
+    /// How suitable this address is for a node. Smaller values are better. IPv4 is preferred,
+    /// because other nodes often have only IPv4 addresses in their configuration, and they must be
+    /// able to reach this node.
     pub(super) fn worth(&self) -> (bool, bool, bool, Rank) {
         let made_up = self.rank == Rank::LinkLocal;
         (self.inside, made_up, self.address.is_ipv6(), self.rank)
     }
 
-    /// Whether a rule may select this address. Link-local IPv6 addresses are excluded, because
-    /// every interface gets such an address at once. A node would keep a link-local address even
-    /// after the interface got a better address.
+    /// Whether this address can be selected automatically. Link-local IPv6 addresses are excluded,
+    /// because every interface gets one as soon as it is up. If a node selected such an address,
+    /// the node would keep it even after a better address appeared.
     pub(super) fn usable(&self) -> bool {
         !matches!(self.address, IpAddr::V6(v6) if v6.is_unicast_link_local())
     }
 }
 
-/// All addresses of interfaces that are up. Addresses that the kernel still checks
-/// for duplicates are left out.
+/// All addresses of interfaces that are up. An address is left out while the kernel's duplicate
+/// address detection is still running for it.
 ///
 /// # Errors
 /// If the system does not answer.
 pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
     // Without `/proc`, all addresses count as stable. That is correct for most addresses.
     let flags = ipv6_flags(&std::fs::read_to_string("/proc/net/if_inet6").unwrap_or_default());
-    // If the interfaces cannot be listed, continue without the list. Then no alternative interface
-    // names are known, and no bridge counts as empty.
+    // If the interfaces cannot be listed, continue without the list. The list only adds details,
+    // such as alternative interface names and which bridges are empty.
     let links = links().unwrap_or_default();
     let empty = empty_bridges(&links);
     let ways_out = [ANYWHERE_V4, ANYWHERE_V6].map(source_toward);
@@ -120,17 +120,16 @@ pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
     Ok(candidates.collect())
 }
 
-/// Two destinations (IPv4 and IPv6) that only the default route leads to. They are used to find the
-/// source address of the default route. Both addresses are reserved for documentation (RFC 5737,
-/// RFC 3849).
+/// An IPv4 and an IPv6 destination, used to find the source address of the default route. No other
+/// route matches these destinations. Both addresses are reserved for documentation (RFC 5737, RFC
+/// 3849).
 const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 const ANYWHERE_V6: SocketAddr = SocketAddr::new(
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
     9,
 );
 
-/// Whether this name is typical of an interface that leads to containers or virtual machines on
-/// this host.
+/// Whether `name` looks like the name of an interface for local containers or virtual machines.
 fn is_for_guests(name: &str) -> bool {
     const NAMES: [&str; 16] = [
         "cali",

@@ -1,7 +1,7 @@
 //! Location: decides which address a node binds, and which address it advertises.
 //!
-//! If the operator has chosen an address, the node uses it. Otherwise, these rules
-//! decide. The most reliable rule comes first:
+//! If the operator has chosen an address, the node uses it. Otherwise, the node tries these rules
+//! in order, starting with the most reliable one:
 //!
 //! 1. `--advertise`: an address, a subnet, an interface, or a name.
 //! 2. `POD_IP`, which an orchestrator sets, if this machine has that address.
@@ -10,10 +10,11 @@
 //! 5. The only plausible address. The address of a container bridge is less
 //!    plausible than any other. So this rule also works on a host with Docker.
 //!
-//! If no rule decides, the node does not start, and lists the available addresses. After each
-//! change of the network, the rules apply again: see [`follow`]. The node keeps an address that
-//! still exists, unless one of the first three rules selects another address. So a new route or
-//! interface does not move a node.
+//! If no rule selects an address, the start fails with an error that lists the available addresses.
+//! After each change of the network, the rules apply again: see [`follow`]. The node normally keeps
+//! its current address. It switches if that address disappears, if a more suitable address appears,
+//! or if one of the first three rules selects another address. A new route alone does not change
+//! the node's address.
 
 mod addresses;
 pub(crate) mod follow;
@@ -38,10 +39,11 @@ use addresses::{Answers, Rule};
 use here::{Candidate, candidates, source_toward};
 use view::{View, list, show};
 
-/// How long the start of a node waits for DNS lookups.
+/// The longest time that a starting node waits for DNS lookups.
 const START_PATIENCE: Duration = Duration::from_secs(2);
 
-/// The highest number of peers that are tried in rule 4 (the source address toward a known peer).
+/// The largest number of peers whose routes are checked to select this node's address (rule 4 of
+/// the module documentation).
 const PEERS_MAX: usize = 16;
 
 impl Options {
@@ -99,7 +101,7 @@ async fn ask(names: BTreeSet<String>, ipv4: Option<bool>) -> Answers {
     answers
 }
 
-/// The settings of the operator and of the orchestrator for a node's address.
+/// The settings that determine a node's address. They come from the operator or the orchestrator.
 #[derive(Clone, Debug)]
 pub(crate) struct Rules {
     bind: Place,
@@ -121,8 +123,8 @@ impl Rules {
                     if let Host::Name(name) = &place.host {
                         own_names.push(name.clone());
                     }
-                    // This name also resolves to the addresses of other nodes. So also use it to
-                    // find the route to a peer (rule 4 of the module documentation).
+                    // The host name of the DNS provider also resolves to other nodes. So use the
+                    // name to find the route to a peer (rule 4 of the module documentation).
                     peers.push((place.host.clone(), place.port));
                 }
                 Provider::Static(places) => {
@@ -151,8 +153,8 @@ impl Rules {
         !fixed(&self.bind) || self.advertise.as_ref().is_some_and(|place| !fixed(place))
     }
 
-    /// Whether the operator has left the choice of an address to rules 2 to 5 of the module
-    /// documentation.
+    /// Whether the node selects its address automatically (rules 2 to 5 of the module
+    /// documentation).
     fn open(&self) -> bool {
         let left_open = match &self.bind {
             Place::Address(ip) => ip.is_unspecified(),
@@ -172,7 +174,7 @@ impl Rules {
         }
         let family = view.family(&self.bind);
         let settled = self.pod_ip.is_some_and(|ip| view.has(ip));
-        // A lookup is needed only if the machine has several addresses to choose from.
+        // A DNS lookup is needed only if the machine has several addresses to choose from.
         let choice = view.plausible(family).first().is_some_and(|best| {
             let possible = view.possible(Some(best.address.is_ipv4()));
             possible.iter().filter(|it| it.usable()).count() > 1
@@ -420,8 +422,8 @@ impl Rules {
         }
     }
 
-    /// Possible addresses of peers. The peers from the options come first. The peers that the node
-    /// has known before follow.
+    /// Possible addresses of peers. The configured peers come first, and then the peers that the
+    /// node already knows.
     fn peers(&self, view: &View<'_>, family: Option<bool>) -> Vec<SocketAddr> {
         let mut peers = Vec::new();
         for (host, port) in &self.peers {
@@ -443,9 +445,9 @@ impl Rules {
         peers
     }
 
-    /// Checks whether this node's options allow the location `at`, which may have been selected
-    /// with different options. The check for broadcast addresses of local networks is skipped,
-    /// because it was done when the location was selected.
+    /// Checks whether this node's options allow the location `at`. The location might have been
+    /// selected with different options. This function does not check again whether `at` is the
+    /// broadcast address of a local network.
     pub(crate) fn allow(&self, at: &Location) -> Result<(), StartError> {
         self.check(at, &[])
     }

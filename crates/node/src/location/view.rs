@@ -11,7 +11,7 @@ use super::here::{Candidate, Rank};
 use crate::host_ip::HostIp;
 use crate::place::Place;
 
-/// The current input of the rules that select a node's address.
+/// The data from which the address of a node is selected.
 pub(super) struct View<'a> {
     pub(super) here: &'a [Candidate],
     pub(super) answers: &'a Answers,
@@ -88,9 +88,9 @@ impl View<'_> {
         }
     }
 
-    /// The addresses that a rule may select. Loopback addresses are left out. An
-    /// address that expires soon is included only if there is no better one of the
-    /// same IP version.
+    /// The addresses that can be selected automatically. Loopback addresses are left out. An
+    /// address that expires soon is included only if there is no better address of the same IP
+    /// version.
     pub(super) fn possible(&self, family: Option<bool>) -> Vec<&Candidate> {
         let beyond = self.here.iter().filter(|it| !it.address.is_loopback());
         let wanted = |it: &&Candidate| family.is_none_or(|ipv4| it.address.is_ipv4() == ipv4);
@@ -147,7 +147,8 @@ pub(super) fn list(here: &[Candidate]) -> String {
     }
 }
 
-/// Writes `10.0.0.7 (eth0)`, or `fe80::1%eth0`. `--bind` accepts the second form.
+/// Formats an address with its interface, as `10.0.0.7 (eth0)` or `fe80::1%eth0`. `--bind` accepts
+/// the second form.
 pub(super) fn show(candidate: &Candidate) -> String {
     let (address, interface) = (candidate.address, &candidate.link.name);
     if candidate.usable() {

@@ -1,7 +1,7 @@
-//! Lead: runs the Raft operations that a leader requests, each in its own task.
+//! Lead: runs the Raft operations of the leader. Each operation has its own task.
 //!
-//! Such an operation is called a *round*. In a round, the Raft group commits either a record or a
-//! membership change. Only one round of each kind runs at a time. When a round ends, its task
+//! Such an operation is called a *round*. In a round, the Raft group commits either a log record or
+//! a membership change. Only one round of each kind runs at a time. When a round ends, its task
 //! reports the result to the manager. This module does not repeat a failed round. The manager
 //! decides at its next check whether to try again.
 
@@ -31,19 +31,20 @@ pub(crate) const ASK_MAX: Duration = Duration::from_secs(1);
 const DEPART_MAX: Duration = Duration::from_secs(2);
 /// The longest time that a leaving leader waits for another manager to replace it as a voter.
 const PREPARE_MAX: Duration = Duration::from_millis(750);
-/// The timeout for a request that checks whether a manager has loaded its state. A manager that has
-/// loaded its state answers much sooner than this.
+/// The timeout for a request that checks whether a manager has loaded its state. If the state is
+/// loaded, the answer takes much less time.
 const READY_MAX: Duration = Duration::from_millis(100);
-/// The longest time that a leader waits for the `Elected` record of its successor, after
-/// it has handed over leadership.
+/// The longest time that the old leader waits for the new leader's `Elected` record after a
+/// leadership transfer.
 const CLAIM_MAX: Duration = Duration::from_millis(100);
 
 /// The longest time that the leader works on an operator's request before it returns an
 /// error. If a majority answers, a request takes much less time.
 const ROUND_MAX: Duration = Duration::from_secs(10);
-/// How long the leader waits for a majority to confirm its leadership before it makes a backup.
+/// The longest time that a backup waits for a majority of the voters to confirm the leader.
 const CONFIRM_MAX: Duration = Duration::from_secs(2);
-/// How long an operator's command waits for the managers to abandon a bootstrap proposal.
+/// The longest time that an operator's command waits until the managers have abandoned a bootstrap
+/// proposal.
 const ABANDON_MAX: Duration = Duration::from_secs(10);
 
 /// Writes a command to the Raft log, and reports the result to the runner.
@@ -65,7 +66,7 @@ pub(crate) fn write(
             term,
             worked,
         };
-        // This fails only if the runner has ended. Then nothing needs the report.
+        // Sending fails only if the runner task has ended, and then the report is no longer needed.
         let _ = sender.send(Message::Input(input)).await;
     });
 }
@@ -130,7 +131,7 @@ pub(crate) fn operate(group: Group, operation: Operation, reply: oneshot::Sender
 }
 
 /// Waits until the manager `id` is neither a voter nor a learner. This function does not remove the
-/// manager: the leader does that in its next steps.
+/// manager: the leader removes it separately.
 async fn has_no_part(group: &Group, id: NodeId) -> Result<(), GroupError> {
     let mut watch = group.watch_status();
     loop {
@@ -158,8 +159,8 @@ fn refused(error: &GroupError) -> Response {
     Response::refused(code, error.to_string())
 }
 
-/// Answers a backup request with a copy of the agreed state. Such a copy is very cheap to make. A
-/// majority must first confirm that the state is up to date.
+/// Answers a backup request with a copy of the managers' replicated state. Such a copy is very
+/// cheap to make. A majority must first confirm that the state is up to date.
 pub(crate) fn back_up(
     group: Group,
     name: ClusterName,
@@ -186,8 +187,8 @@ pub(crate) fn back_up(
 }
 
 /// Repeatedly asks the group's leader to hand over leadership to this manager. Stops when the group
-/// has decided on the bootstrap proposal, so that these requests do not disturb the leader of a
-/// created cluster.
+/// has decided on the bootstrap proposal. Later requests would only disturb the leader of the new
+/// cluster.
 pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClient) {
     let (mut watch, mut agreed) = (group.watch_status(), group.agreed());
     let asking = async {
@@ -216,9 +217,10 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
     let _ = timeout(ABANDON_MAX, asking).await;
 }
 
-/// Waits until this manager has applied the `Elected` record of a leader whose term is above
-/// `term`. After that record, this manager knows the result of every write of its clients.
-/// Without this wait, the process might exit before it can report these results to the clients.
+/// Waits until this manager has applied the `Elected` record of a new leader, whose term is higher
+/// than `term`. After that record is applied, this manager knows the result of all writes that its
+/// clients have sent. Without this wait, the process might exit before the clients get these
+/// results.
 async fn await_successor(group: &Group, term: u64) {
     let mut agreed = group.agreed();
     let is_claimed = |agreed: &Agreed| agreed.state.election().is_some_and(|it| it.term > term);
@@ -237,22 +239,22 @@ pub(crate) struct Departure {
     pub(crate) ephemeral: bool,
     /// The other managers that are alive.
     pub(crate) others: Vec<NodeId>,
-    /// Resolves when another manager has replaced this manager as a voter, or when no replacement
+    /// Completes when another manager has replaced this manager as a voter, or when no replacement
     /// is possible.
     pub(crate) prepared: oneshot::Receiver<()>,
 }
 
 impl Departure {
-    /// Hands over leadership. If this manager will never return, it also gives up its vote. The
-    /// function stops trying after a timeout, because the other managers can continue without this
-    /// manager.
+    /// Hands over leadership. If this manager is leaving permanently, it also stops being a voter.
+    /// The function stops trying after a timeout, because the other managers can continue without
+    /// this manager.
     pub(crate) async fn go(mut self, ticket: Option<Ticket>, sender: mpsc::Sender<Message>) {
         let by = Instant::now() + DEPART_MAX;
         let going = async {
             if self.group.watch_status().status().leads {
                 if self.ephemeral {
-                    // Another manager must become a voter before this manager hands over.
-                    // Otherwise, the next leader might be the only voter.
+                    // Another manager must become a voter before this manager hands over
+                    // leadership. Otherwise, the next leader might be the only voter.
                     let _ = timeout(PREPARE_MAX, &mut self.prepared).await;
                 }
                 self.hand_over(by).await?;
@@ -275,7 +277,7 @@ impl Departure {
     }
 
     /// Hands leadership over to the voter with the longest log, and waits until that voter leads.
-    /// Voters that are still loading their state after a start are tried last.
+    /// If a voter has just started and is still loading its state, it is tried last.
     async fn hand_over(&self, by: Instant) -> Result<(), GroupError> {
         let mut watch = self.group.watch_status();
         let status = watch.status();

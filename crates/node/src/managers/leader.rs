@@ -14,7 +14,7 @@ use super::state::{GroupInfo, LeaderState, LeaderStatus, ManagerRequest, Views, 
 use crate::core_handle::HandleError;
 use crate::handle::Handle;
 
-/// How long an operator waits for the leader's answer.
+/// The longest time to wait for the leader's answer to an operator's request.
 const OPERATE_MAX: Duration = Duration::from_secs(10);
 
 impl Handle {
@@ -66,7 +66,7 @@ impl Handle {
         })
     }
 
-    /// The numbered views that this node has.
+    /// The views (numbered member lists) that this node stores.
     pub fn views(&self) -> Views {
         let view_history = lock(&self.managers.view_history);
         Views {

@@ -3,15 +3,15 @@
 //!
 //! Only managers without `--expect` use this lock. An abstract Unix socket has a name that only one
 //! process can bind. Each network namespace has its own names, and its own loopback. The kernel
-//! frees a name when its process ends. So there is no race, and no decision has to be corrected
-//! later. There are three kinds of names:
+//! frees a name when its process ends. So exactly one manager wins, and no decision has to be
+//! corrected later. There are three kinds of names:
 //!
 //! - The manager that binds `\0dui/CLUSTER/founder` creates the cluster alone. The
 //!   others cannot bind the name, so they join.
 //! - Each member of a formed cluster binds one of the sixteen names `seat/N`. A
 //!   manager creates a cluster only if all of these names are free.
-//! - If a cluster has lost its majority permanently, the manager that binds `heir/ID`
-//!   continues the cluster.
+//! - If a cluster has lost its majority permanently, the manager that binds `heir/ID` creates a new
+//!   cluster from the old cluster's data.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt;
@@ -22,7 +22,7 @@ use dui_managers::ids::ClusterId;
 
 const MEMBER_NAMES: usize = 16;
 
-/// The names that this manager has bound.
+/// The abstract Unix socket names that this manager has bound. Each name works as a lock.
 #[derive(Debug)]
 pub(crate) struct LoopbackLock {
     cluster: ClusterName,
@@ -41,8 +41,8 @@ impl LoopbackLock {
         }
     }
 
-    /// Whether this manager may create the successor of a cluster that has lost its
-    /// majority. Only one manager may create the successor.
+    /// Whether this manager is allowed to create a replacement for `cluster`, which has lost its
+    /// majority. Only one manager gets this permission.
     ///
     /// # Errors
     /// The same as for [`Self::may_bootstrap`].
@@ -76,9 +76,9 @@ impl LoopbackLock {
         Ok(true)
     }
 
-    /// Binds a name `seat/N`, to show other managers that this manager belongs to a formed cluster.
-    /// If all sixteen names are taken, this manager binds none. That does no harm, because one
-    /// bound name is enough to prevent a second cluster.
+    /// Binds one of the sixteen abstract socket names `seat/N`. A bound name shows other managers
+    /// that a cluster already exists. If all names are taken, this manager binds no name. This is
+    /// harmless, because one bound name is enough to prevent a second cluster.
     ///
     /// # Errors
     /// The same as for [`Self::may_bootstrap`].
@@ -92,12 +92,14 @@ impl LoopbackLock {
         Ok(())
     }
 
-    /// Frees the name `heir/ID`, so that another manager can create the successor of the cluster.
+    /// Releases the abstract socket name `heir/ID`, so that another manager can create the cluster
+    /// that replaces the lost cluster `ID`.
     pub(crate) fn release(&mut self) {
         self.successor = None;
     }
 
-    /// Frees the name `seat/N`, because this manager no longer belongs to a cluster.
+    /// Releases the abstract socket name `seat/N`, because this manager no longer belongs to a
+    /// cluster.
     pub(crate) fn hide_membership(&mut self) {
         self.member = None;
     }

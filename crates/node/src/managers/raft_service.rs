@@ -54,7 +54,7 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
             match managers.request(request).await? {
                 Reply::Response(response) => response,
                 // Do not send the backup, because it may be too large for one message. A remote
-                // caller only wants to know whether this leader still has a majority.
+                // caller uses this request only to check whether this leader still has a majority.
                 Reply::Backup(_) => Response::Done,
                 _ => return None,
             }
@@ -66,8 +66,8 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
     Some(response.encode())
 }
 
-/// Returns the Raft group of this cluster. If the group does not run yet, asks the runner to start
-/// it.
+/// Returns the Raft group of this cluster. If the group is not running yet, asks the runner task to
+/// start it.
 async fn group_of(managers: &ManagersState, cluster: ClusterId) -> Option<Group> {
     if let Some(group) = managers.group()
         && group.cluster() == cluster

@@ -1,11 +1,12 @@
-//! Record file: stores what a manager has promised in the bootstrap.
+//! Record file: stores the promises that a manager has made to other managers while they create the
+//! cluster (the bootstrap).
 //!
 //! The record is one small file next to the node's state file. Each change replaces the whole file.
 //! The file contains the id of the node that wrote it. At startup, two things can be wrong. The
 //! file may contain the id of another node. Or the file may be missing, although the state file
 //! says that a record was written. In both cases, the files in the directory do not belong
-//! together, so the promises of this node are unknown. Then the node must get a new id, and start
-//! without promises.
+//! together, so the promises of this node are unknown. The node must therefore get a new id, and
+//! start with an empty record.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -153,7 +154,7 @@ pub(crate) fn remove_unfinished(store: &Store, group: ClusterId) -> io::Result<u
     store::remove_unfinished(&group_directory(store, group))
 }
 
-/// Renames the bootstrap record and the Raft data that an earlier node has left in this
+/// Renames the bootstrap record and the Raft data that a node with an earlier id has left in this
 /// directory. These files must not be used again, but they are not deleted.
 ///
 /// # Errors
@@ -181,8 +182,8 @@ fn rename_as_lost(dir: &Path, name: &str, stamp_ms: u64) -> io::Result<()> {
     }
 }
 
-/// Creates the reset mark in the directory, so that the node gets a new id at its next start. The
-/// mark is durable when this function returns.
+/// Creates the marker file `GIVEN_UP`, which makes the node take a new id at its next start. The
+/// file is durable when this function returns.
 ///
 /// # Errors
 /// An error of the file system.
@@ -191,18 +192,20 @@ pub(crate) fn give_up(store: &Store) -> io::Result<()> {
     store.replace(GIVEN_UP, why.into())
 }
 
-/// Whether the directory has the reset mark. If so, the node must get a new id.
+/// Whether the directory contains the file that marks a reset. If so, the node must get a new id.
 ///
 /// # Errors
-/// An error of the file system. Then it is unknown whether the directory is marked.
+/// An error of the file system. After an error, it is unknown whether the file exists.
 pub(crate) fn is_given_up(dir: &Path) -> io::Result<bool> {
     is_there(&dir.join(GIVEN_UP))
 }
 
-/// Removes the reset mark. The caller must already have stored the node's new id.
+/// Removes the file that marks a reset of this node. The caller must already have stored the node's
+/// new id.
 ///
 /// # Errors
-/// An error of the file system. Then the node gets yet another id at its next start.
+/// An error of the file system. After such an error, the node gets a new id again at its next
+/// start.
 pub(crate) fn begun_anew(store: &Store) -> io::Result<()> {
     store.remove(GIVEN_UP)
 }

@@ -1,4 +1,4 @@
-//! Recover: an operator's recovery commands for a manager, and backups of the agreed state.
+//! Recover: an operator's recovery commands for a manager, and backups of the replicated state.
 //!
 //! This module sends each command to the manager's task (the runner), and waits for the result. The
 //! runner carries out one command at a time. A backup can be gigabytes in size, so callers encode
@@ -20,7 +20,7 @@ const ELECTION_MAX: Duration = Duration::from_secs(4);
 /// The longest time to wait for the result of an operator's command, after the manager has
 /// accepted the command.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-/// The time between two attempts, or between two checks whether a command has finished.
+/// The interval at which an operator's command is retried, or is polled for completion.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// A new cluster that one manager has created from the state of another cluster.
@@ -28,7 +28,7 @@ const LOOK: Duration = Duration::from_millis(50);
 pub struct Recovered {
     /// The id of the new cluster.
     pub cluster: ClusterId,
-    /// The id of the old cluster, whose state the new cluster continues.
+    /// The id of the old cluster, from which the new cluster has taken its state.
     pub origin: ClusterId,
     /// The last revision of the old cluster.
     pub revision_before: u64,
@@ -60,8 +60,8 @@ impl Handle {
         }
     }
 
-    /// Checks the conditions of [`Self::restore`]: this manager must not run a Raft group, and must
-    /// not hold an undecided bootstrap proposal.
+    /// Checks the preconditions of [`Self::restore`]: this manager must not run a Raft group, and
+    /// must not have an undecided bootstrap proposal.
     ///
     /// Call this before you decode a backup. If the manager already has a cluster's state in
     /// memory, decoding a second state could exhaust the memory.
@@ -88,8 +88,9 @@ impl Handle {
         self.leads(new_cluster).await
     }
 
-    /// Resets this node. At its next start, the node gets a new id and forgets its promises from
-    /// the bootstrap. The manager also hands over leadership and gives up its vote.
+    /// Resets this node. At its next start, the node gets a new id and discards the promises that
+    /// it made to other managers during the bootstrap. The manager also hands over leadership and
+    /// gives up its vote.
     ///
     /// # Errors
     /// [`NotDone`]. Nothing was changed.
@@ -102,7 +103,7 @@ impl Handle {
     }
 
     /// Abandons the bootstrap proposal that this manager has accepted, unless the managers have
-    /// already decided on it.
+    /// already decided on the proposal.
     ///
     /// # Errors
     /// [`NotDone`]: `not_founding` if there is no proposal, `no_quorum` if too few
@@ -142,8 +143,8 @@ impl Handle {
         }
     }
 
-    /// A backup of the agreed state. Only the leader can make it. A majority has
-    /// confirmed that the state is up to date.
+    /// Returns a backup of the managers' replicated state. Only the leader can make a backup. A
+    /// majority of the voters confirms first that the leader's state is up to date.
     ///
     /// # Errors
     /// [`NotDone`].

@@ -1,5 +1,5 @@
-//! State: what the rest of a node knows about its manager, and how it sends
-//! requests to the manager.
+//! State: connects the manager's task with the other parts of the node. They read the manager's
+//! state here, and send requests to the manager.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,8 +26,9 @@ pub(crate) enum Message {
     Input(Input),
     /// A request, and the sender for its answer.
     Request(ManagerRequest, oneshot::Sender<Reply>),
-    /// Another manager has sent a Raft request for this cluster, so it expects this manager to be
-    /// in the cluster's group. The runner answers with the group, if the group runs.
+    /// Another manager has sent a Raft request for this cluster. So the sender expects this manager
+    /// to be in the cluster's Raft group. If the group is running, the runner task returns it
+    /// through the channel.
     Group(ClusterId, oneshot::Sender<Option<Group>>),
 }
 
@@ -35,7 +36,7 @@ pub(crate) enum Message {
 pub(crate) enum ManagerRequest {
     /// A request from another node, other than a request for the Raft library.
     Rpc(NodeId, Request),
-    /// A command of an operator to this manager.
+    /// An operator's command for this manager.
     Order(Order),
     /// This node will leave soon, so the manager has to hand over its duties.
     Depart,
@@ -70,7 +71,7 @@ pub struct LeaderStatus {
     pub state: LeaderState,
     /// The leader; `None` if there is none.
     pub leader: Option<Member>,
-    /// The latest leader news: the gossip about the leader and the managers' decisions.
+    /// The latest gossip message about the leader and about the managers' decisions.
     pub news: Option<LeaderNews>,
     /// A human-readable explanation of why there is no leader, and what to do about it.
     pub why: Option<String>,
@@ -125,8 +126,9 @@ pub(crate) struct Waits {
 
 impl Waits {
     /// Whether the manager is ready. There must be a leader. A manager without a data directory
-    /// must also be a voter, unless there are enough other voters. This protects the majority
-    /// during a rolling restart: the next manager is stopped only when this manager is ready.
+    /// must also be a voter, unless there are enough other voters. A rolling restart stops the next
+    /// manager only after this manager is ready. So these conditions keep a majority of the voters
+    /// running.
     pub(crate) fn is_over(self, leader: &LeaderStatus) -> bool {
         let voters = leader.news.iter().flat_map(|news| &news.voters);
         let full = voters.clone().count() >= self.expect as usize;
@@ -184,7 +186,7 @@ impl ManagersState {
         let _ = tokio::time::timeout(limit, self.request(ManagerRequest::Depart)).await;
     }
 
-    /// Updates what the rest of the node knows about the manager.
+    /// Publishes the current state of `manager` to the other parts of the node.
     pub(super) fn show(&self, manager: &Manager, seen: Seen) {
         consistent::see(&self.replica, seen.with(manager), self.group());
         self.doubt.store(manager.doubts(), Ordering::Relaxed);

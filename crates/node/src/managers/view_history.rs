@@ -2,8 +2,8 @@
 //!
 //! Voters and learners read the views from their Raft log. The other nodes learn by gossip that
 //! there is a newer view. Then they ask a voter for the views that they have missed. So every node
-//! gets the same views in the same order. If a node was offline for a long time, it begins with a
-//! view that lists all members.
+//! gets the same views in the same order. If a node was offline for a long time, the node first
+//! receives a complete member list, and continues from there.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -35,13 +35,13 @@ pub struct Answer {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NoAnswer {
-    /// No program at this member answers queries of this name.
+    /// The member has no program that answers queries with this name.
     #[error("no program there answers this query")]
     Nobody,
     /// The timeout expired before the member answered.
     #[error("it did not answer in time")]
     Late,
-    /// The member runs an older version, which does not know queries.
+    /// The member runs an older version, which does not support queries.
     #[error("its version does not support queries")]
     Unknown,
     /// The query has not reached the member.
@@ -49,8 +49,8 @@ pub enum NoAnswer {
     Unreached(String),
 }
 
-/// The receiver for the queries that one program answers. When this value is dropped, another
-/// program can answer these queries.
+/// The channel on which a program receives its queries. Dropping this value unregisters the
+/// program, and another program can then answer the queries.
 #[derive(Debug)]
 pub struct Queries {
     received: mpsc::Receiver<Query>,
@@ -75,9 +75,9 @@ impl Queries {
 }
 
 impl Handle {
-    /// Lets a program answer queries to this node. With a name, the program gets the queries of
-    /// this name. Without a name, the program gets all queries that no other program has registered
-    /// for.
+    /// Registers a program to answer queries that are sent to this node. If `name` is set, the
+    /// program gets the queries with this name. Otherwise, the program gets all queries that no
+    /// other program has registered for.
     pub fn answer_queries(&self, name: Option<String>) -> Queries {
         Queries {
             received: self.desk.open(name),
@@ -86,9 +86,9 @@ impl Handle {
         }
     }
 
-    /// Sends a query to these members. Returns their answers in the order in which
-    /// they arrived. After `time`, members without an answer are returned with an
-    /// error. `name` has 1 to 128 bytes, `payload` at most
+    /// Sends a query to these members. Returns their answers in the order in which they arrived. If
+    /// a member does not answer within `time`, the result for that member is an error. `name` must
+    /// be 1 to 128 bytes long. `payload` must not exceed
     /// [`QUERY_BYTES_MAX`](crate::QUERY_BYTES_MAX).
     ///
     /// # Errors

@@ -13,8 +13,8 @@ use super::wire::{Question, Reply};
 /// How many queries can wait for one program.
 const WAITING_MAX: usize = 64;
 
-/// A query from another node, for the program that answers it. If this value is dropped, the other
-/// node gets the reply that no program answers the query.
+/// A query that a local program has received from another node. If the program drops this value
+/// without answering, the other node is told that no program answers the query.
 #[derive(Debug)]
 pub struct Query {
     /// The name of the query.
@@ -28,13 +28,13 @@ pub struct Query {
 }
 
 impl Query {
-    /// How long the other node will still wait.
+    /// The time that remains until the querying node stops waiting for the answer.
     pub fn time_left(&self) -> Duration {
         self.until.saturating_duration_since(Instant::now())
     }
 
-    /// Sends this answer, which has at most [`QUERY_BYTES_MAX`] bytes. Returns
-    /// `false` if the answer is too long, or if the other node no longer waits.
+    /// Sends the answer. It must not exceed [`QUERY_BYTES_MAX`] bytes. Returns `false` if the
+    /// answer is too long, or if the querying node has stopped waiting.
     pub fn answer(self, payload: Vec<u8>) -> bool {
         payload.len() <= QUERY_BYTES_MAX && self.reply.send(payload).is_ok()
     }
@@ -53,7 +53,7 @@ struct Program {
 }
 
 impl Desk {
-    /// Registers a program for the queries of this name. If `name` is `None`, the program
+    /// Registers a program that answers the queries named `name`. If `name` is `None`, the program
     /// gets all queries that no other program answers.
     pub(super) fn open(&self, name: Option<String>) -> mpsc::Receiver<Query> {
         let (queries, received) = mpsc::channel(WAITING_MAX);
@@ -99,8 +99,8 @@ impl Desk {
         }
     }
 
-    /// Returns the program that registered last for this name. If there is none, returns
-    /// the program that registered last without a name.
+    /// Returns the most recently registered program for `name`. If there is none, returns the most
+    /// recently registered program that accepts all names.
     fn program(&self, name: &str) -> Option<mpsc::Sender<Query>> {
         let programs = self.programs();
         let open = programs

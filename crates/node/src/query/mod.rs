@@ -1,9 +1,9 @@
 //! Query: lets a program send queries to other nodes, where other programs answer them.
 //!
-//! A node sends a separate request to each member, all at the same time, and waits
-//! for the answers until a deadline. Nodes store neither queries nor answers. A
-//! program answers the queries of one name, or those of all names. Each query goes
-//! to one program.
+//! A node sends a separate request to each member, all at the same time, and waits for the answers
+//! until a deadline. Nodes store neither queries nor answers. Each query has a name. A program
+//! registers either for one name or for all names. On each node, only one program receives the
+//! query.
 
 mod ask;
 mod desk;

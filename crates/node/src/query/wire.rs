@@ -1,7 +1,7 @@
 //! Wire: encodes queries and answers as requests between nodes.
 //!
-//! A query uses a protobuf field that no other request has. A node of an older version ignores this
-//! field, and refuses the request.
+//! A query is encoded in a protobuf field that no other request uses. A node with an older dui
+//! version ignores this field, and refuses the request.
 
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ impl Question {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reply {
     Answer(Vec<u8>),
-    /// No program at this node answers queries of this name.
+    /// The queried node has no program that answers queries with this name.
     Nobody,
     /// The program has not answered in time.
     Late,

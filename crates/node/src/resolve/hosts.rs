@@ -14,7 +14,7 @@ pub(super) fn addresses(file: &[u8], name: &str, ipv4: bool) -> Vec<IpAddr> {
     lines.filter_map(|line| address(line, name, ipv4)).collect()
 }
 
-/// The address at the beginning of a line, if the line also has the name.
+/// Parses one line of `/etc/hosts`. Returns the line's address if the line lists `name`.
 fn address(line: &[u8], name: &[u8], ipv4: bool) -> Option<IpAddr> {
     let text = line.split(|byte| *byte == b'#').next()?;
     let mut words = text

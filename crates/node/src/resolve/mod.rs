@@ -28,8 +28,8 @@ use servers::Servers;
 const HOSTS: &str = "/etc/hosts";
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
-/// The largest file that is read. Some machines have a `/etc/hosts` of several megabytes,
-/// with lists of blocked names.
+/// The size limit for a file that the resolver reads, in bytes. Some machines have an `/etc/hosts`
+/// of several megabytes, with lists of blocked names.
 const FILE_BYTES_MAX: u64 = 32 << 20;
 
 /// The time limit for one query to one server. Each server is asked twice.
@@ -40,7 +40,7 @@ const ATTEMPTS: usize = 2;
 /// static binary, because the C library is not used.
 ///
 /// # Errors
-/// Why the name cannot be looked up, and what to do.
+/// A message that explains why the lookup failed and how to fix the problem.
 pub async fn addresses_of(name: &str) -> Result<Vec<IpAddr>, String> {
     match tokio::join!(look_up(name, true), look_up(name, false)) {
         (Ok(v4), Ok(v6)) => Ok([v4, v6].concat()),
@@ -53,13 +53,12 @@ pub async fn addresses_of(name: &str) -> Result<Vec<IpAddr>, String> {
 /// addresses.
 ///
 /// # Errors
-/// Why the name cannot be looked up, and what to do.
+/// A message that explains why the lookup failed and how to fix the problem.
 pub(crate) async fn look_up(name: &str, ipv4: bool) -> Result<Vec<IpAddr>, String> {
     if !is_host_name(name) {
         return Err(unanswered::no_name(name));
     }
-    // Read the files on another thread, because the file system can hang, and must not block the
-    // node.
+    // Read the files on another thread, so that a hanging file system cannot block the node.
     let files = spawn_blocking(|| (read(HOSTS), read(RESOLV_CONF))).await;
     let (hosts, servers) = files.map_err(|error| format!("'{name}': {error}"))?;
     let found = hosts::addresses(&hosts.unwrap_or_default(), name, ipv4);

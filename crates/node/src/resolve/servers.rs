@@ -15,7 +15,7 @@ use crate::interfaces::link_local_on;
 /// The largest number of search domains that are tried. The C library has a lower limit.
 const SEARCH_MAX: usize = 32;
 
-/// How many bytes of a line an error message shows.
+/// The largest number of bytes of an invalid line that are quoted in an error message.
 const LINE_SHOWN: usize = 60;
 
 /// The contents of the file.
@@ -24,7 +24,7 @@ pub(super) struct Servers {
 }
 
 impl Servers {
-    /// Reads the file.
+    /// Parses the content of `/etc/resolv.conf`.
     ///
     /// # Errors
     /// A human-readable reason why there is no server to ask.
@@ -45,8 +45,8 @@ impl Servers {
         self.config.nameservers.iter().map(IpAddr::from).collect()
     }
 
-    /// Returns the connection settings for each server. UDP is used first, and TCP is needed for
-    /// long answers.
+    /// Returns the connection settings for each server. A query uses UDP first, and falls back to
+    /// TCP if the answer is too long.
     pub(super) fn connections(&self) -> Vec<NameServerConfig> {
         let server = |server: &ScopedIp| {
             let mut config = NameServerConfig::udp_and_tcp(server.into());

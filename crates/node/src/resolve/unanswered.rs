@@ -1,7 +1,7 @@
 //! Unanswered: explains to an operator why a name has no address.
 //!
-//! The message contains the servers, their answer and a remedy. The messages of the
-//! resolver library are for developers, and may change with each version.
+//! The explanation lists the DNS servers, their answer and a remedy. The resolver library's own
+//! messages are not used, because they are written for developers and can change with each version.
 
 use std::net::IpAddr;
 
@@ -54,8 +54,8 @@ pub(super) fn no_name(name: &str) -> String {
     )
 }
 
-/// Explains why there is no server to ask. `why` continues a sentence that begins
-/// with `/etc/resolv.conf`.
+/// Explains why no DNS server is available. `why` continues a sentence that begins with
+/// `/etc/resolv.conf`.
 pub(super) fn nobody(name: &str, ipv4: bool, why: &str) -> String {
     format!(
         "no name server to ask for '{name}': /etc/hosts has no {} address for it, and \

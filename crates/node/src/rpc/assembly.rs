@@ -1,9 +1,9 @@
 //! Assembly: reassembles messages from the frames of a connection.
 //!
-//! The node has a memory [budget](Budget) for incoming messages. A message uses this budget
-//! from its first frame on. If the budget is used up, the connection stops reading until memory
-//! is free again. If the rest of a message does not arrive, its connection is closed, which
-//! frees the memory.
+//! The node has a memory [budget](Budget) for incoming messages. Each frame is charged to this
+//! budget when it arrives. If the budget is used up, the connection stops reading until memory is
+//! free again. If the rest of a message does not arrive, the connection is closed, which frees the
+//! memory.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -1,9 +1,8 @@
 //! Connection: sends requests to one node over one stream, and receives the
 //! responses.
 //!
-//! Each request has a number, and its response has the same number. So the
-//! responses can arrive in any order. If a caller has stopped waiting, its response
-//! is ignored.
+//! Each request has a number, and its response has the same number. So the responses can arrive in
+//! any order. A response is ignored if the caller has stopped waiting for it.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -30,7 +29,7 @@ pub(super) struct Connection {
 #[derive(Debug)]
 struct Shared {
     next: AtomicU32,
-    /// The callers that wait, by the numbers of their requests.
+    /// The callers that wait for a response, indexed by request number.
     waiting: Mutex<HashMap<u32, oneshot::Sender<Vec<u8>>>>,
     silence: Mutex<Silence>,
     /// Whether a caller gave up after only a part of its request was sent. The connection is then
@@ -47,8 +46,8 @@ pub(super) struct Ended {
 }
 
 impl Connection {
-    /// Starts a connection on a new stream. `hello` is the first frame. When
-    /// `key_removed` resolves, the connection is closed, even if callers wait.
+    /// Starts a connection on a new stream. `hello` is the first frame. When `key_removed`
+    /// completes, the connection is closed, even if requests are pending.
     pub(super) fn new(
         socket: TcpStream,
         sealing: Sealing,
@@ -216,7 +215,7 @@ mod tests {
             }
         }
 
-        /// Receives the next request, and returns its number.
+        /// Receives the next request, and returns the request number.
         async fn request(&mut self) -> u32 {
             number_of(&self.frame().await).unwrap()
         }

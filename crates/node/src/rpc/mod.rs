@@ -1,11 +1,12 @@
-//! Rpc: requests between nodes that do not fit into one packet, and their
-//! responses.
+//! Rpc: sends requests and responses between nodes. These messages can be larger than one packet.
 //!
-//! A connection for requests is a stream between peers, encrypted like all others. Its first frame
-//! begins with a zero byte. No packet of the peer protocol begins with this byte, so the receiver
-//! can tell the two protocols apart. The first frame contains the ids of the caller and of the
-//! called node. If the frame reaches a different node, that node closes the connection. The frames
-//! have these formats, with sizes in bytes:
+//! An RPC connection is an ordinary encrypted stream between two nodes. Its first frame begins with
+//! a zero byte. No packet of the peer protocol begins with this byte, so the receiver can tell the
+//! two protocols apart.
+//!
+//! The first frame contains the ids of the caller and of the called node. If the receiver is not
+//! the called node, the receiver closes the connection. The frames have these formats, with sizes
+//! in bytes:
 //!
 //! ```text
 //!   hello     0 · kind 1 · cluster name, caller's id, id of the called node
@@ -41,8 +42,8 @@ const IDLE_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of concurrent requests on one connection.
 const OPEN_MAX: usize = 64;
 /// The maximum number of queued frames in each direction of a connection. These queues are short,
-/// because the node's memory budget does not count them. Further data waits in buffers that the
-/// budget counts.
+/// because their memory is not charged to the node's memory budget. Further data waits in other
+/// buffers, which are charged to the budget.
 const QUEUE_FRAMES_MAX: usize = 4;
 /// The size of a frame's header: 4 bytes for the message number, and 1 byte that marks the last
 /// frame of a message.
@@ -55,8 +56,7 @@ const UNCOUNTED_BYTES: usize = 4 << 10;
 
 const MARK: u8 = 0;
 
-/// The purpose of a connection. A node closes a connection if it does not know its
-/// kind.
+/// The purpose of a connection. A node closes any connection of an unknown kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     /// The connection carries requests and responses.
@@ -108,7 +108,7 @@ fn number_of(frame: &[u8]) -> Option<u32> {
 
 /// Splits a message into frames. Each frame is created only when it is needed.
 fn parts(number: u32, message: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-    // An empty message also has one frame.
+    // Even an empty message is sent as one frame.
     let count = message.len().div_ceil(PART_BYTES_MAX).max(1);
     (0..count).map(move |index| {
         let end = message.len().min((index + 1) * PART_BYTES_MAX);

@@ -17,8 +17,8 @@ use crate::buffer::Buffer;
 use crate::query::QUERY_TIME_MAX;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry};
 
-/// How long an answer waits for room in the node's memory budget. This equals the longest query
-/// timeout, so no answer is dropped while the caller of a query still waits.
+/// The longest time that an answer waits for room in the node's memory budget. This equals the
+/// longest query timeout, so no answer is dropped while the caller of a query still waits.
 const BUDGET_WAIT_MAX: Duration = QUERY_TIME_MAX;
 
 /// Answers requests. If the answer is `None`, no response is sent.
@@ -35,11 +35,11 @@ pub(crate) trait Service: Send + Sync + 'static {
 pub(crate) struct RpcServer {
     cluster: ClusterName,
     me: NodeId,
-    /// The service that answers requests. Until it is set, connections for requests are
-    /// closed.
+    /// The service that answers requests. Until the service is set, the server closes incoming RPC
+    /// connections.
     service: OnceLock<Arc<dyn Service>>,
     tunnels: Arc<Tunnels>,
-    /// The budget for requests and their responses.
+    /// The memory budget for requests and their responses.
     budget: Budget,
 }
 
@@ -61,7 +61,7 @@ impl RpcServer {
 
     /// Sets the service, so that requests are answered from now on.
     pub(crate) fn open(&self, service: Arc<dyn Service>) {
-        // This is called only once, so it cannot fail.
+        // `set` cannot fail, because the service is set only once.
         let _ = self.service.set(service);
     }
 
@@ -133,12 +133,14 @@ pub(crate) fn is_hello(frame: &[u8]) -> bool {
     frame.first() == Some(&MARK)
 }
 
-/// Sends the answer to the request `number`. `account` is the request's share of the node's memory
-/// budget. If the budget has no room for the answer in time, the answer is dropped.
+/// Sends the answer to the request `number`. `account` is the request's reservation in the node's
+/// memory budget. If memory for the answer cannot be reserved before a timeout, the answer is
+/// dropped.
 async fn respond(number: u32, answer: &[u8], mut account: Account, frames: &mpsc::Sender<Vec<u8>>) {
     if answer.len() > UNCOUNTED_BYTES {
-        // First release the request's share of the memory budget. Otherwise, several answers could
-        // deadlock: each would keep its share while it waits for more memory.
+        // First release the memory budget that the request has reserved. Otherwise, several
+        // responses could deadlock, because each response would keep its reservation while it waits
+        // for more memory.
         account = account.another();
         tokio::select! {
             room = timeout(BUDGET_WAIT_MAX, account.wait(answer.len())) => if room.is_err() {

@@ -1,13 +1,13 @@
-//! Silence: decides how long to use a connection on which no responses arrive.
+//! Silence: decides when to abandon a connection that receives no responses.
 //!
 //! If the other node is slow, for example because of its disk, a new connection would not help. But
-//! perhaps the other node has moved to another address. Then no response can ever arrive, and the
-//! connection reports no error. So the caller stops using the connection after several consecutive
-//! requests without a response. Any data that arrives resets this count.
+//! if the other node has moved to another address, no response can ever arrive, and the connection
+//! reports no error. So the caller stops using the connection after several consecutive requests
+//! without a response. The count of these requests is reset when any data arrives.
 
 use tokio::time::Instant;
 
-/// A connection is no longer used after this many consecutive requests have got no response.
+/// The number of consecutive unanswered requests after which a connection is abandoned.
 const UNANSWERED_MAX: u32 = 3;
 
 /// Counts requests without a response.
@@ -48,8 +48,8 @@ impl Silence {
         }
     }
 
-    /// Counts a request without a response. The request began at `asked`, and its
-    /// caller has given up now. Requests that wait at the same time count as one.
+    /// Counts a request that got no response. The request was sent at `asked`, and its caller gave
+    /// up at `now`. Requests that overlap in time count as one request.
     pub(super) fn note_unanswered(&mut self, asked: Instant, now: Instant) {
         if asked >= self.since {
             self.unanswered += 1;
@@ -74,8 +74,8 @@ mod tests {
         silence.note_unanswered(at(3), at(6));
         assert_eq!(silence.standing(), Standing::Doubtful);
 
-        // A request begins at time 6. While it waits, the response to an earlier request arrives.
-        // So this request does not count as unanswered.
+        // A request begins at time 6. While this request is pending, the response to an earlier
+        // request arrives. So this request does not count as unanswered.
         silence = Silence::new(at(7));
         silence.note_unanswered(at(6), at(9));
         assert_eq!(silence.standing(), Standing::Works);

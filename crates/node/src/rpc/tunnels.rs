@@ -13,7 +13,7 @@ use crate::streams::Tunnel;
 /// tunnels are closed.
 const WAITING_MAX: usize = 64;
 
-/// The tunnels that wait for a program.
+/// The incoming tunnels that no program has accepted yet.
 #[derive(Debug, Default)]
 pub(crate) struct Tunnels {
     /// The queue of waiting tunnels. It is `None` until a program begins to accept tunnels.

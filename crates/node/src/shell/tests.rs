@@ -81,7 +81,8 @@ fn relay(peer: &mut Peer, other: &mut Peer) {
     }
 }
 
-/// Returns a core that needs an operator's decision about its entries.
+/// Returns a core that was separated from its peer for too long. An operator must decide which
+/// entries to keep.
 fn parted_peer() -> Peer {
     let (mut ann, mut bo) = (peer(known(1), known(2)), peer(known(2), known(1)));
     let deadline = Instant::now() + PATIENCE;

@@ -1,8 +1,8 @@
 //! Access: finds out which other users can change a node's data.
 //!
-//! A user with write access to the data directory can replace the id of the node,
-//! or delete its votes. The node logs a warning, but starts anyway, because volumes
-//! of containers often give access to all users.
+//! A user with write access to the data directory can replace the id of the node, or delete its
+//! votes. The node logs a warning, but starts anyway, because container volumes are often writable
+//! by all users.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -10,9 +10,11 @@ use std::path::Path;
 
 use nix::unistd::Uid;
 
-/// Describes what other users can do to the directory, and returns the shell command that prevents
-/// this. Returns `None` if there is no danger. The Unix group is allowed to list the directory,
-/// because only the owner can read the files in the directory.
+/// Checks whether other users have too much access to the directory. If so, returns a description
+/// of the problem, and a shell command that fixes the problem.
+///
+/// It is no problem if the Unix group can list the directory, because only the owner can read the
+/// files.
 pub(super) fn of_others(dir: &Path, found: &Metadata) -> Option<(String, String)> {
     let (us, owner, mode) = (Uid::effective().as_raw(), found.uid(), found.mode() & 0o777);
     let dir = dir.display();

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Reckoning, State};
 
-/// The newest version that this dui can read. It also writes this version.
+/// The format version that this build of dui writes. Newer format versions cannot be read.
 pub(super) const VERSION: u32 = 1;
 
 const MAGIC: &str = "dui-node";
@@ -29,8 +29,8 @@ pub(super) enum FormatError {
 struct Body {
     id: String,
     incarnation: u64,
-    /// Whether the file with the manager's bootstrap promises must exist. Older state files do not
-    /// have this field.
+    /// Whether the manager has written its bootstrap record. If so, the record file must exist.
+    /// Older state files do not have this field.
     #[serde(default)]
     founding: bool,
     known: Vec<KnownLine>,

@@ -1,15 +1,16 @@
 //! Storage: the data that a node keeps when it restarts, in its own directory.
 //!
-//! The state is one small file. To change it, the node writes a new file, syncs it,
-//! renames it, and syncs the directory. So if the process is killed or the disk is
-//! full, there is either the old state or the new one. Another file is locked while
-//! the node runs. So no second node can use the directory. Two nodes with the same
-//! id would accuse each other of being dead.
+//! The state is one small file. To change it, the node writes a new file, syncs it, renames it, and
+//! syncs the directory. So if the process is killed or the disk is full, the file contains either
+//! the complete old state or the complete new state. A separate lock file is locked while the node
+//! runs. So no second node can use the directory. Two nodes with the same id would accuse each
+//! other of being dead.
 //!
 //! Another process may remove, move or replace the directory while the node runs. In that case, all
-//! syncs still succeed, but the data would be missing after a restart. [`Store::heal`] notices
-//! that. When the directory exists again, `heal` writes the small files again. Before it writes,
-//! `heal` locks the directory, so that no other node can use the directory.
+//! syncs still succeed, but the data would be missing after a restart. [`Store::heal`] detects this
+//! situation. When the directory exists again, `heal` recreates the state file and the other small
+//! files. Before it writes, `heal` locks the directory, so that no other node can use the
+//! directory.
 
 mod access;
 mod format;
@@ -37,7 +38,7 @@ pub(crate) use state::State;
 pub(crate) use writer::Writer;
 
 const STATE_FILE: &str = "node.state";
-/// What to do if the directory is missing.
+/// The advice for the operator if the data directory is missing.
 pub(crate) const GONE_REMEDY: &str = "put the data directory back or create it again, and the \
                                       node rewrites its files; or restart the node";
 const LOCK_FILE: &str = "lock";
@@ -112,7 +113,7 @@ pub enum StorageError {
         file: PathBuf,
         /// The format of the file.
         found: u32,
-        /// The newest format that this dui reads.
+        /// The newest format version that this build of dui can read.
         supported: u32,
     },
     /// The file is damaged.
@@ -171,8 +172,8 @@ impl Store {
     /// The returned state is `None` if the directory has no state yet.
     ///
     /// # Errors
-    /// Every [`StorageError`]. [`Self::save`] shows whether the directory can be
-    /// written.
+    /// Any [`StorageError`]. Success does not prove that the state can be written. Only
+    /// [`Self::save`] checks that.
     pub(crate) fn open(dir: &Path) -> Result<(Self, Option<State>), StorageError> {
         let failed = |source| StorageError::of(dir, source);
         make_directory(dir).map_err(failed)?;
@@ -201,8 +202,8 @@ impl Store {
         self.root.path()
     }
 
-    /// The root directory. When a subdirectory checks that its files still exist, it also checks
-    /// the files of this root.
+    /// The data directory as a `Directory`. A check for missing files in a subdirectory also checks
+    /// the files in this directory.
     pub(crate) fn root(&self) -> &Arc<Directory> {
         &self.root
     }
@@ -265,12 +266,12 @@ impl Store {
         }
     }
 
-    /// Writes missing small files again, if the data directory exists. As long as this function
-    /// fails, no data of the node is durable.
+    /// Recreates the small files of the data directory, such as the state file, if they were
+    /// removed. The directory itself must exist. While this function fails, none of the node's data
+    /// is durable.
     ///
     /// # Errors
-    /// An error of the file system. If a missing file cannot be written now, the
-    /// error contains [`Missing`] or a reason.
+    /// An error of the file system. If the directory is missing, the error contains [`Missing`].
     pub(crate) fn heal(&self) -> io::Result<()> {
         let kept = self.kept();
         match self.root.check() {
@@ -289,8 +290,8 @@ impl Store {
             found => found?,
         };
         if found.dev() != self.device {
-            // The disk is not mounted, or another one is mounted here. If we wrote
-            // files now, they would be hidden after the right disk is mounted.
+            // The original disk is not mounted, or a different disk is mounted here. Any files that
+            // are written now would be hidden after the right disk is mounted.
             let what = "it is on a different file system than when the node started: mount the \
                         right one, or start the node again";
             return Err(io::Error::other(what));
@@ -353,7 +354,8 @@ impl StorageError {
     }
 }
 
-/// What to do if a small file cannot be written while the node runs.
+/// Returns advice for the operator after a running node has failed to write a small file, such as
+/// the state file.
 pub(crate) fn remedy(error: &io::Error) -> &'static str {
     if is_out_of_files(error) {
         FILES_REMEDY
@@ -396,8 +398,8 @@ pub(crate) fn peers_of(dir: &Path) -> Result<Vec<SocketAddr>, StorageError> {
     Ok(known.into_iter().map(|peer| peer.address).collect())
 }
 
-/// Runs `work`, which uses the data directory, on another thread. The disk might hang, and must not
-/// block the tokio runtime.
+/// Runs `work`, which uses the data directory, on another thread. So a hanging disk cannot block
+/// the tokio runtime.
 ///
 /// # Errors
 /// The errors of `work`.

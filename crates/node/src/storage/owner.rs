@@ -1,19 +1,17 @@
 //! Owner: identifies the process that uses a data directory, for error messages.
 //!
-//! The kernel manages the lock itself. The contents of the lock file only describe the
-//! process that holds the lock. Its process id alone is not enough: every container numbers
-//! its processes from 1, and several hosts can share a directory. So the file also has the
-//! namespace of the process id and the name of the host, such as
-//! `42 pid:[4026531836] grace`.
+//! The kernel manages the lock itself. The contents of the lock file only describe the process that
+//! holds the lock. A process id alone is not enough: every container numbers its processes from 1,
+//! and several hosts can share a directory. So the file also contains the PID namespace and the
+//! host name, such as `42 pid:[4026531836] grace`.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
 
-/// How many bytes of the lock file are read at most. Valid contents are shorter.
+/// The largest number of bytes that are read from the lock file. Valid contents are shorter.
 const OWNER_BYTES_MAX: u64 = 1_024;
 
-/// The namespace of process ids, and the name of the host. Empty if there is no
-/// `/proc`.
+/// The PID namespace of this process, and the host name. Empty if there is no `/proc`.
 fn place() -> String {
     let namespace = fs::read_link("/proc/self/ns/pid").unwrap_or_default();
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();

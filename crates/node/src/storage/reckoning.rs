@@ -1,9 +1,9 @@
-//! Reckoning: estimates the current time without the wall clock. This shows whether the
+//! Reckoning: estimates the current time without the wall clock. The estimate shows whether the
 //! wall clock has jumped while the node was stopped.
 //!
-//! `CLOCK_BOOTTIME` counts the time since the machine has booted. Nobody can set it. The node
-//! stores the value of this clock together with the Unix time. So if the node starts again and the
-//! machine has not rebooted, the node can calculate the right Unix time.
+//! `CLOCK_BOOTTIME` counts the time since the machine has booted. Unlike the wall clock, it cannot
+//! be set. The node stores the value of this clock together with the Unix time. So if the node
+//! starts again and the machine has not rebooted, the node can calculate the right Unix time.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::clock;
 /// A value of `CLOCK_BOOTTIME`, and the Unix time at that moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reckoning {
-    /// The id of the boot of the machine.
+    /// The id that the kernel has assigned to this boot of the machine.
     pub(crate) boot: String,
     /// The value of `CLOCK_BOOTTIME`, in ms.
     pub(crate) at_ms: u64,
@@ -23,8 +23,8 @@ pub(crate) struct Reckoning {
 }
 
 impl Reckoning {
-    /// Creates the value for the current boot. Returns `None` if the kernel returns no id for the
-    /// boot.
+    /// Creates a `Reckoning` for the current boot of the machine. Returns `None` if the kernel
+    /// provides no boot id.
     pub(crate) fn of((at, ms): (Mono, u64)) -> Option<Self> {
         Some(Self {
             boot: clock::boot()?,
@@ -33,7 +33,8 @@ impl Reckoning {
         })
     }
 
-    /// Calculates the present time. Returns `None` if the machine has restarted in the meantime.
+    /// Estimates the current Unix time, in ms. Returns `None` if the machine has rebooted since
+    /// this value was created.
     pub(crate) fn now_ms(&self) -> Option<u64> {
         self.at(&clock::boot()?, clock::mono())
     }

@@ -9,9 +9,9 @@ use super::reckoning::Reckoning;
 pub(crate) struct State {
     /// The id of the node that owns the directory.
     pub(crate) id: NodeId,
-    /// The highest incarnation of this node that any other node can have seen.
+    /// The highest incarnation of this node that another node might have seen.
     pub(crate) incarnation: Incarnation,
-    /// Whether the file with this manager's bootstrap promises must exist.
+    /// Whether this manager has written its bootstrap record. If so, the record file must exist.
     pub(crate) founding: bool,
     /// The last known peers of the node, most recent first.
     pub(crate) known: Vec<Known>,

@@ -1,13 +1,15 @@
 //! Writer: writes the state to disk, so that the driver need not wait.
 //!
-//! The core passes the state as a *record*. Only the latest record is written, and only one write
-//! runs at a time. Normally, there are at least five seconds between two writes.
+//! A *record* is a copy of the state, which the core passes to the writer. Only the latest record
+//! is written, and only one write runs at a time. Normally, there are at least five seconds between
+//! two writes.
 //!
 //! An urgent record must be durable before the core's later outputs reach other nodes. So it is
 //! written at once, and the driver waits for the write.
 //!
-//! If a write fails, the error is logged once, and the node continues. Every second, the task
-//! repeats a failed write, checks that the files still exist, and writes missing ones again.
+//! If a write fails, the error is logged once, and the node continues. A failed write is retried
+//! every second. The writer also checks every second that the files still exist, and recreates
+//! missing files.
 
 use std::io;
 use std::sync::Arc;
@@ -40,7 +42,7 @@ pub(crate) struct Writer {
 #[derive(Debug, Default)]
 struct Tried {
     number: u64,
-    /// Why the record is not durable; `None` if it is.
+    /// The reason why the record could not be made durable; `None` on success.
     failure: Option<String>,
 }
 
@@ -77,13 +79,12 @@ impl Writer {
             return Ok(());
         }
         let tried = self.tried.wait_for(|tried| tried.number >= number).await;
-        // This fails only if the task has ended. Then nothing can be written any
-        // more.
+        // Waiting fails only if the writer task has ended. In that case, no record can be written.
         let tried = tried.map_err(|gone| gone.to_string())?;
         tried.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// Writes the last record, and unlocks the directory.
+    /// Writes the latest record, and then unlocks the data directory.
     pub(crate) async fn finish(self) {
         drop(self.jobs);
         // Ignore the result. If the task has panicked, the panic was already reported.
@@ -145,13 +146,12 @@ struct Disk {
     founding: bool,
     /// Whether the last write has failed.
     failing: bool,
-    /// Whether files are missing and cannot be written again.
+    /// Whether files are missing, and the last attempt to recreate them has failed.
     ailing: bool,
 }
 
 impl Disk {
-    /// Writes missing files again. Returns `true` if this call has succeeded and the previous call
-    /// had failed.
+    /// Recreates missing files. Returns `true` only for the first success after a failure.
     async fn heal(&mut self) -> bool {
         let store = self.store.clone();
         let healed = tokio::task::spawn_blocking(move || store.heal()).await;

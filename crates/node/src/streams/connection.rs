@@ -1,8 +1,8 @@
 //! Connection: the task of one stream, which reads and writes at the same time.
 //!
-//! Between two frames, a stream may be silent for an unlimited time. Within a frame, there is a
-//! time limit: the sender has five seconds to send the frame, and the receiver has five seconds to
-//! read it.
+//! A stream can be idle between two frames for an unlimited time. After a frame has begun, a time
+//! limit applies: the sender has five seconds to send the frame, and the receiver has five seconds
+//! to read it.
 
 use std::io;
 use std::net::SocketAddr;
@@ -64,21 +64,22 @@ pub(super) async fn report_unsecured(
     events: &mpsc::Sender<StreamEvent>,
 ) {
     if let Unsecured::Refused(refusal, stranger) = why {
-        // This fails only if the driver has ended. Then nothing needs the report.
+        // Sending fails only if the driver task has ended. The report is then no longer needed.
         let refused = StreamEvent::Refused(stream, refusal, stranger);
         let _ = events.send(refused).await;
     }
     report(stream, Some(EndOfStream::Silent), events).await;
 }
 
-/// Tells the driver that a stream has ended, unless this node has closed it.
+/// Reports the end of a stream to the driver task. Nothing is reported if this node has closed the
+/// stream itself.
 pub(super) async fn report(
     stream: StreamId,
     how: Option<EndOfStream>,
     events: &mpsc::Sender<StreamEvent>,
 ) {
     if let Some(how) = how {
-        // This fails only if the driver has ended. Then nothing needs the report.
+        // Sending fails only if the driver task has ended. The report is then no longer needed.
         let _ = events.send(StreamEvent::Ended(stream, how)).await;
     }
 }
@@ -86,7 +87,7 @@ pub(super) async fn report(
 /// Why no first frame has arrived on an accepted stream.
 #[derive(Debug)]
 pub(super) enum NoFrame {
-    /// The other side speaks a different protocol, which has this name.
+    /// The other side uses a different protocol. The value is the name of that protocol.
     Foreign(&'static str),
     /// How the stream has ended.
     Ended(EndOfStream),
@@ -151,9 +152,9 @@ pub(super) async fn run(
     mut queue: mpsc::Receiver<Vec<u8>>,
     events: &mpsc::Sender<StreamEvent>,
 ) -> Option<EndOfStream> {
-    // Small frames can decide whether a member counts as alive. So the kernel must
-    // send them at once, and not wait for more data. If the socket refuses this
-    // option, it will fail soon anyway.
+    // A delayed small frame can make a member look dead. So the kernel must send small frames at
+    // once, without waiting for more data. Ignore errors: a socket that refuses this option will
+    // fail soon anyway.
     let _ = socket.set_nodelay(true);
     let mut incoming = Incoming::default();
     let mut read_by: Option<Instant> = None;
@@ -229,9 +230,9 @@ fn end_of(error: &io::Error) -> EndOfStream {
     }
 }
 
-/// Closes the stream, and waits until the other side has done the same. If a socket
-/// with unread data is closed, the kernel resets the connection. Then the other
-/// side might not receive our last frame.
+/// Shuts down the sending direction of the stream, and waits until the other side closes the
+/// stream. Closing the socket earlier could leave unread data in it. The kernel would then reset
+/// the connection, and the other side might not receive our last frame.
 async fn linger(mut socket: TcpStream) {
     use tokio::io::AsyncWriteExt;
 

@@ -1,12 +1,12 @@
 //! Foreign: recognizes other protocols at the peer port by their first bytes.
 //!
 //! An operator may have configured an orchestrator's health check with the wrong port. Then the
-//! health check connects to the peer port every few seconds. The log shows which protocol the
-//! health check uses. Without this hint, the health check would look like a node with another
-//! protocol version, and the operator would search for such a node.
+//! health check connects to the peer port every few seconds. The node logs the recognized protocol.
+//! Without this hint, the operator would mistake the health check for a node with another protocol
+//! version.
 
-/// The protocol that begins with these bytes. Returns `None` if it is unknown. In that case, the
-/// sender may be a node.
+/// Returns the name of the protocol whose connections begin with these bytes. Returns `None` if the
+/// bytes are not recognized. In that case, the sender might be a dui node.
 pub(super) fn protocol_of(start: [u8; 4]) -> Option<&'static str> {
     const METHODS: [&[u8; 4]; 10] = [
         b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI", b"PATC", b"CONN", b"TRAC",

@@ -1,8 +1,8 @@
-//! Frame: reads and writes frames in parts. A frame is its length (a big-endian
-//! u32) and its bytes.
+//! Frame: reads and writes frames incrementally. A frame consists of a length (a big-endian u32),
+//! followed by that many bytes.
 //!
-//! The reader and the writer both store their progress. So a task can wait for both
-//! directions of a socket at the same time, and does not lose a part of a frame.
+//! The reader and the writer both store their progress. So a task can wait for both directions of a
+//! socket at the same time, without losing a partly transferred frame.
 
 use std::io;
 
@@ -24,12 +24,12 @@ pub(super) enum Step {
     Partial,
     /// The other side has closed the stream.
     End,
-    /// The length is above [`WIRE_BYTES_MAX`], so this is not a frame. The value contains
-    /// the four bytes of the length.
+    /// The length prefix is above [`WIRE_BYTES_MAX`], so the data is not a frame. The value
+    /// contains the four bytes of the prefix.
     TooLarge([u8; LENGTH_BYTES]),
 }
 
-/// Reads frames. Between two frames it uses no memory.
+/// Reads frames. No buffer is allocated between two frames.
 #[derive(Debug, Default)]
 pub(super) struct Incoming {
     length: [u8; LENGTH_BYTES],
@@ -42,7 +42,7 @@ impl Incoming {
     /// Calls `read` once.
     ///
     /// # Errors
-    /// The errors of `read`, including "would block". No data is lost.
+    /// The errors of `read`, including `WouldBlock`. The bytes that were already read are kept.
     pub(super) fn step(
         &mut self,
         mut read: impl FnMut(&mut [u8]) -> io::Result<usize>,
@@ -95,7 +95,7 @@ impl Outgoing {
     /// Calls `write` once. Returns `true` if the frame is completely written.
     ///
     /// # Errors
-    /// The errors of `write`, including "would block". No data is lost.
+    /// The errors of `write`, including `WouldBlock`. The bytes that are not yet written are kept.
     pub(super) fn step(
         &mut self,
         mut write: impl FnMut(&[u8]) -> io::Result<usize>,

@@ -1,10 +1,9 @@
 //! Streams: TCP connections between nodes, which carry length-prefixed frames. Each stream
 //! has its own task.
 //!
-//! The driver never waits for a stream. Frames to send are put into a queue with a
-//! limit. If the queue of a stream is full, the stream is closed. Received frames
-//! wait for the driver in a channel. If that channel is full, the streams stop
-//! reading, and so the other nodes stop sending.
+//! The driver never waits for a stream. Outgoing frames are put into a bounded queue. If the queue
+//! of a stream is full, the stream is closed. Received frames wait for the driver in a channel. If
+//! that channel is full, the streams stop reading, and so the other nodes stop sending.
 
 mod connection;
 mod event;
@@ -47,7 +46,7 @@ const QUEUE_FRAMES_MAX: usize = 64;
 /// neighbours, and for large transfers.
 const PER_ADDRESS_MAX: usize = 64;
 
-/// How many events of all streams can wait for the driver.
+/// The capacity of the queue that carries the events of all streams to the driver task.
 const EVENTS_MAX: usize = 64;
 
 /// How long the node waits after `accept` has failed. The usual cause is that the process has no
@@ -59,14 +58,13 @@ const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Streams {
     open: HashMap<StreamId, Open>,
     events: mpsc::Sender<StreamEvent>,
-    /// Limits the accepted streams. A stream that belongs to a peer is never closed to make room
-    /// for a new stream, because the peer would interpret the closed stream as a failure of this
-    /// node.
+    /// Limits the accepted streams. The node never closes a peer's stream to make room for a new
+    /// stream. The peer would take the closed stream as a sign that this node has failed.
     admission: Admission,
     rates: Rates,
     /// The id of the next accepted stream. Accepted streams have odd ids.
     next_accepted: u64,
-    /// The source address of outgoing streams. It must be the address that other nodes know for
+    /// The source address of outgoing streams. It must be the address under which other nodes know
     /// this node.
     source: HostIp,
     security: Arc<Security>,
@@ -92,7 +90,7 @@ impl Streams {
         let bounds = Bounds {
             total,
             // `unnamed` limits the connections that have not authenticated with a client name.
-            // Peers never have such a name, so use the total limit.
+            // Peers never have such a name, so set `unnamed` to the total limit.
             unnamed: total,
             per_address: PER_ADDRESS_MAX.min(total.div_ceil(4)),
             // All nodes of a host share the loopback address, so this address may use the whole
@@ -117,8 +115,8 @@ impl Streams {
         self.source = source;
     }
 
-    /// Opens a stream. Frames can be sent at once: they wait until the stream is
-    /// connected.
+    /// Opens a stream. The caller can send frames immediately. The frames are queued until the
+    /// stream is connected.
     pub(crate) fn open(&mut self, stream: StreamId, to: SocketAddr) {
         let security = self.security.clone();
         let events = self.events.clone();
@@ -187,8 +185,8 @@ impl Streams {
                 }
                 match events.send(StreamEvent::Frame(stream, first)).await {
                     Ok(()) => connection::run(stream, socket, sealing, queue, &events).await,
-                    // This fails only if the driver has ended. Then nothing needs
-                    // the event.
+                    // Sending fails only if the driver task has ended, and then the event is no
+                    // longer needed.
                     Err(_) => None,
                 }
             };
@@ -207,8 +205,8 @@ impl Streams {
     /// Sends one frame. Does nothing if the stream no longer exists.
     ///
     /// # Errors
-    /// [`EndOfStream::Broken`] if the frame is too large, or if too many frames
-    /// wait. The stream is then closed.
+    /// [`EndOfStream::Broken`] if the frame is too large, or if too many frames are queued. The
+    /// stream is then closed.
     pub(crate) fn send(&mut self, stream: StreamId, frame: &[u8]) -> Result<(), EndOfStream> {
         let Some(open) = self.open.get(&stream) else {
             return Ok(());
@@ -233,7 +231,7 @@ impl Streams {
         self.open.remove(&stream);
     }
 
-    /// Returns `event`, unless its stream was closed in the meantime.
+    /// Returns `event`, or `None` if its stream was closed after the event was queued.
     pub(crate) fn admit(&mut self, event: StreamEvent) -> Option<StreamEvent> {
         let current = match &event {
             StreamEvent::Frame(stream, _) | StreamEvent::Refused(stream, ..) => {
@@ -310,9 +308,9 @@ impl Listener {
                 Ok((socket, from)) => return (socket, without_zone(from)),
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
-                    // Most likely, the process has no file descriptor left. Then
-                    // the connection stays in the kernel's queue. Wait for a while,
-                    // because the next attempt would fail at once.
+                    // Most likely, the process has no file descriptor left. In that case, the
+                    // connection stays in the kernel's queue, and an immediate retry would fail
+                    // again. So wait for a while.
                     tracing::warn!(
                         target: "dui", event = "accept_failed", %error, remedy = FILES_REMEDY,
                     );

@@ -1,8 +1,8 @@
 //! Rate: limits how many streams one address can open in a second.
 //!
-//! A sender without the key can only replay recorded handshakes. For such a handshake, the
-//! node computes at most one elliptic-curve multiplication. This limit makes sure that even
-//! many handshakes take little CPU time.
+//! A sender without the cluster key can only replay recorded handshakes. Each replayed handshake
+//! costs the node at most one elliptic-curve multiplication. The rate limit keeps the total CPU
+//! time for such handshakes small.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -17,12 +17,12 @@ const PER_SECOND: f64 = 64.0;
 /// `PER_SECOND`, because all nodes of a host share the address.
 const LOOPBACK_PER_SECOND: f64 = 1_024.0;
 
-/// The largest number of stored addresses. At this number, the addresses without recent streams are
-/// removed.
+/// The largest number of addresses that the rate limiter tracks. When this limit is reached, the
+/// limiter removes the addresses that have not opened a stream recently.
 const ADDRESSES_MAX: usize = 4_096;
 
-/// The shortest time between two scans for addresses without recent streams. A scan reads all
-/// stored addresses, and it runs on the driver.
+/// The shortest time between two scans that remove inactive addresses. Scans must be rare, because
+/// a scan reads all stored addresses and blocks the driver task.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How many streams each address can open now.
@@ -130,8 +130,8 @@ mod tests {
         assert_eq!(rates.tokens.len(), ADDRESSES_MAX);
         assert!(!rates.allow(hasty));
 
-        // After 50 ms, the stored addresses could be removed. But the next scan is not due yet, so
-        // they stay.
+        // After 50 ms, the stored addresses are old enough to be removed. But the next cleanup is
+        // not due yet, so the addresses stay.
         tokio::time::advance(Duration::from_millis(50)).await;
         let late = IpAddr::from([10, 0, 0, 2]);
         assert!(rates.allow(late));

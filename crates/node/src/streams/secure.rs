@@ -11,12 +11,13 @@
 //! without the key is refused after one failed decryption, before any elliptic-curve
 //! multiplication.
 //!
-//! An attacker can replay a recorded message 1. But the attacker cannot use the answer. So the
-//! acceptor does not trust message 1 alone. It trusts only the frames after the handshake.
+//! An attacker can record the first handshake message and replay it, but cannot use the response.
+//! So the accepting side does not treat the first message as proof of the key. Only a valid frame
+//! after the handshake is such a proof.
 //!
-//! After the handshake, the frames do not depend on the cluster key. But an
-//! operator may remove a key because an attacker knows it. So a stream is closed
-//! when its key is removed.
+//! After the handshake, a stream no longer needs the cluster key. But an operator might remove a
+//! key because it has leaked. So when a key is removed, all streams that were opened with it are
+//! closed.
 //!
 //! Source: The Noise Protocol Framework, revision 34, sections 7.4 and 9.
 
@@ -48,8 +49,8 @@ const ACCEPTED: u8 = 1;
 const REFUSED: u8 = 2;
 const SAME_CLUSTER: u8 = 0;
 const OTHER_CLUSTER: u8 = 1;
-/// The size limit for a handshake message. It is more than enough for two keys, two tags and the
-/// longest cluster name.
+/// The size limit for a handshake message. It is more than enough for two keys, two authentication
+/// tags and the longest cluster name.
 const MESSAGE_BYTES_MAX: usize = 256;
 
 /// The keys for the streams of a node.
@@ -63,9 +64,9 @@ pub(crate) struct Security {
 /// Why a stream could not be encrypted.
 #[derive(Debug)]
 pub(crate) enum Unsecured {
-    /// The other side does not belong to the cluster. The second field is the description that the
-    /// other side may have sent: the fingerprint of its key, its clock time, and a check value for
-    /// its cluster name.
+    /// The other side does not belong to the cluster. The second field contains the details that
+    /// the other side has sent about itself, if any: the fingerprint of its key, its clock time,
+    /// and a check value for its cluster name.
     Refused(Refusal, Option<Stranger>),
     /// The other side has closed the stream, was too slow, or has sent invalid
     /// data.
@@ -106,7 +107,7 @@ impl Security {
         self.keys.borrow().clone()
     }
 
-    /// The cluster keys. The receiver is notified after each change.
+    /// Returns a channel that contains the cluster keys and reports each change.
     pub(crate) fn follow_keys(&self) -> watch::Receiver<Keyring> {
         self.keys.subscribe()
     }
@@ -116,9 +117,9 @@ impl Security {
         self.keys.send_replace(keys);
     }
 
-    /// Resolves when this key is removed. Then the streams that were opened with this key
-    /// must be closed. If `key` is `None`, the stream is not encrypted, and this never
-    /// resolves.
+    /// Waits until `key` is removed from the cluster keys. The caller must then close the stream
+    /// that uses this key. If `key` is `None`, the stream is not encrypted, and this function never
+    /// returns.
     pub(crate) async fn removed(&self, key: Option<KeyFingerprint>) {
         let Some(key) = key else {
             return std::future::pending().await;
@@ -200,14 +201,15 @@ impl Security {
         let other_key = |theirs| Unsecured::Refused(Refusal::key(theirs, keys, from), None);
         match socket.read_u8().await? {
             VERSION => {}
-            // A first byte of 0 means that the other side does not encrypt. It has sent a plain
-            // frame, which begins with its length, and the first byte of a length is always 0.
+            // A first byte of 0 means that the other side does not encrypt. An unencrypted frame
+            // begins with its length, and the first byte of a length is always 0.
             0 => {
                 return Err(other_key(KeyFingerprint::NONE));
             }
             theirs => {
-                // Read three more bytes to recognize the protocol. This does not block for a dui
-                // node, because every version sends at least four bytes at once.
+                // Read three more bytes to recognize the protocol. If the sender is a dui node,
+                // this read does not block, because every dui version sends at least four bytes at
+                // once.
                 let mut start = [theirs, 0, 0, 0];
                 socket.read_exact(&mut start[1..]).await?;
                 let ours = VERSION;
@@ -287,8 +289,7 @@ impl Sealing {
         }
     }
 
-    /// Decrypts a frame. Returns `None` if these bytes are not the next frame that the other side
-    /// has encrypted.
+    /// Decrypts a frame. Returns `None` if the frame is forged, damaged or out of order.
     pub(super) fn open(&mut self, bytes: Vec<u8>) -> Option<Vec<u8>> {
         match self {
             Self::Clear => Some(bytes),

@@ -420,8 +420,8 @@ async fn noise_instead_of_a_handshake_ends_the_stream() {
     }
 }
 
-/// 10,000 clients have another key, and 10,000 stop in the middle of the handshake. The
-/// node keeps no state for any of them, and a peer can still connect.
+/// 10,000 clients use a wrong key, and another 10,000 clients stop in the middle of the handshake.
+/// The node keeps no state for any of them, and a peer can still connect.
 #[tokio::test]
 async fn ten_thousand_strangers_leave_nothing_behind() {
     let mut bo = Side::secured("town", &[1]);

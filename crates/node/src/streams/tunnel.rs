@@ -16,10 +16,9 @@ use tokio::sync::oneshot;
 use super::frame::{FRAME_BYTES_MAX, Incoming, Outgoing, Step};
 use super::secure::Sealing;
 
-/// A stream of bytes to another node, encrypted like all streams between nodes.
-/// Both sides must flush what they write. The tunnel is closed when one side drops
-/// it, when one of the nodes stops, or when the cluster key that secures it is
-/// removed.
+/// A stream of bytes to another node, encrypted like all streams between nodes. Both sides must
+/// flush what they write. The tunnel is closed when one side drops it, or when one of the nodes
+/// stops. It is also closed when its cluster key is removed.
 #[derive(Debug)]
 pub struct Tunnel {
     peer: NodeId,
@@ -35,8 +34,8 @@ pub struct Tunnel {
 }
 
 impl Tunnel {
-    /// Creates a tunnel on this stream. The receiver resolves when the tunnel is
-    /// dropped. If the receiver is dropped, the tunnel is closed.
+    /// Creates a tunnel on this stream. Also returns a one-shot receiver, which completes when the
+    /// tunnel is dropped. Dropping that receiver closes the tunnel.
     pub(crate) fn new(
         peer: NodeId,
         socket: TcpStream,

@@ -1,5 +1,5 @@
-//! Bad input: invalid data at the sockets must not stop a node, or remove its
-//! members.
+//! Bad input: invalid data at the sockets must not stop a node, and must not remove members from
+//! the node's list.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -35,8 +35,8 @@ async fn noise_on_every_socket_is_counted_and_changes_nothing() {
             let packet = noise(seed, length);
             stranger.send_to(&packet, ann.peer_address()).unwrap();
         }
-        // Wait for an answer of the node between two bursts, so that its receive buffer does not
-        // overflow.
+        // Between two bursts, wait until the node answers a request, so that the node's receive
+        // buffer does not overflow.
         ann.handle().counters().await.unwrap();
     }
     for seed in 0..8 {

@@ -6,7 +6,7 @@ use crate::town::{Town, sees};
 use dui_node::Node;
 use dui_node::core::{LeaderNews, MemberState, NodeId};
 
-/// Finds the first node whose id `wanted` accepts. Removes this node from the list, and
+/// Finds the first node for which `wanted(id)` is `true`. Removes this node from the list, and
 /// returns it.
 async fn take(nodes: &mut Vec<Node>, wanted: impl Fn(NodeId) -> bool) -> Node {
     for place in 0..nodes.len() {
@@ -41,7 +41,7 @@ async fn the_seat_of_a_voter_that_was_killed_goes_to_a_stand_by_at_once() {
     let gone = id(&killed).await;
     kill(killed, &nodes).await;
     // The stand-by becomes a voter at once, because there is proof that the old voter is dead. If
-    // the old voter were only silent, the replacement would take a minute.
+    // the old voter had only stopped answering, the replacement would take a minute.
     let all: Vec<&Node> = nodes.iter().collect();
     let seated = |news: &LeaderNews| news.voters.len() == 3 && !news.voters.contains(&gone);
     let after = agree(&all, "the stand-by votes", seated).await;
@@ -69,8 +69,8 @@ async fn one_that_was_killed_and_a_leader_that_leaves_leave_a_leader_behind() {
     assert!(again.elected_at >= after.elected_at && after.elected_at > before.elected_at);
 }
 
-/// Kills two of three managers at the same time, and checks that the remaining manager continues as
-/// a new cluster.
+/// Kills two of three managers at the same time, and checks that the remaining manager creates a
+/// new cluster from its data.
 async fn the_last_one_goes_on(leader_survives: bool) {
     let town = Town::new();
     let mut nodes: Vec<Node> = town.of(["ann", "bo", "cy"]).await.into();

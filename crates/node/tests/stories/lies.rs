@@ -70,8 +70,8 @@ async fn news_of_a_leader_that_never_was_leave_the_leader_and_recovery_as_they_a
     gossip(&nodes, &far, 1).await;
     gossip(&nodes, &stranger, 2).await;
     // Now forge leader news with a revision that is only a little too high. The nodes accept this
-    // news, so the real leader moves to an even higher revision. This proves that forged packets
-    // reach the nodes, including the two packets above.
+    // news, so the real leader moves to an even higher revision. This proves that the nodes receive
+    // forged packets. So they have also received the two packets above.
     let mut above = before.revision;
     for counter in 3..6 {
         let near = LeaderNews {

@@ -34,8 +34,8 @@ async fn founded(town: &Town, dirs: &Path, names: &[&str]) -> (Vec<Node>, Leader
     let all: Vec<&Node> = nodes.iter().collect();
     let news = agree(&all, "all vote", |news| news.voters.len() == names.len()).await;
     for node in &all {
-        // A manager can get the leader news before its log contains all records. So also wait until
-        // each manager has applied all records.
+        // A manager can learn about the leader by gossip before its log contains all records. So
+        // also wait until each manager has applied all records.
         seen(node, names.len()).await;
         until("it has all records", async || {
             let status = node.handle().group()?.status;
@@ -128,8 +128,8 @@ async fn after_a_majority_is_lost_for_good_the_last_one_founds_anew_with_what_it
     let led_by = grown.leader;
     let after = agree(&[&di, &ed], "another leads", |news| news.leader != led_by).await;
     assert_eq!(after.cluster_id, refounded.cluster.0);
-    // Restore the directory of the old group. This simulates a crash of Cy just after Cy saved its
-    // membership in the new cluster.
+    // Restore the directory of the old group. This simulates a crash of Cy just after Cy has stored
+    // that it belongs to the new cluster.
     let raft = dirs.path().join("cy/raft");
     let kept = groups(&dirs.path().join("cy"));
     let lost = kept.iter().find(|name| name.starts_with(&aside)).unwrap();

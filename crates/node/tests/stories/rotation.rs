@@ -14,8 +14,8 @@ fn keys(bytes: &[u8]) -> Keyring {
     Keyring::new(keys.collect::<Result<_, _>>().unwrap()).unwrap()
 }
 
-/// Starts nodes with key 1. Waits until all of them know one another and their
-/// keys.
+/// Starts nodes with cluster key 1. Waits until each node knows all other nodes and their key
+/// fingerprints.
 async fn nodes(names: &[&str]) -> Vec<Node> {
     let town = Town::new();
     let mut nodes = Vec::new();

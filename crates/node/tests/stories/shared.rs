@@ -1,5 +1,5 @@
-//! Shared entries of a node: they are written, read, and kept after a restart.
-//! Damaged files are refused.
+//! Tests that a node writes and reads shared entries, and keeps them after a restart. Also tests
+//! that the node refuses damaged files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

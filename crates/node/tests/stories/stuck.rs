@@ -16,9 +16,9 @@ use dui_node::core::{MemberState, NodeId};
 use dui_node::{Handle, Node, NotDone};
 use tokio::task::JoinHandle;
 
-/// The time limit for the operator's command to abandon a bootstrap proposal. The managers also
-/// abandon an unconfirmed proposal by themselves, after they have had a leader for five seconds.
-/// This limit is shorter, so only the command can make the test pass.
+/// The time limit for the operator's command to abandon a bootstrap proposal. Without the command,
+/// the managers abandon an unconfirmed proposal five seconds after they have elected a leader. This
+/// limit is shorter than five seconds, so the test passes only if the command works.
 const AT_ONCE: Duration = Duration::from_secs(4);
 
 /// The id of the manager that made the proposal and is lost. This id is lower than all other ids.

@@ -1,5 +1,5 @@
-//! Town: a test cluster. It starts a few nodes in this process, and gives them their own
-//! discovery port.
+//! Town: a test cluster. It starts a few nodes in this process, and gives them a free discovery
+//! port, so that they do not find the nodes of other tests.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
@@ -77,7 +77,7 @@ pub(crate) fn asked(number: u16) -> Port {
     }
 }
 
-/// Changes `options`, so that the node can only find these peers.
+/// Changes `options`, so that `peers` are the only addresses that the node can discover.
 pub(crate) fn joining(options: Options, peers: &[SocketAddr]) -> Options {
     Options {
         discovery: vec![Provider::Static(

@@ -1,14 +1,14 @@
 //! Commits: a busy leader sends the commit index together with its next records, instead
 //! of in a separate request.
 //!
-//! After each commit, the Raft library sends a request that has only the commit
-//! index and no records. A follower gets one request at a time. So if a client
-//! writes one change after the other, each change needs two requests. Each change
-//! also waits for the commit request of the previous change.
+//! After each commit, the Raft library sends a request that has only the commit index and no
+//! records. A follower gets one request at a time. So if a client sends its writes one after the
+//! other, each write needs two requests to each follower. Each write also has to wait for the
+//! commit request of the previous write.
 //!
 //! To avoid this, a busy leader briefly delays each request that has no records. If a request with
 //! new records follows during the delay, the leader sends only the new request, which also contains
-//! the commit index. In a quiet cluster, followers learn of each commit at once.
+//! the commit index. If the leader is not busy, it sends each commit index without delay.
 
 use std::time::Duration;
 
@@ -18,15 +18,16 @@ use tokio::time::{Instant, timeout};
 
 use crate::types::Types;
 
-/// The largest interval between two requests with records at which a leader counts as busy.
+/// A leader counts as busy if two append requests with records are at most this far apart.
 const BUSY_WITHIN: Duration = Duration::from_millis(3);
-/// The longest time that a busy leader delays a request without records. If another
-/// request follows within this time, it replaces the delayed request.
+/// The longest time that a busy leader delays an append request that contains no records. If the
+/// leader has a newer request within this time, the newer request replaces the delayed request.
 const WAIT_MAX: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<Types>;
 
-/// Filters the requests for one follower. A request is dropped if the next request replaces it.
+/// Filters the append requests for one follower. A request without records is dropped if the leader
+/// is busy and the next request follows within `WAIT_MAX`.
 pub(super) fn merged(requests: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
     let start = (requests.fuse(), None::<Instant>, false);
     stream::unfold(start, |(mut requests, mut last, mut is_busy)| async move {
@@ -79,7 +80,7 @@ mod tests {
     async fn a_busy_leader_reports_a_commit_with_the_next_records_or_a_moment_later() {
         let made = &[(0, 1), (2, 1), (3, 0), (3, 2), (4, 0), (50, 1)];
         assert_eq!(sent(made).await, [(0, 1), (2, 1), (3, 2), (5, 0), (50, 1)]);
-        // If the stream ends with a request without records, this request is still sent.
+        // The last request of the stream is sent even if it contains no records.
         let made = &[(0, 1), (2, 1), (3, 0)];
         assert_eq!(sent(made).await, [(0, 1), (2, 1), (3, 0)]);
     }

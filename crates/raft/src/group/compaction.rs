@@ -1,11 +1,11 @@
-//! Compaction: when a snapshot replaces the beginning of the log, and how much of
-//! the log stays.
+//! Compaction: decides when to replace old log records with a snapshot, and how many old records to
+//! keep.
 //!
-//! The Raft library would limit only the number of records, but each record may have
-//! 16 MiB. The whole log is in memory, so this module also limits its size in bytes.
+//! The Raft library can limit only the number of records, but one record can be as large as 16 MiB.
+//! The whole log is in memory, so this module also limits the log's size in bytes.
 //!
-//! If the disk has no space for a snapshot, the group keeps running, and the log
-//! grows. After a pause, the manager tries again.
+//! If the disk has no space for a snapshot, the group keeps running, and the log grows. After a
+//! pause, the manager tries again to write the snapshot.
 
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -15,25 +15,24 @@ use tokio::time::{Instant, sleep_until};
 use crate::state_machine::Raft;
 use crate::store::Opened;
 
-/// The number of new records, and their size in bytes, that trigger a snapshot. Reaching one
-/// of the two limits is enough.
+/// The thresholds for a snapshot: the number of new log records, and their size in bytes. It is
+/// enough to reach one threshold.
 ///
-/// A snapshot contains the whole state, and a large state must not be written too often. So
-/// the new records must also have at least half as many bytes as the last snapshot. Waiting
-/// for even more records would slow down a restart, because the manager has to apply these
-/// records again. Simulations are short but also need snapshots, so they use a lower record
-/// limit.
+/// A snapshot contains the whole state, and a large state must not be written too often. So there
+/// is a second condition: the new records must be at least half as large as the last snapshot.
+/// Waiting for even more records would slow down a restart, because the manager has to apply these
+/// records again. Simulations are short but also need snapshots, so they use a lower record limit.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
-/// How many old records stay in the log after a snapshot, and their largest total size in bytes.
-/// After a short absence, a manager can catch up with these records and needs no snapshot. The log
-/// may exceed [`KEPT_RECORDS`] if the kept records together are smaller than the snapshot.
+/// How many old records stay in the log after a snapshot, and their largest total size in bytes. A
+/// manager that was offline briefly can catch up from these records, and needs no snapshot. More
+/// than [`KEPT_RECORDS`] records can stay if their total size is smaller than the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
 
 const IS_SIMULATED: bool = cfg!(feature = "simulation");
 
-/// A snapshot that the library is making.
+/// A snapshot that the Raft library is building.
 struct Asked {
     /// The snapshot will contain at least all records below this index.
     next: u64,

@@ -1,12 +1,12 @@
 //! Heartbeat: a manager answers the heartbeats of its leader even while its own disk is busy.
 //!
-//! The Raft library answers a request of the leader only when all earlier records
-//! are on disk. If a sync took a second, every heartbeat in that second would fail,
-//! and the leader would believe that it has lost its majority.
+//! The Raft library answers the leader's requests only after all earlier records are on disk. If a
+//! sync took one second, every heartbeat in that second would fail. The leader would then conclude
+//! that it has lost its majority.
 //!
-//! But a request without records checks only two things. Does this manager still follow
-//! the leader? Does its log have the record `prev_log_id`? If that record is already on
-//! disk, the answer does not have to wait for later records.
+//! But a heartbeat contains no records, and checks only two things. Does this manager still follow
+//! the leader? Does its log have the record `prev_log_id`? If that record is already on disk, the
+//! answer does not have to wait for later records.
 
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use crate::state_machine::Raft;
 use crate::types::{Types, Vote};
 
-/// Passes a leader's request to the library, and returns the answer.
+/// Passes a leader's request to the Raft library, and returns the answer.
 pub(super) async fn answer(
     raft: &Raft,
     append: AppendEntriesRequest<Types>,
@@ -40,9 +40,8 @@ pub(super) async fn answer(
     }
 }
 
-/// Whether this manager still follows the leader that the Raft vote `leader` identifies.
-/// openraft answers this query after it has handled all earlier requests, but without
-/// waiting for the disk.
+/// Whether this manager still follows `leader`. The leader is identified by its Raft vote. openraft
+/// answers this query after it has handled all earlier requests, but without waiting for the disk.
 async fn follows(raft: &Raft, leader: Vote) -> bool {
     let (reply, answer) = oneshot::channel();
     let question = raft.external_request(move |state| {

@@ -1,15 +1,16 @@
 //! Group: one manager's part in the Raft group of a cluster.
 //!
-//! The Raft library makes the decisions. This module provides the library with timeouts, a
-//! disk and a network, and passes it the [`Request`]s of other managers.
+//! The Raft library makes the decisions. This module provides the library with timeouts, storage
+//! and a network. It also passes the [`Request`]s of other managers to the library.
 //!
 //! A leader sends heartbeats every 300 ms, which causes little traffic. If a follower gets no
-//! heartbeat for 700 ms, it waits another 600 to 700 ms. Then it asks the others whether they would
-//! vote for it. It campaigns only if a majority says yes (pre-vote, Raft dissertation, section
-//! 9.6). If the leader's *process* died, the election starts sooner. The membership protocol
-//! detects the crash within milliseconds. Then [`Group::leader_died`] starts an election at once,
-//! as if the leader had handed over leadership. On a slow disk, the election timeouts are longer,
-//! but the heartbeat interval is the same: see `election_timeout`.
+//! heartbeat for 700 ms, it waits another 600 to 700 ms. Then the follower asks the other voters
+//! whether they would vote for it. The follower starts an election only if a majority agrees
+//! (pre-vote, Raft dissertation, section 9.6). If the leader's *process* died, the election starts
+//! sooner. The membership protocol detects the crash within milliseconds. Then
+//! [`Group::leader_died`] starts an election at once, as if the leader had handed over leadership.
+//! On a slow disk, the election timeouts are longer, but the heartbeat interval does not change:
+//! see `election_timeout`.
 
 mod commits;
 mod compaction;
@@ -59,8 +60,9 @@ const HEARTBEAT_MS: u64 = 300;
 const SNAPSHOT_MS: u64 = 10_000;
 /// The maximum number of records in one request. A request also has a limit in bytes.
 const PAYLOAD_MAX: u64 = 256;
-/// The maximum number of record batches that can wait to be applied. Batches wait while the
-/// state is being loaded. If this queue is full, openraft no longer answers other managers.
+/// The capacity of the queue for batches of log records that are not applied yet. The queue grows
+/// while the state is being loaded. If this queue is full, openraft no longer answers other
+/// managers.
 const BATCHES_MAX: u64 = 1 << 16;
 
 /// Why an operation of a group failed.
@@ -82,15 +84,15 @@ pub enum GroupError {
          the network between them"
     )]
     NoMajority,
-    /// The record was in this manager's log when another manager became the leader,
-    /// or when the log stopped. The other managers may have committed the record,
-    /// or may commit it later. So a retry may apply the record twice.
+    /// The outcome of a write is unknown. The record was already in this manager's log when the
+    /// manager lost leadership or its Raft log stopped. The other managers might have committed the
+    /// record, or might commit it later. So a retry can apply the record twice.
     #[error(
         "it is unknown whether this was done: {0} while it was being agreed on. Check the result \
          before you try again"
     )]
     Unknown(String),
-    /// The library has stopped, most likely because the disk failed.
+    /// The Raft library has stopped, most likely because the disk failed.
     #[error("the managers' log is stopped: {0}")]
     Stopped(String),
 }
@@ -173,12 +175,12 @@ impl Group {
         let building = Raft::build(RaftId(me), config.into(), network.clone(), log, machine);
         let raft = building.await.map_err(GroupError::stopped)?;
         // Load the state only after `Raft::build`. During `build`, openraft asks for the current
-        // snapshot. The answer must be the snapshot that is stored on disk. If the state were
-        // already loaded, the answer would be the newest state instead.
+        // snapshot. The result must be the snapshot that is stored on disk. If the state were
+        // already loaded, the result would be the newest state instead.
         if let Some(loading) = loading {
-            // Turn off elections until the state is loaded. Without its state, this manager
-            // could not answer clients as a leader. It also does not know yet whether it
-            // was removed from the group.
+            // Turn off elections until the state is loaded. Without its state, this manager could
+            // not answer clients as a leader. The manager also does not know yet whether it was
+            // removed from the group.
             raft.runtime_config().elect(false);
             let raft = raft.clone();
             let read = move || loading.run(|| raft.runtime_config().elect(true));
@@ -198,11 +200,12 @@ impl Group {
         })
     }
 
-    /// Waits until the state is in memory. The state then includes all records that
-    /// were known to be committed when the manager last stopped.
+    /// Waits until the state is in memory. The loaded state includes every record that this manager
+    /// knew was committed when it last stopped.
     ///
     /// # Errors
-    /// [`GroupError::Stopped`], if the state cannot be read. Then the group has stopped.
+    /// [`GroupError::Stopped`], if the state cannot be read. After this error, the group is
+    /// stopped.
     pub async fn loaded(&self) -> Result<(), GroupError> {
         let loaded = self.loaded.clone().wait().await;
         if loaded.is_err() {
@@ -217,7 +220,7 @@ impl Group {
     /// again.
     ///
     /// # Errors
-    /// [`GroupError`]. Then the group has stopped.
+    /// [`GroupError`]. After an error, the group is stopped.
     pub async fn started_anew(self, floor: Duration) -> Result<Self, GroupError> {
         let me = self.raft.node_id().0;
         // `shutdown` fails if openraft has panicked. Ignore this error, because the panic
@@ -248,7 +251,7 @@ impl Group {
     /// ignored.
     ///
     /// # Errors
-    /// If a file is missing. Then no later write is durable.
+    /// If a file is missing. In that case, later writes cannot be durable.
     pub fn check_files(&self) -> std::io::Result<()> {
         match self.store.log.check() {
             Err(error) if Missing::of(&error).is_some_and(|missing| missing.here) => Err(error),
@@ -271,8 +274,8 @@ impl Group {
         self.network.cluster
     }
 
-    /// Returns a receiver that always has the current agreed state. A change that affects only
-    /// consistent entries does not notify the receiver.
+    /// Returns a watch channel with the current replicated state. The channel sends no notification
+    /// if only consistent entries have changed.
     pub fn agreed(&self) -> watch::Receiver<Agreed> {
         self.agreed.clone()
     }
@@ -305,8 +308,8 @@ impl Group {
         self.network.election_timeout.is_stretched()
     }
 
-    /// The longest election timeout. A follower assumes for this long that a silent leader
-    /// is still alive.
+    /// The longest election timeout. If a follower receives nothing from the leader, it assumes for
+    /// this duration that the leader is still alive.
     pub fn election_timeout(&self) -> Duration {
         Duration::from_millis(self.network.election_timeout.max_ms())
     }
@@ -320,7 +323,8 @@ impl Group {
         })
     }
 
-    /// Returns a watch that shows the current Raft status and waits for its changes.
+    /// Returns a handle for reading the current Raft status and for waiting until the status
+    /// changes.
     pub fn watch_status(&self) -> StatusWatch {
         StatusWatch::new(&self.raft)
     }
@@ -344,10 +348,10 @@ impl Group {
         observer.applied(agreed_ms, true);
     }
 
-    /// Finishes the change of the voters that is under way. After this, only the new voters
-    /// vote. A change consists of two records. If the leader is lost between the two
-    /// records, the change stays unfinished. In this state, each decision needs a majority
-    /// of the old voters and a majority of the new voters.
+    /// Finishes the change of the voters that is under way. After this, only the new voters vote. A
+    /// change consists of two log records. If the leader fails after it has written only the first
+    /// record, the change stays unfinished. In this state, each decision needs a majority of the
+    /// old voters and a majority of the new voters.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -370,8 +374,8 @@ impl Group {
         self.change(ChangeMembers::AddNodes(nodes), true).await
     }
 
-    /// Makes these managers the only voters, in one joint consensus change. Former
-    /// voters get no more records.
+    /// Makes these managers the only voters. This is a single Raft membership change (joint
+    /// consensus). Former voters get no more records.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -397,8 +401,8 @@ impl Group {
     /// [`GroupError::Stopped`].
     pub async fn hand_over(&self, to: NodeId) -> Result<(), GroupError> {
         if self.raft.node_id().0 == to {
-            // This manager is the target, so there is nothing to do. If openraft handed
-            // over to itself, it would accept no writes until the next election.
+            // The handover target is this manager itself, so there is nothing to do. If openraft
+            // transferred leadership to itself, it would accept no writes until the next election.
             return Ok(());
         }
         let handed = self.raft.trigger().transfer_leader(RaftId(to)).await;
@@ -406,8 +410,8 @@ impl Group {
     }
 
     /// Starts an election at once, even if the leader's lease has not expired. Call this when there
-    /// is evidence that the leader's process died. If the leader is in fact alive, another manager
-    /// replaces it, and nothing is lost.
+    /// is evidence that the leader's process died. A wrong call is harmless: another manager
+    /// replaces the live leader, and no data is lost.
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
@@ -422,9 +426,9 @@ impl Group {
         handed.map(drop).map_err(GroupError::stopped)
     }
 
-    /// Sets whether this manager campaigns when it has no contact with a leader. A
-    /// manager that was removed from the group must not campaign, but it might not
-    /// know that it was removed.
+    /// Sets whether this manager starts an election when it has no contact with a leader. For
+    /// example, a manager must not start elections if it is leaving, or if it was removed from the
+    /// group.
     pub fn set_campaigning(&self, campaigns: bool) {
         self.raft.runtime_config().elect(campaigns);
     }
@@ -451,14 +455,13 @@ impl Group {
         }
     }
 
-    /// Returns all data of this manager: the agreed state that it has applied, plus
-    /// every later record in its own log. This also works after [`Self::stop`].
+    /// Returns all data of this manager: the applied state, plus all log records that are not
+    /// applied yet. This also works after [`Self::stop`].
     ///
-    /// The later records are included because a client may have got an acknowledgement
-    /// for them. An acknowledged record is in the logs of a majority, and this manager
-    /// may be the only survivor of that majority. This manager might not know that the
-    /// record was committed, because the leader reports a commit together with the next
-    /// record.
+    /// The unapplied records are included because they might already have been acknowledged to a
+    /// client. An acknowledged record is in the logs of a majority, and this manager may be the
+    /// only survivor of that majority. This manager might not know that the record was committed,
+    /// because the leader reports a commit together with the next record.
     ///
     /// # Errors
     /// [`GroupError::Stopped`]: the log cannot be read.
@@ -509,7 +512,7 @@ impl Group {
 }
 
 impl Group {
-    /// Passes a checked request to openraft, and returns the response.
+    /// Passes a validated request to openraft, and returns the response.
     async fn handle(&self, from: NodeId, call: Request) -> Result<Response, Unanswered> {
         let voted = |vote| Response::Vote(vote, self.network.election_timeout.min_ms());
         let attempts = self.store.snapshots.attempts();
@@ -552,8 +555,8 @@ impl Group {
         let state = state_machine::receive(&meta, pieces).await?;
         let _turn = self.installing.lock().await;
         let is_news = state.applied > self.agreed.borrow().applied;
-        // openraft stops if it cannot save a snapshot. So write the snapshot to disk before
-        // passing it to openraft.
+        // openraft shuts down if it fails to save a snapshot. So save the snapshot here first,
+        // where a disk error is not fatal.
         if is_news && let Err(error) = state_machine::prepare(&snapshots, &state).await {
             state_machine::free(state).await;
             return Ok(Response::refused(NOT_SAVED, error));
@@ -589,8 +592,9 @@ impl Group {
         if present.membership().get_node(self.raft.node_id()).is_none() {
             return Err(GroupError::NotLeader(None));
         }
-        // Another change may remove this manager before openraft gets this change. So
-        // apply this change only if the membership has not changed since the check above.
+        // A concurrent membership change could remove this manager before openraft receives the
+        // requested change. So apply the requested change only if the membership is still the same
+        // as in the check above.
         let unchanged = Precondition::LastMembershipLogId {
             last_membership_log_id: *present.log_id(),
         };
@@ -637,10 +641,10 @@ fn config(election_timeout: ElectionTimeout) -> Config {
         // A restarted leader must not continue in its old term. The commit index is written to disk
         // only together with the next record. So the leader might not know that its last record was
         // committed, and would allow stale reads. A new election solves this: the elected leader
-        // appends a record, which commits all earlier records.
+        // appends a record, and committing that record also commits all earlier records.
         enable_leader_restore: Some(Bug::LeaderRestore.is_made()),
-        // The pauses between attempts to reach a follower are short. So a follower that
-        // comes back gets its records soon.
+        // The pauses between attempts to reach a follower are short. So a follower gets the missing
+        // records soon after it becomes reachable again.
         backoff: "50ms 100ms ...500ms".into(),
         ..Config::default()
     }

@@ -1,9 +1,9 @@
 //! Network: sends the requests of the Raft library to the other managers of the group.
 //!
 //! By default, openraft waits only one heartbeat interval for the answer to a leader's request. But
-//! if a request contains records, the receiver must write them to disk before it answers, and this
-//! may take longer. The leader would then resend the same records again and again. So such requests
-//! get a timeout that is long enough for the slowest disk.
+//! if a request contains records, the receiver must write them to disk before it answers. The write
+//! may take longer than a heartbeat interval. The leader would then resend the same records again
+//! and again. So requests with records get a timeout that is long enough for the slowest disk.
 
 use std::future::Future;
 use std::mem;
@@ -34,8 +34,8 @@ use crate::store::SYNC_BYTES;
 use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 
 /// The shortest timeout for a request with records. It is long enough for four syncs of 300 ms
-/// each. Slower disks cause a longer election timeout. Then the election timeout is used instead of
-/// this value.
+/// each. If the disks are slower, the election timeout is longer than this value, and is used
+/// instead.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 
 /// The pause before a snapshot is sent again, if the receiver could not save it. Without the
@@ -44,7 +44,7 @@ const NOT_SAVED_PAUSE: Duration = Duration::from_secs(5);
 
 /// The result of a request to another manager.
 type RpcResult<T> = Result<T, RPCError<Types>>;
-/// The answers to a stream of requests with records.
+/// The stream of responses to a stream of append requests.
 type Appending<'s> = BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>;
 
 /// Creates the connections through which openraft sends requests to other managers.
@@ -66,8 +66,8 @@ pub(super) struct Link {
     network: Network,
     to: NodeId,
     lane: Lane,
-    /// Whether the other manager has reported that it lacks a record of an earlier leader.
-    /// If so, requests to that manager include the old records.
+    /// Whether the other manager has reported that it lacks a record of an earlier leader. If so,
+    /// requests to that manager include the records of earlier leaders.
     is_behind: bool,
 }
 
@@ -95,8 +95,8 @@ impl Network {
 
     /// How long the slowest disk may need to save a snapshot of this size.
     fn save_timeout(&self, bytes: u64) -> Duration {
-        // The snapshot is synced once for every `SYNC_BYTES`. `append_timeout` allows for
-        // four syncs, so a quarter of it allows for one sync.
+        // The snapshot is synced once for every `SYNC_BYTES`. `append_timeout` is long enough for
+        // four syncs, so a quarter of this timeout is long enough for one sync.
         self.append_timeout() / 4 * (bytes / SYNC_BYTES) as u32
     }
 }
@@ -153,7 +153,7 @@ impl Link {
     }
 
     /// Sends a snapshot. Most snapshots are too large for one request, so they are sent in parts,
-    /// one after the other. If a part is lost, the library sends the whole snapshot again.
+    /// one after the other. If a part is lost, openraft sends the whole snapshot again.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
@@ -186,10 +186,9 @@ impl Link {
                 };
                 Request::SnapshotPart(vote, meta.clone(), part)
             };
-            // The last part gets a longer timeout, because the other manager answers it
-            // only after saving the snapshot. If this part timed out, openraft would send a
-            // newer state, which would time out too. This would repeat as long as clients
-            // write.
+            // The last part gets a longer timeout, because the other manager answers it only after
+            // saving the snapshot. If this part timed out, openraft would send a newer snapshot,
+            // and that transfer would time out too. This would repeat as long as clients write.
             let limit = match rest {
                 Some(_) => option.hard_ttl(),
                 None => option.hard_ttl() + self.network.save_timeout(end),
@@ -232,7 +231,8 @@ struct Unsent {
 }
 
 impl Unsent {
-    /// Returns up to `room` of the next bytes, and the rest of the snapshot if bytes remain.
+    /// Returns the next bytes of the snapshot, at most `room` bytes. If more bytes remain, also
+    /// returns the rest of the snapshot.
     async fn split(mut self, room: usize) -> RpcResult<(Vec<u8>, Option<Self>)> {
         let splitting = spawn_blocking(move || {
             while self.bytes.len() <= room
@@ -315,7 +315,7 @@ impl RaftNetworkV2<Types> for Link {
             return Err(StreamingError::Unreachable(Unreachable::new(&loading)));
         };
         let pieces = Box::new(pieces(&state));
-        // Now only `pieces` holds this copy of the state. So the copy is freed on
+        // After this `drop`, only `pieces` holds this copy of the state. So the copy is freed on
         // the thread that encodes the last piece.
         drop(state);
         let sent = self.send_snapshot(vote, snapshot.meta, pieces, &option);
@@ -362,8 +362,8 @@ mod tests {
         }
     }
 
-    /// A fake follower whose log has the given length. It stores the number of records in
-    /// each request.
+    /// A fake follower whose log has the given length. For each request that it receives, it stores
+    /// the number of records.
     struct Holder(u64, Mutex<Vec<usize>>);
 
     impl Transport for Holder {

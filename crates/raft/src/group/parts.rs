@@ -1,8 +1,8 @@
 //! Parts: reassembles snapshots that arrive in several requests.
 //!
-//! Each sender sends one snapshot at a time. Its parts come in order, because the
-//! sender waits for each answer. A part that is out of order is refused, and then
-//! the sender starts again.
+//! Each sender sends one snapshot at a time. The parts arrive in order, because the sender waits
+//! for the answer to each part. A part that is out of order is refused, and then the sender starts
+//! again.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,8 +16,8 @@ use crate::rpc::SnapshotPart;
 use crate::store::SNAPSHOT_BYTES_MAX;
 use crate::types::{SnapshotMeta, Vote};
 
-/// The longest time that an incomplete snapshot is kept after its latest part has arrived.
-/// The sender waits only 10 s for each answer, so it has stopped sending by then.
+/// The longest time that an incomplete snapshot is kept after its latest part has arrived. The
+/// sender waits only 10 s for each answer, so after this time the sender has given up.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// The incomplete snapshots that other managers are sending. See the [module](self).
@@ -56,7 +56,7 @@ impl Parts {
         }
     }
 
-    /// Adds the part. If it is the last one, this returns the pieces of the whole snapshot.
+    /// Adds the part. After the last part, returns the whole snapshot as a list of pieces.
     pub(super) fn take(
         &self,
         from: NodeId,

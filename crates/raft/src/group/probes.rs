@@ -1,12 +1,13 @@
 //! Probes: shortens the requests with which a new leader finds the end of a follower's log.
 //!
-//! A new leader does not know how long the log of a follower is. The library finds this out by a
-//! binary search, and each step sends a full request of old records. Clients wait for this search.
-//! With a long log, the search sends thousands of records that the follower already has.
+//! A new leader does not know how long the log of a follower is. openraft finds the length with a
+//! binary search, and each step sends a request that is full of records from earlier terms. Clients
+//! must wait until this search ends. With a long log, the search sends thousands of records that
+//! the follower already has.
 //!
-//! Usually the follower has all records of earlier terms. So the leader first sends the
-//! request without these old records, and sets `prev_log_id` to the last old record. If
-//! the follower has this record, it also has all earlier records (Raft, section 5.3).
+//! Usually the follower has all records of earlier terms. So the leader first sends each request
+//! without these old records, and sets `prev_log_id` to the last old record. If the follower has
+//! this record, it also has all earlier records (Raft, section 5.3).
 
 use openraft::raft::AppendEntriesRequest;
 

@@ -33,9 +33,9 @@ impl StatusWatch {
         }
     }
 
-    /// Waits until the leader, the term, the voters or the learners change. While there is
-    /// a learner, this also returns for new records, because the learner may have caught
-    /// up. Returns `false` if there will be no further change. This method is cancel safe.
+    /// Waits until the leader, the term, the voters or the learners change. If the group has a
+    /// learner, this method also returns when there are new records, because the learner may have
+    /// caught up. Returns `false` if there will be no further change. This method is cancel safe.
     pub async fn changed(&mut self) -> bool {
         if self.has_learners() {
             return self.all.changed().await.is_ok();
@@ -46,8 +46,8 @@ impl StatusWatch {
             }
             self.is_pending = true;
         }
-        // openraft updates `all` after `server`. Wait until `all` shows the change too,
-        // because `status` reads `all`.
+        // openraft updates the channel `server` first, and the channel `all` later. Wait until
+        // `all` shows the change too, because `status` reads `all`.
         while !self.is_current() {
             if self.all.changed().await.is_err() {
                 return false;

@@ -16,7 +16,8 @@ pub enum Lane {
     Log,
     /// Snapshots.
     Bulk,
-    /// Queries, which wait for programs on other nodes. Raft does not use this lane.
+    /// Queries. Their responses can be slow, because programs on other nodes must answer first.
+    /// Raft does not use this lane.
     Program,
 }
 
@@ -28,8 +29,8 @@ pub struct Unreached(pub String);
 /// The response to a request, once it arrives.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, Unreached>> + Send>>;
 
-/// Sends requests to other managers. A manager is identified by its id, so its address
-/// may change.
+/// Sends requests to other managers. The caller specifies a manager by its id, because the address
+/// of a manager can change.
 pub trait Transport: Send + Sync + 'static {
     /// Sends a request to `to`. Only the node with this id can respond.
     fn call(&self, to: NodeId, lane: Lane, call: Vec<u8>, timeout: Duration) -> ResponseFuture;

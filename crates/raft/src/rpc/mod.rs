@@ -1,7 +1,7 @@
-//! Rpc: the requests of the Raft library to other managers, and their encoding.
+//! Rpc: the requests that the Raft library sends to other managers, and their encoding.
 //!
-//! All other requests between managers are defined in `dui-managers`, and use
-//! other fields of the same messages.
+//! All other requests between managers are defined in `dui-managers`. Both kinds of requests are
+//! encoded as the same protobuf message, but use different fields.
 
 mod wire;
 
@@ -23,8 +23,8 @@ use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
 
 /// The maximum number of records in one request.
 pub const ENTRIES_MAX: usize = 1_024;
-/// The maximum size of a request, in bytes. A request can be larger only if it contains a
-/// single larger record.
+/// The maximum size of a request, in bytes. A request can be larger only if a single record exceeds
+/// this size.
 pub(crate) const REQUEST_BYTES: usize = 1 << 20;
 /// The error code that a manager returns if it cannot save a snapshot to its disk.
 pub(crate) const NOT_SAVED: &str = "not_saved";
@@ -47,7 +47,7 @@ pub enum Request {
     Transfer(TransferLeaderRequest<Types>),
 }
 
-/// A part of a snapshot. A sender that starts again sends all parts again.
+/// A part of a snapshot. If the sender restarts the transfer, it sends all parts again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotPart {
     /// Identifies one attempt of the sender to send a snapshot.
@@ -122,13 +122,13 @@ impl Request {
 pub enum Response {
     /// The response to [`Request::Append`].
     Append(AppendEntriesResponse<Types>),
-    /// The response to a vote or pre-vote request, with the voter's election timeout in ms.
-    /// The timeout is 0 if the voter has an older version, which does not send it.
+    /// The response to a vote or pre-vote request, with the voter's election timeout in ms. The
+    /// timeout is 0 if the voter runs an older version of dui that does not send its timeout.
     Vote(VoteResponse<Types>, u64),
     /// The response to [`Request::Snapshot`].
     Snapshot(SnapshotResponse<Types>),
     /// The response to [`Request::Transfer`], or to any snapshot part except the last. This variant
-    /// also carries the refusal of any request.
+    /// is also the response if a request of any kind is refused.
     Other(rpc::Response),
 }
 

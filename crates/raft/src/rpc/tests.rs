@@ -1,4 +1,4 @@
-//! Requests are encoded and decoded, and impossible messages are refused.
+//! Tests that requests are encoded and decoded correctly, and that impossible messages are refused.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,5 +1,5 @@
-//! Wire: the Protobuf fields of the Raft library's requests and responses. A field number
-//! is never reused for another meaning. `dui-managers` uses the other field numbers.
+//! Wire: the Protobuf fields of the Raft library's requests and responses. A field number is never
+//! reused for another meaning. The field numbers that are missing here are used by `dui-managers`.
 
 use prost::Message;
 
@@ -60,7 +60,7 @@ pub(super) struct Snapshot {
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SnapshotPart {
-    /// The snapshot's metadata. Its `bytes` field has only the bytes of this part.
+    /// The snapshot's metadata and data. The field `bytes` contains only the data of this part.
     #[prost(message, optional, tag = "1")]
     pub(super) snapshot: Option<Snapshot>,
     #[prost(uint64, tag = "2")]

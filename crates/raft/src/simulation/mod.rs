@@ -1,10 +1,10 @@
 //! Simulation: runs groups in one thread and in virtual time. Their behavior depends only
 //! on a random seed.
 //!
-//! This module replaces `runtime`. The caller provides a single-threaded tokio
-//! runtime with a paused clock. Usually, two things are random: the choices of the
-//! Raft library, and the order in which a `watch` channel wakes its receivers.
-//! Here, the choices follow from the seed, and [`watch`] has a fixed order.
+//! This module replaces `runtime`. The caller provides a single-threaded tokio runtime with a
+//! paused clock. Outside a simulation, two things are random: the choices of the Raft library, and
+//! the order in which a `watch` channel wakes its receivers. In a simulation, the seed determines
+//! the choices, and [`watch`] has a fixed order.
 //!
 //! The checksums of the log on disk also use random keys, but no behavior depends on these keys.
 
@@ -13,7 +13,7 @@ pub mod watch;
 use std::io;
 use std::time::Duration;
 
-// `TokioRuntime` is deprecated at this path. The file `runtime.rs` explains why it is still
+// This import path of `TokioRuntime` is deprecated. The file `runtime.rs` explains why it is still
 // used.
 #[allow(deprecated)]
 use openraft::impls::TokioRuntime;
@@ -40,8 +40,8 @@ where
     Seeded::spawn(future)
 }
 
-/// Does the work at once, on this thread. With other threads, the order would not
-/// be reproducible from a seed.
+/// Runs `work` at once, on this thread. With more threads, a seed could not reproduce the order of
+/// events.
 pub(crate) async fn spawn_blocking<T>(work: impl FnOnce() -> T) -> io::Result<T> {
     Ok(work())
 }

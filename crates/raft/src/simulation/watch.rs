@@ -1,8 +1,7 @@
 //! Watch: a channel that wakes its receivers in the order in which they began to wait.
 //!
-//! In tokio's `watch` channel, each receiver waits in one of eight queues, which is
-//! chosen at random. So this channel uses tokio's channel only to check for a new
-//! value, and has its own wait queue.
+//! In tokio's `watch` channel, each receiver chooses one of eight wait queues at random. So this
+//! channel uses tokio's channel only to check for a new value, and has its own wait queue.
 
 use std::sync::Arc;
 

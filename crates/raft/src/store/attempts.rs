@@ -1,8 +1,8 @@
 //! Attempts: decides when a manager retries after it failed to save a snapshot.
 //!
-//! A manager keeps working without a new snapshot, as long as it can write its log. But
-//! the log grows until a snapshot is saved. So the manager tries again. A disk often stays
-//! full for hours, and each attempt uses the disk. So the pauses between attempts grow.
+//! A manager keeps working without a new snapshot, as long as it can write its log. But the log
+//! grows until a snapshot is saved. So the manager tries again. The pauses between attempts grow,
+//! because a disk often stays full for hours and each attempt causes disk load.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,20 +18,21 @@ use crate::lock::lock;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
-/// The results of all attempts to save a snapshot. Clones share them.
+/// The results of all attempts to save a snapshot. Clones share the same results.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Attempts(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
     state: Mutex<State>,
-    /// Notified when openraft requested a snapshot, but the snapshot could not be saved.
+    /// Notified when a snapshot that openraft has requested cannot be saved.
     refused: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// The result of the last attempt. An error has the reason and the remedy.
+    /// The result of the last attempt to save a snapshot. An error message states the reason and
+    /// the remedy.
     last: Option<Result<(), String>>,
     /// How many attempts have failed since the last success.
     failures: u32,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use dui_disk::{FILES_REMEDY, Format, Missing, ReadError, Wrong, is_out_of_files};
 
-/// Why a group's store cannot be opened. Nothing was changed.
+/// Why a group's store cannot be opened. The failed attempt has not changed the stored data.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The disk failed or refused the access.
@@ -23,10 +23,10 @@ pub enum StoreError {
         file: PathBuf,
         /// The format version of the file.
         found: u32,
-        /// The newest format that this dui reads.
+        /// The newest format version that this version of dui can read.
         supported: u32,
     },
-    /// The log existed before, but is missing now. So the votes in it are unknown.
+    /// The log existed before, but is missing now. So the manager's earlier votes are unknown.
     #[error(
         "the managers' log in {} is gone: put it back; or start this node again, which makes it \
          a new one, and forget the old one", dir.display()
@@ -35,8 +35,8 @@ pub enum StoreError {
         /// The directory that contained the log.
         dir: PathBuf,
     },
-    /// A file is damaged. It must not be restored from a backup, because a manager
-    /// that has forgotten its vote can vote twice.
+    /// A file is damaged. It must not be restored from a backup. A backup can lack the manager's
+    /// latest vote, and then the manager could vote twice.
     #[error(
         "{} is damaged at byte {offset} ({what}): look at the disk, then start this node with a \
          fresh data directory, as a new node, and forget the old one; do not restore the file \

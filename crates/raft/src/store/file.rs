@@ -7,9 +7,9 @@
 //! an entry could help to elect a leader that also lacks this entry.
 //!
 //! An incomplete frame and a damaged frame look the same. An unreadable frame counts as damaged if
-//! a good frame or another file follows it. It also counts as damaged if it lies before the offset
-//! in the header field `mark`. All bytes before this offset were synced before the file got its
-//! final name.
+//! a good frame or another file follows it. The frame also counts as damaged if it lies before the
+//! offset that is stored in the header field `mark`. All bytes before this offset were synced
+//! before the file got its final name.
 //!
 //! When the log is closed, an extra frame is appended, so that a good frame follows the last real
 //! frame. After a crash there is no extra frame, so damage to the last frame can go undetected.
@@ -43,7 +43,8 @@ const FOLLOWED: &str = ".full";
 /// The number of bytes that are preallocated after the last frame of a log file.
 pub(super) const AHEAD_BYTES: usize = 256 << 10;
 
-/// The pause before the directory is synced again, if no file descriptor was free for the sync.
+/// The pause before the sync of a directory is retried. A retry is needed if no file descriptor was
+/// free.
 const SYNC_AGAIN: Duration = Duration::from_millis(100);
 /// The maximum number of retries for a sync of the directory.
 const SYNCS_MAX: usize = 50;
@@ -56,8 +57,8 @@ pub(super) struct Prepared {
 }
 
 impl Prepared {
-    /// Writes a file that begins with these frames. If that fails, nothing has
-    /// changed.
+    /// Writes a file that begins with these frames. If the write fails, the existing log files are
+    /// unchanged.
     pub(super) fn write(
         disk: &dyn Disk,
         kind: u32,
@@ -88,9 +89,9 @@ impl Prepared {
         let mut named = give_name(disk, &name_of(self.number));
         for _ in 0..SYNCS_MAX {
             match &named {
-                // The rename itself needs no file descriptor, so only the sync of the
-                // directory has failed. Retry this sync before the next frame is written.
-                // Otherwise, a crash could undo the rename.
+                // No file descriptor is free. A rename needs no descriptor, so the rename has
+                // succeeded, and only the sync of the directory has failed. Retry this sync before
+                // the next frame is written. Otherwise, a crash could undo the rename.
                 Err(error) if is_out_of_files(error) => {
                     thread::sleep(SYNC_AGAIN);
                     named = disk.sync_names();
@@ -119,8 +120,8 @@ pub(super) fn open(disk: &dyn Disk, name: &str) -> Result<Frames, ReadError> {
     Ok(frames)
 }
 
-/// Passes the body of each frame to `take`. Returns the size of an incomplete frame at the
-/// end, which only the newest file can have.
+/// Passes the body of each frame to `take`. If the file ends with an incomplete frame, returns the
+/// size of this frame. Only the newest file can end in this way.
 pub(super) fn read(
     mut frames: Frames,
     is_newest: bool,
@@ -162,7 +163,8 @@ pub(super) fn note_followed(disk: &dyn Disk, number: u64) -> String {
     let followed = format!("{name}{FOLLOWED}");
     match disk.rename(&name, &followed) {
         Ok(()) => followed,
-        // Ignore a failed rename, because the log is also complete without the suffix.
+        // Ignore a failed rename, because the log can be read even if the file name lacks the
+        // suffix.
         Err(_) => name,
     }
 }

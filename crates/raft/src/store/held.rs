@@ -3,10 +3,11 @@
 //! Only [`Change`]s modify this copy, and the disk contains the same changes. So at
 //! startup, the store rebuilds the copy by applying the changes from the disk again.
 //!
-//! A file is removed when all of its entries are purged. So the oldest remaining file might not be
-//! the first file of the log. Such a file starts with the id of the last entry in the removed files
-//! ([`Change::Begin`]). All entries up to this index count as purged. If a remaining file has a
-//! replacement for one of these entries, the replacement is ignored too.
+//! A log file is removed when all of its entries are purged. So the oldest remaining file might not
+//! be the first file of the log. Each file except the first starts with the id of the last entry in
+//! the earlier files ([`Change::Begin`]). If the earlier files are gone, all entries up to the
+//! index in this id count as purged. Any later change that replaces one of these entries is
+//! ignored.
 //!
 //! ```text
 //!   frame body   change · change · …
@@ -115,7 +116,7 @@ pub(super) struct Held {
     purged: Option<LogId>,
     /// All entries after the purged ones, without a gap.
     entries: VecDeque<Kept>,
-    /// The size of the entries on disk.
+    /// The total size in bytes that the entries have on disk.
     entry_bytes: u64,
     /// The total size in bytes of all entries that this process has read or added,
     /// including entries that were removed later.
@@ -209,7 +210,7 @@ impl Held {
         entries
     }
 
-    /// The size of the entries on disk.
+    /// The total size in bytes that the entries have on disk.
     pub(super) fn entry_bytes(&self) -> u64 {
         self.entry_bytes
     }
@@ -291,7 +292,7 @@ impl Held {
         }
     }
 
-    /// The changes that produce this state from an empty one.
+    /// The changes that turn an empty log into this log.
     pub(super) fn changes(&self) -> impl Iterator<Item = Change> {
         let vote = self.vote.map(Change::Vote);
         let begin = self.purged.map(Change::Begin);

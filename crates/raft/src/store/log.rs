@@ -25,8 +25,8 @@ use crate::types::{Entry, LogId, Types, Vote};
 /// The limit leaves space for the other fields of the request.
 const RECORDS_BYTES: usize = REQUEST_BYTES - 1024;
 
-/// A group's log and vote. Clones are handles of the same store. When the last
-/// one is dropped, the store closes as with [`Self::close`].
+/// A group's log and vote. Clones are handles of the same store. When the last handle is dropped,
+/// the store closes as with [`Self::close`].
 #[derive(Clone, Debug)]
 pub struct LogStore(Arc<Owner>);
 
@@ -132,7 +132,8 @@ impl LogStore {
     }
 }
 
-/// In a simulation, the caller drives the writer, so that a write can take virtual time.
+/// In a simulation, the writer has no thread. The caller uses these methods to run the writer, so
+/// that a write can take virtual time.
 #[cfg(feature = "simulation")]
 impl LogStore {
     /// Waits until there are changes to write, or the store is closed.
@@ -253,8 +254,8 @@ impl RaftLogStorage<Types> for LogStore {
         self.make_durable(Change::TruncateAfter(index)).await
     }
 
-    /// Purges the entries up to `log_id`, without waiting for the disk. If a crash brings
-    /// purged entries back, this does no harm, because the snapshot has the same entries.
+    /// Purges the entries up to `log_id`, without waiting for the disk. After a crash, purged
+    /// entries can reappear. This is harmless, because the snapshot contains the same entries.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         self.0
             .shared

@@ -10,13 +10,12 @@
 //!   snapshot              the agreed state, which has at least all purged entries
 //! ```
 //!
-//! One thread writes, and syncs all waiting changes at once. No change is acknowledged
-//! before it is synced. After a failed sync, the contents of the disk are unknown, and
-//! the page cache may have data that is not on the disk. So after a disk error, the store
-//! refuses all further operations. For the same reason, the store does not append to the
-//! newest file at startup, but rewrites this file (Rebello et al., "Can Applications
-//! Recover from fsync Failures?", USENIX ATC 2020). The other files were synced before
-//! the newest one was created.
+//! One thread writes all queued changes, and then syncs them together. No change is acknowledged
+//! before it is synced. After a failed sync, the contents of the disk are unknown, and the page
+//! cache may have data that is not on the disk. So after a disk error, the store refuses all
+//! further operations. For the same reason, the store rewrites the newest file at startup, instead
+//! of appending to it (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC
+//! 2020). The other files were synced before the newest one was created.
 //!
 //! A sync succeeds even if the file was deleted or renamed. So after each sync, the store checks
 //! that all its files still exist. If a file is missing, the store fails and does not acknowledge
@@ -24,8 +23,9 @@
 //!
 //! A manager must not continue from an empty directory or from an old copy, because it could vote
 //! twice. So if files are missing, a running process restores them from its memory
-//! ([`open_again`]). A new process refuses to use the store ([`is_in`]). Every log file except the
-//! newest has the suffix `.full`. So the store notices at startup if the newest file is missing.
+//! ([`open_again`]). A new process does not have this data in memory, so it refuses to use the
+//! store ([`is_in`]). Every log file except the newest has the suffix `.full`. So the store notices
+//! at startup if the newest file is missing.
 
 mod attempts;
 mod error;
@@ -72,8 +72,8 @@ pub struct Opened {
     pub snapshots: Snapshots,
 }
 
-/// Opens the store of a group, or creates it. A missing directory is created
-/// with mode 0700. The caller ensures that the store is open only once.
+/// Opens the store of a group, or creates it. A missing directory is created with mode 0700. The
+/// caller ensures that the store is not already open.
 ///
 /// # Errors
 /// [`StoreError`]. A damaged log is an error, and no part of it is returned.
@@ -95,10 +95,10 @@ pub fn open_written(directory: Directory) -> Result<Opened, StoreError> {
     open(directory)
 }
 
-/// Reopens a store that has failed or was closed in this process. See also [`open`]. The
-/// store continues from its files if they are still in place. Otherwise it continues from
-/// its memory and from the state machine's `snapshot`. Together, these two contain
-/// everything that the store has ever acknowledged, and perhaps more.
+/// Reopens a store that has failed or was closed in this process. See also [`open`]. The store
+/// continues from its files if they are still in place. Otherwise the store is rebuilt from the log
+/// in memory and from the state machine's `snapshot`. Together, this log and this snapshot contain
+/// every change that the store has acknowledged.
 ///
 /// # Errors
 /// [`StoreError`].
@@ -128,7 +128,7 @@ pub fn open_again<Snapshot: IntoIterator<Item = Vec<u8>>>(
 /// Whether this directory contains a Raft log. The log is the only record of the manager's votes.
 ///
 /// # Errors
-/// An error of the file system. Then it is unknown whether the log exists.
+/// An error of the file system. After such an error, it is unknown whether the log exists.
 pub fn is_in(dir: &Path) -> io::Result<bool> {
     if !is_own_directory(dir)? {
         return Ok(false);
@@ -216,7 +216,7 @@ fn files_in(names: &[String]) -> BTreeMap<u64, &str> {
     files.collect()
 }
 
-/// Opens the store with this restored log. `names` lists the files in the directory.
+/// Opens the store with a log that has already been read. `names` lists the files in the directory.
 fn go_on(
     disk: Arc<dyn Disk>,
     dir: &Path,
@@ -237,8 +237,8 @@ fn go_on(
     };
     let mut sync = measure()?;
     if ElectionTimeout::of(sync).is_stretched() {
-        // Measure again before the election timeout is raised. The disk may have been busy
-        // only for a moment, which often happens when a machine starts.
+        // A sync this slow would increase the election timeout, so measure again. The disk may have
+        // been busy only for a moment, which often happens when a machine starts.
         sync = sync.min(measure()?);
     }
     // Rewrite the newest file. `publish` also syncs the directory, because an earlier crash may

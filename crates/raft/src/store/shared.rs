@@ -1,8 +1,9 @@
 //! Shared: the log and vote in memory, and the changes that wait for the disk.
 //!
-//! Readers see a change at once. The change is applied in memory and queued for the disk
-//! under one lock. So the disk gets the same changes as the memory, in the same order. A
-//! caller that must wait for the disk passes a callback, which the writer calls.
+//! Readers see a change at once. One lock is held while a change is applied in memory and queued
+//! for the disk. So the disk gets the same changes as the memory, in the same order. A caller that
+//! must wait for the disk passes a callback. The writer thread calls this callback when the change
+//! is durable.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -22,8 +23,8 @@ use crate::bugs::Bug;
 use crate::lock::lock;
 use crate::types::{LogId, Types};
 
-/// The maximum size of a frame, in bytes. A frame can be larger only if it contains a
-/// single larger change.
+/// The maximum size of a frame, in bytes. A frame can be larger only if a single change exceeds
+/// this size.
 const FRAME_BYTES: usize = 4 << 20;
 
 /// The maximum size of a change, in bytes. A change of this size still fits into a frame
@@ -32,8 +33,8 @@ const CHANGE_BYTES_MAX: usize = BODY_BYTES_MAX - 1024;
 
 /// How many recent sync durations are stored.
 const RECENT_SYNCS: usize = 512;
-/// The number of recent syncs that predict the duration of the next sync. The prediction is
-/// the longest duration among these syncs.
+/// The number of recent syncs that are used to predict the duration of the next sync. The
+/// prediction is the longest duration among these syncs.
 const LAST_SYNCS: usize = 16;
 
 /// The state that the handles of a store share with its writer. The default value is an empty
@@ -47,7 +48,7 @@ pub(super) struct Shared {
     simulated_work: tokio::sync::Notify,
     /// The directory of the store, for the error messages of the writer.
     place: String,
-    /// `false` if there is no disk. Then each change is complete at once.
+    /// Whether the store has a disk. Without a disk, each change completes at once.
     durable: bool,
 }
 
@@ -55,8 +56,8 @@ pub(super) struct Shared {
 struct State {
     held: Held,
     queue: Vec<Frame>,
-    /// Whether the commit index has changed since it was last queued. It is written
-    /// with the next frame, so a commit needs no sync of its own.
+    /// Whether the commit index has changed since it was last queued for writing. The index is
+    /// written with the next frame, so a commit needs no sync of its own.
     committed_changed: bool,
     closing: bool,
     failed: Option<Failure>,
@@ -111,8 +112,8 @@ struct Counts {
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) frames: Vec<Frame>,
-    /// The initial contents of the next log file. `None` if the writer continues in the
-    /// current file after these frames.
+    /// The initial contents of the next log file. `None` if the writer keeps using the current file
+    /// after it has written `frames`.
     pub(super) next_file: Option<Held>,
     /// The index of the last purged entry, including the purges in `frames`.
     pub(super) purged: Option<u64>,
@@ -153,8 +154,8 @@ impl Shared {
     pub(super) fn read<T>(&self, look: impl FnOnce(&Held) -> T) -> io::Result<T> {
         let state = lock(&self.state);
         match &state.failed {
-            // Refuse reads after a failure, because the memory may contain changes that
-            // never reach the disk.
+            // Refuse reads after a failure, because the memory may contain changes that were never
+            // written to the disk.
             Some(failure) => Err(failure.error()),
             None => Ok(look(&state.held)),
         }
@@ -168,8 +169,9 @@ impl Shared {
         applied.map(drop).map_err(refused)
     }
 
-    /// Applies the changes and queues them. The callback is called when they are durable.
-    /// If this returns an error, no change was applied, and the callback was already called.
+    /// Applies the changes in memory, and queues them for writing. The callback is called when the
+    /// changes are durable. If this method returns an error, no change was applied, and the
+    /// callback has already been called.
     pub(super) fn change(
         &self,
         changes: Vec<Change>,
@@ -333,9 +335,9 @@ fn refused(what: &'static str) -> io::Error {
 // --- the writer's side ---
 
 impl Shared {
-    /// Blocks until the writer has work, and returns this work. `is_full` gets the total size of
-    /// all entries. If `is_full` returns `true`, the writer must start a new file after it has
-    /// written the returned frames.
+    /// Blocks until the writer has work, and returns this work. The argument of `is_full` is the
+    /// total size of all log entries. If `is_full` returns `true`, the writer must start a new file
+    /// after it has written the returned frames.
     pub(super) fn wait(&self, is_full: impl Fn(u64) -> bool) -> Work {
         let state = lock(&self.state);
         let waited = self.work.wait_while(state, |state| state.is_idle());

@@ -1,15 +1,15 @@
 //! Snapshots: stores the latest snapshot of a group's state machine in one file
 //! with checksums.
 //!
-//! The state machine defines the meaning of the bytes. It writes and reads them in
-//! pieces, so they are never in memory as a whole. Each piece is stored in its own
-//! frames. A snapshot replaces the previous one only when it is complete and
-//! synced, so there is always a complete snapshot.
+//! The state machine defines the meaning of the bytes. It writes and reads a snapshot in pieces, so
+//! the encoded snapshot is never in memory as a whole. Each piece is stored in its own frames. A
+//! snapshot replaces the previous one only after the new file is complete and synced.
 //!
-//! A snapshot from another manager is [prepared](Snapshots::prepare) first. If the
-//! disk has no space for it, nothing has changed, and the group keeps running.
+//! A snapshot from another manager is [prepared](Snapshots::prepare) first. This step writes a
+//! temporary file. If the disk is full, the previous snapshot stays in use, and the group keeps
+//! running.
 //!
-//! Version 1 has one checksum, and is read as a single piece:
+//! In version 1 of the format, the file has one checksum and is read as a single piece:
 //!
 //! ```text
 //!   magic 8 · version 4 · zeros 4 · length 8 · check 32 (BLAKE3 of all else) · body
@@ -120,7 +120,7 @@ impl Snapshots {
     /// the disk only when the iterator returns it.
     ///
     /// # Errors
-    /// [`StoreError`], if the snapshot exists and cannot be read. Nothing was changed.
+    /// [`StoreError`], if the snapshot exists and cannot be read. The files stay unchanged.
     pub(crate) fn load(&self) -> Result<Option<Pieces>, StoreError> {
         match &*self.place {
             Place::Memory(kept) => {
@@ -146,7 +146,7 @@ impl Snapshots {
         }
     }
 
-    /// The size of the latest snapshot, as far as this process knows.
+    /// The size in bytes of the snapshot that this process saved or loaded last.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
@@ -169,13 +169,13 @@ impl Snapshots {
         }
     }
 
-    /// Replaces the snapshot with these pieces, which contain the records up to `index`.
-    /// The new snapshot is durable on return. Does nothing if a snapshot with a higher
-    /// index was already saved, because the log may begin after that newer snapshot.
+    /// Replaces the snapshot with these pieces, which contain the records up to `index`. The new
+    /// snapshot is durable on return. Does nothing if a snapshot with a higher index was already
+    /// saved, because the log may no longer contain the records between the two snapshots.
     ///
     /// # Errors
-    /// An error of the disk. Then there is either the old snapshot or the new one, and it
-    /// is complete.
+    /// An error of the disk. After an error, the disk has either the complete old snapshot or the
+    /// complete new snapshot.
     pub(crate) fn save(
         &self,
         index: u64,
@@ -216,7 +216,7 @@ impl Snapshots {
     /// [`Self::save`] with the same `index` only has to rename the file.
     ///
     /// # Errors
-    /// An error of the disk. Then nothing has changed.
+    /// An error of the disk. After an error, the previous snapshot stays in use.
     pub(crate) fn prepare(
         &self,
         index: u64,
@@ -307,8 +307,8 @@ fn with_needed_space(error: &io::Error, disk: &dyn Disk, bytes: u64) -> io::Erro
              free",
             free / MIB
         ),
-        // The free space is unknown, or seems large enough. In the second case, the user
-        // may have reached a disk quota.
+        // The free space is unknown, or seems large enough. In the second case, the user may have
+        // exceeded a disk quota.
         _ => format!("{error}: there is no space for a snapshot of the managers' log"),
     };
     io::Error::new(error.kind(), what)
@@ -384,7 +384,7 @@ fn write_file(
 
 type ReadPieces = Box<dyn Iterator<Item = Result<Vec<u8>, ReadError>> + Send>;
 
-/// The size of a snapshot, and its pieces.
+/// Reads a snapshot file. Returns the size of the snapshot, and its pieces.
 fn read(mut reader: Reader) -> Result<(u64, ReadPieces), ReadError> {
     let mut beginning = Vec::new();
     let length = VERSION_1.len() as u64;

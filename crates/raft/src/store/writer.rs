@@ -1,8 +1,8 @@
 //! Writer: one thread that makes all waiting changes durable at once.
 //!
-//! Changes that arrive during a sync form the next frame. So a slower disk has larger
-//! frames, and no change waits much longer than two syncs. A sync blocks the thread, so
-//! the writer has a thread of its own. Other threads answer heartbeats in that time.
+//! Changes that arrive during a sync form the next frame. So the frames are larger if the disk is
+//! slower, and no change waits much longer than two syncs. A sync blocks the thread, so the writer
+//! has a thread of its own. During a sync, other threads can still answer heartbeats.
 //!
 //! When a file is large enough, the next frames go to a new file. A file is removed when
 //! all of its entries are purged. So an open log never copies entries from one file to
@@ -24,9 +24,10 @@ use super::shared::{Frame, Shared};
 const SEALED_BYTES: usize = 1 << 20;
 /// The approximate number of files into which a large log is split.
 ///
-/// A file counts as full only if its size exceeds the total size of all entries divided by `FILES`.
-/// This value is a compromise. The writer checks after each sync that all files exist, so there
-/// must be few files. The newest file is rewritten at startup, so each file must be small.
+/// The writer divides the total size of all entries by `FILES`, and a file is full only if it
+/// exceeds this size. This value is a compromise. The writer checks after each sync that all files
+/// exist, so there must be few files. The newest file is rewritten at startup, so each file must be
+/// small.
 const FILES: u64 = 8;
 /// The pause before the writer checks again that its files exist, after a failed check.
 const CHECK_AGAIN: Duration = Duration::from_millis(100);
@@ -44,9 +45,9 @@ pub(super) struct Writer {
     file: Appender,
     /// The size in bytes that a file must exceed before the writer begins the next file.
     file_bytes_min: u64,
-    /// The size of the current file at which the writer tries again to create the next file.
-    /// It is set after an attempt has failed for lack of space or file descriptors.
-    /// Otherwise, it is 0.
+    /// If the writer could not create the next file, it tries again when the current file reaches
+    /// this size. The value is 0 unless an attempt has failed for lack of space or file
+    /// descriptors.
     next_attempt: u64,
 }
 
@@ -66,7 +67,7 @@ impl Older {
     }
 }
 
-/// The step that failed while a frame was written, and its error.
+/// The error of a failed write: a description of the step that failed, and the I/O error.
 type Failed = (&'static str, io::Error);
 
 /// Encodes `held` as a sequence of changes, and splits the changes into frame bodies.
@@ -130,8 +131,8 @@ impl Writer {
         {
             return give_up(shared, [], &failed);
         }
-        // Remove the files whose entries are all purged. This is safe only now, because the
-        // frames above have made the purge durable.
+        // Remove the files whose entries are all purged. This must happen after the frames are
+        // written, because the purge is not durable before that.
         while let Some(older) = self.older.pop_front_if(|file| file.last <= work.purged) {
             // Ignore an error. If the file cannot be removed now, it is removed after the
             // next start.
@@ -158,8 +159,9 @@ impl Writer {
         }
         let before = self.file.end();
         if let Err(error) = self.file.write(&frame.body) {
-            // If the disk is full, the frame was not written, so the contents of the file
-            // are known. Truncate the file to free space for the rest of the node.
+            // After a disk-full error, the contents of the file are still known, because the frame
+            // was not written. So it is safe to truncate the file. This frees space for the node's
+            // other files.
             if is_full(&error) {
                 self.file.cut();
             }
@@ -174,8 +176,8 @@ impl Writer {
     }
 
     /// Checks that the synced files still exist. If the error may be temporary, the check is
-    /// retried for two seconds. An I/O error may be temporary. The same is true if a file outside
-    /// the store is missing, because the node soon writes such a file again.
+    /// retried for two seconds. Two kinds of errors may be temporary: an I/O error, and a missing
+    /// file that does not belong to the store. The node soon recreates such a file.
     fn check(&self) -> Result<(), Failed> {
         let mut tries = CHECKS_MAX;
         loop {

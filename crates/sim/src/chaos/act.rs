@@ -265,7 +265,8 @@ impl Stage {
         let mut payload = vec![0; bytes.max(8)];
         payload[..8].copy_from_slice(&self.published.to_le_bytes());
         let name = format!("event-{}", self.published);
-        // Ignore the result: a leaving node refuses to publish, and then no event exists.
+        // Ignore the result. A node that is leaving refuses to publish, and in that case this fault
+        // has no effect.
         let _ = self.world.with(place, |peer, now| {
             peer.publish(now, &name, &payload).is_ok()
         });
@@ -277,8 +278,8 @@ impl Stage {
         }
         self.revision += u64::from(before == 0);
         let revision = self.revision.saturating_sub(before);
-        // The number of voters varies with the revision. Two messages with the same
-        // revision always have the same voters.
+        // The number of voters varies with the revision. Two announcements with the same revision
+        // always list the same voters.
         let voters = (0..=u128::from(revision % 16)).map(NodeId).collect();
         let news = LeaderNews {
             cluster_id: 1,
@@ -322,9 +323,8 @@ impl Stage {
         (number % self.world.hosts().len() as u64) as Place
     }
 
-    /// Selects a running node to remove. Returns `None` if the selected host
-    /// has no process or belongs to the other cluster, or if fewer than two
-    /// other nodes would remain.
+    /// Selects a running node to remove. Returns `None` if the selected host has no process, or is
+    /// not in the main cluster. Also returns `None` if fewer than two other nodes would remain.
     fn expendable(&self, number: u64) -> Option<Place> {
         let hosts = self.world.hosts().iter();
         let staying = hosts
@@ -347,8 +347,8 @@ impl Stage {
         dead.get(pick).copied()
     }
 
-    /// Returns the hosts through which new nodes join: three hosts of the main cluster, and
-    /// one host of the other cluster.
+    /// Returns the hosts through which new nodes join: three hosts of the main cluster, and one
+    /// host of the second cluster that shares the network.
     pub(super) fn first(&self) -> impl Iterator<Item = Place> + use<> {
         let strangers = self.plan.nodes..self.plan.nodes + self.plan.strangers;
         (0..3.min(self.plan.nodes)).chain(strangers.take(1))
@@ -363,7 +363,8 @@ impl Stage {
     }
 }
 
-/// Builds forged leader news. `what` selects the wrong values in it.
+/// Builds a forged announcement of a leader. `what` selects which false values the announcement
+/// contains.
 fn lie(what: u64) -> LeaderNews {
     let near = 1 + what / 8 % 100;
     let (cluster_id, revision) = match what % 8 {

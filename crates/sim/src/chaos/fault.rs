@@ -1,7 +1,7 @@
 //! Fault: all faults that can happen to a cluster, and some normal events.
 //!
-//! A fault selects a host with an arbitrary integer. The index of the host is
-//! this integer modulo the host count. So a plan also works with fewer hosts.
+//! A fault selects a host with an arbitrary integer. The index of the host is this integer modulo
+//! the host count. So a list of faults stays valid if the number of hosts is reduced.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub enum Fault {
     Leave(u64),
     /// A dead node starts again with the data on its disk.
     Restart(u64),
-    /// A dead node starts again with the data on its disk, at another address.
+    /// A dead node restarts at another address. It keeps the data on its disk.
     RestartElsewhere(u64),
     /// A dead node starts again as a new node, at the same address.
     Replace(u64),
@@ -44,18 +44,20 @@ pub enum Fault {
     BlockUdpOut(u64),
     /// No packet reaches this host. Streams still work.
     BlockUdpIn(u64),
-    /// The value has two bits per host, which select the group of that host.
-    /// Hosts in different groups cannot reach each other.
+    /// Splits the hosts into up to four groups. The value has two bits per host, and these bits
+    /// select the group. Hosts in different groups cannot reach each other.
     Partition(u128),
     /// Ends a `Partition`: all hosts are in one group again. Other faults stay active.
     Join,
-    /// Packet loss on the whole network, per million.
+    /// The whole network loses this many packets per million.
     Lose(u32),
-    /// Packet loss at this host, per million: first for incoming, then for outgoing packets.
+    /// This host loses packets. The two rates are in packets per million: first for incoming
+    /// packets, then for outgoing packets.
     LoseAt(u64, u32, u32),
-    /// How many packets arrive twice, per million.
+    /// The network duplicates this many packets per million.
     Duplicate(u32),
-    /// Delays this many packets per million, so that later packets overtake them.
+    /// Delays some packets, so that later packets overtake them. The value is the number of delayed
+    /// packets per million.
     Reorder(u32),
     /// Packets with more than this number of bytes do not reach the host.
     Narrow(u64, usize),
@@ -75,17 +77,17 @@ pub enum Fault {
     DiskFree(u64),
     /// A node publishes an event of this many bytes.
     Publish(u64, usize),
-    /// A node gets leader news. The second value selects the revision: 0 means
+    /// A node receives an announcement of a leader. The second value selects the revision: 0 means
     /// the next revision, and N means N revisions before the newest.
     Lead(u64, u64),
-    /// The first node gets forged leader news. The second node seems to be the
-    /// sender. The third field selects the wrong values in the news.
+    /// The first node receives a forged announcement of a leader. The second node seems to be the
+    /// sender. The third field selects which false values the announcement contains.
     Lie(u64, u64, u64),
     /// The first node gets a forged packet, which claims that the cluster has forgotten the
     /// first node. The second node seems to be the sender.
     LieOfEnd(u64, u64),
     /// An operator tells the first node to forget the second node, which may still be alive.
     Forget(u64, u64),
-    /// All faults end, and nothing happens for this time.
+    /// All faults end, and no new fault begins during this time.
     Rest(Duration),
 }

@@ -1,12 +1,11 @@
 //! Chaos: injects random faults into random clusters, and checks that all nodes
 //! agree after the faults have ended.
 //!
-//! A seed determines a [`Plan`]: a cluster and a list of faults. A [`Stage`]
-//! executes ("plays") the plan and runs every checker. After the last fault,
-//! all nodes must agree within `agreed_within`, and must still agree 6 s later.
-//! Then each new event must reach all nodes without delay. If a plan fails,
-//! `shrink` removes nodes and faults that are not necessary for the failure.
-//! The output is one command that repeats the smaller case.
+//! A seed determines a [`Plan`]: a cluster and a list of faults. A [`Stage`] executes ("plays") the
+//! plan and runs every checker. After the last fault, all nodes must agree within `agreed_within`,
+//! and must still agree 6 s later. After that, each newly published event must reach all nodes
+//! without delay. If a run violates a rule, `shrink` removes nodes and faults that are not
+//! necessary for the violation. The output is one command that repeats the smaller case.
 
 mod act;
 mod case;

@@ -15,7 +15,7 @@ const NODES_MAX: u64 = 64;
 pub struct Plan {
     /// Nodes of the cluster.
     pub nodes: usize,
-    /// Nodes of another cluster on the same network.
+    /// The number of nodes that belong to another cluster on the same network.
     pub strangers: usize,
     /// Whether packets are encrypted.
     pub keyed: bool,
@@ -26,7 +26,8 @@ pub struct Plan {
     pub durable_percent: u64,
     /// Whether beacons arrive. If they do not, nodes join through fixed addresses.
     pub multicast: bool,
-    /// Whether nodes notice closed ports and the exit of a process.
+    /// Whether a node notices that the process of a peer has exited, or that a port of the peer is
+    /// closed.
     pub evidence: bool,
     /// One-way delay.
     pub latency: Latency,
@@ -90,16 +91,16 @@ impl Plan {
         plan
     }
 
-    /// For half of the seeds, adds `Fault::Lead` items to the plan. These items have no
-    /// delay, so the other faults keep their times. This function has its own random number
-    /// generator, so that it does not change the other faults of a seed.
+    /// For half of the seeds, adds `Fault::Lead` items to the plan. These items have no delay, so
+    /// the other faults keep their times. This function has its own random number generator, so
+    /// that it has no effect on which other faults a seed produces.
     fn draw_leaders(&mut self, seed: u64) {
         let mut dice = Dice::new(seed ^ 0x1ead_0000);
         let first = self.faults.len();
         let count = dice.below(2) * (1 + dice.below(12));
         for number in first..first + count as usize {
-            // Two thirds of the `Fault::Lead` items use the next revision. The other items
-            // use a revision that is one or two below the newest.
+            // Two thirds of the `Fault::Lead` faults announce a leader with a new revision. The
+            // other faults use a revision that is one or two below the newest revision.
             let before = dice.below(6).saturating_sub(3);
             let fault = Fault::Lead(dice.draw(), before);
             let place = dice.below(self.faults.len() as u64 + 1) as usize;

@@ -1,8 +1,8 @@
 //! Shrink: reduces a failing chaos case to a smaller case that breaks the same rule.
 //!
-//! It first tries to remove half of the faults at once, then a quarter, and
-//! finally single faults (delta debugging, Zeller and Hildebrandt, 2002). It
-//! also reduces the number of nodes while the case still fails.
+//! It first tries to remove half of the faults at once, then a quarter, and finally single faults
+//! (delta debugging, Zeller and Hildebrandt, 2002). It also removes nodes, as long as the case
+//! still fails.
 
 use super::Case;
 use crate::check::Violation;
@@ -17,8 +17,8 @@ pub fn shrink(case: &Case, broken: Violation) -> (Case, Violation) {
         broken,
         tries: 0,
     };
-    // After nodes were removed, more faults can become unnecessary. So repeat both steps
-    // until the case no longer gets smaller.
+    // Removing nodes can make more faults unnecessary. So keep removing faults and nodes until the
+    // case no longer gets smaller.
     loop {
         let before = search.case.clone();
         search.drop_nodes();

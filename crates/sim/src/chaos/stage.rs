@@ -235,7 +235,7 @@ impl Stage {
             self.world.power_on(place);
         }
         if !self.plan.multicast {
-            // Without multicast, nodes join through the hosts from `first()`. So restart
+            // Without multicast, nodes join through the hosts that `first()` returns. So restart
             // the nodes on these hosts.
             let first: Vec<Place> = self.first().collect();
             for place in first {
@@ -261,8 +261,8 @@ impl Stage {
     fn move_home(&mut self, place: Place) {
         let home = self.world.host(place).address;
         match self.world.at(home) {
-            // Another host has taken the address `home`. So restart the node, and let it
-            // advertise the address that its host has now (`outer`).
+            // Another host has taken the address that this node advertises (`home`). So restart the
+            // node, and let it advertise the address that its host has now (`outer`).
             Some(_) => {
                 let outer = self.world.host(place).outer;
                 self.world.kill(place);

@@ -1,10 +1,10 @@
 //! Answering: checks that no node declares a reachable member failed. Also
 //! checks that no node replaces ("supersedes") a member that still runs at its listed address.
 //!
-//! The first check applies only if no fault has been active for `SETTLED`. In that time, earlier
-//! suspicions have either timed out or been refuted. A suspicion with only one accuser can last
-//! longer. But this accuser probes the suspect in every round, so a reachable suspect soon learns
-//! of the suspicion and refutes it.
+//! The first check applies only if no fault has been active for the duration `SETTLED`. After this
+//! time, earlier suspicions have either timed out or been refuted. A suspicion with only one
+//! accuser can last longer. But this accuser probes the suspect in every round, so a reachable
+//! suspect soon learns of the suspicion and refutes it.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use dui_core::{Event, ForgetReason, Member};
 use super::rule::{Check, Truth};
 use crate::world::{News, World};
 
-/// The maximum suspicion timeout in a cluster of up to 1,000 members, plus the time for three
-/// probes. Within this time, a member learns that it is suspected, and refutes the suspicion.
+/// The longest time that a live member needs to refute a suspicion after the last fault. The value
+/// is the maximum suspicion timeout for up to 1,000 members, plus the time for three probes.
 const SETTLED: Duration = Duration::from_millis(6_400 + 3_000);
-/// How long a node remembers that a member has claimed an address. If the address changes its owner
-/// during this time, the node may wrongly supersede the new owner. So the checker allows
-/// `Superseded` for this time after a member starts or moves.
+/// How long a node remembers that a member has claimed an address. If another member takes the
+/// address during this time, the node may wrongly remove this new owner as superseded. So the
+/// checker allows `Superseded` for this time after a member starts or moves.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]

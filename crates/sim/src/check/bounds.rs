@@ -1,7 +1,7 @@
 //! Bounds: packets, frames and the memory of each node stay within their limits.
 //!
-//! The number of rumors must also stay limited. When a new rumor arrives, a node must drop
-//! its old rumors.
+//! The number of rumors must also stay limited. A node must drop its expired rumors, at the latest
+//! when a new rumor arrives.
 
 use super::rule::{Check, Truth};
 use crate::world::World;
@@ -13,9 +13,9 @@ const RUMOR_BYTES_MAX: usize = 8 << 20;
 const WINDOWS_MAX: usize = 16_384;
 const EVENTS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 1_024;
-/// The limit for the open streams of one node. A node opens two idle streams to its ring
-/// neighbours, and up to 64 short-lived streams. Each peer can open the same number of streams to
-/// this node. So the limit is an estimate that is high enough for these tests.
+/// The largest number of open streams that one node may have. A node opens two idle streams to its
+/// ring neighbours, and up to 64 short-lived streams. Each peer can also open as many streams to
+/// this node. So this value is only an estimate that is high enough for these tests.
 const STREAMS_MAX: usize = 66 * 4;
 
 /// The limit for the average number of inputs per node and second. The limit assumes that
@@ -53,9 +53,9 @@ impl Check for Bounds {
         Ok(())
     }
 
-    /// Checks that nodes have dropped their old rumors. A run ends with five seconds without
-    /// rumors, and then each node sends one rumor. So a node may store at most two rumors from each
-    /// node: this last rumor, and one refutation.
+    /// Checks that nodes have dropped their old rumors. Near the end of a run, no rumors are sent
+    /// for five seconds. Then each node sends one last rumor. So a node must not store more than
+    /// two rumors from each node: this last rumor, and one refutation.
     fn end(&mut self, world: &World, _: &Truth) -> Result<(), String> {
         for host in world.hosts() {
             if let Some(peer) = host.peer() {

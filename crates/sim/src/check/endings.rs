@@ -1,5 +1,5 @@
-//! Endings: a node may exit with the error `Forgotten` only if a node of its
-//! cluster has really forgotten it.
+//! Endings: if a node exits with the error `Forgotten`, some node must really have forgotten the id
+//! of the exiting node.
 
 use dui_core::{Event, Fatal};
 

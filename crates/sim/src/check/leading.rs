@@ -1,8 +1,8 @@
-//! Leading: checks the leader news of each node.
+//! Leading: checks each node's leader news (the announcement of the current leader).
 //!
-//! A process must not replace its news with older news, or treat forged news as confirmed.
-//! Each process must report the news that it stores. At the end of a run, all nodes of a
-//! cluster must have the newest news that any of them received.
+//! A process must not replace its news with older news, or treat forged news as confirmed. When a
+//! process stores news, it must also report the news as an event. At the end of a run, all nodes of
+//! a cluster must have the newest news that any of them received.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use dui_core::{Event, LeaderNews, NodeId};
 use super::rule::{Check, PerLife, Truth, cluster_of};
 use crate::world::{News, World};
 
-/// The id of the leader in all forged news.
+/// The node id that every forged leader announcement names as the leader.
 pub const LIAR: NodeId = NodeId(0x11a4_11a4);
 
 #[derive(Debug, Default)]

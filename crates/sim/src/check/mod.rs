@@ -51,7 +51,7 @@ impl fmt::Display for Violation {
 pub struct Checkers(Vec<Box<dyn Check>>);
 
 impl Checkers {
-    /// Creates one checker for each rule. Use them for a new world.
+    /// Creates one checker for each rule. Each new world needs new checkers.
     pub fn new() -> Self {
         Self(vec![
             Box::new(resurrection::Resurrection::default()),

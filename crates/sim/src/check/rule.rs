@@ -59,7 +59,7 @@ pub fn cluster_of(host: &Host) -> String {
     format!("{}, keys {}", host.cluster, host.keys.describe())
 }
 
-/// The member that an event is about, if it is about one.
+/// The member that an event is about. `None` if the event is not about a member.
 pub(super) fn subject(event: &Event) -> Option<&Member> {
     match event {
         Event::MemberAlive(member)

@@ -8,10 +8,10 @@ use dui_core::{Event, NodeId, Timestamp};
 use super::rule::{Check, PerLife, Truth};
 use crate::world::{News, World};
 
-/// The longest time until an event has reached all nodes without the help of probes. Gossip
-/// sends the last repair message for a rumor after 10·(1 + 2 + … + 32) ms. A node that has
-/// missed the rumor then requests it. The digests in probes would also reveal the missing
-/// event, but only after a second.
+/// The longest time until an event has reached all nodes without the help of probes. Gossip sends
+/// the last repair message for a rumor after 10·(1 + 2 + … + 32) ms. If a node has missed the
+/// rumor, this message makes the node request the rumor. The digests in probes would also reveal
+/// the missing event, but only after a second, which is above this limit.
 pub const PROMPT: Duration = Duration::from_millis(900);
 
 #[derive(Debug, Default)]

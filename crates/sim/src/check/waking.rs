@@ -8,8 +8,8 @@ use dui_core::Event;
 use super::rule::{Check, Truth};
 use crate::world::{News, World};
 
-/// If a process stalls for at least this time, its node always notices that it was suspended. The
-/// node notices a shorter stall only if its timer was due early in the stall.
+/// The shortest stall that a node always notices. A node notices a shorter stall only if its timer
+/// expired near the beginning of the stall.
 const SLEPT: Duration = Duration::from_millis(2_600);
 /// The time after a stall during which the node must not accuse a member.
 const QUIET: Duration = Duration::from_secs(1);

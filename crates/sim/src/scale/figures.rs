@@ -19,27 +19,35 @@ pub struct Figures {
     /// For each node that joined in the last stage: the time from its start
     /// until it saw all others.
     pub newcomers: Vec<Duration>,
-    /// Time from publishing an event until each other node had it.
+    /// For each event and each other node: the time from the publication until this node received
+    /// the event.
     pub spread: Vec<Duration>,
-    /// For each event: the time until the last node had it.
+    /// For each event: the time from its publication until all nodes had received it.
     pub spread_last: Vec<Duration>,
-    /// Time from the death of a member until each other node reported it as failed.
+    /// For each remaining node: the time from the death of a member until this node reported the
+    /// member as failed.
     pub detect: Vec<Duration>,
-    /// Time from the request to leave until each other node knew that the member had left.
+    /// For each remaining node: the time from a member's request to leave until this node knew that
+    /// the member had left.
     pub leave: Vec<Duration>,
-    /// Healthy members that a node wrongly reported as failed.
+    /// The number of healthy members that some node wrongly reported as failed. Each incarnation of
+    /// a member counts separately.
     pub false_failed: usize,
-    /// Overloaded members that a node reported as failed.
+    /// The number of overloaded members that some node reported as failed. Each incarnation of a
+    /// member counts separately.
     pub stalled_failed: usize,
-    /// Healthy members that a node wrongly suspected.
+    /// The number of healthy members that some node wrongly suspected. Each incarnation of a member
+    /// counts separately.
     pub false_suspected: usize,
     /// Overloaded members that a node suspected.
     pub stalled_suspected: usize,
-    /// How often a node sent an event with its payload. There is one count per node and event.
+    /// The number of times that a node sent an event with its payload. There is one count per node
+    /// and event.
     pub sends: Tally,
-    /// How often a node sent only the id of an event. There is one count per node and event.
+    /// The number of times that a node sent only the id of an event. There is one count per node
+    /// and event.
     pub ids: Tally,
-    /// The average bytes that a node sent per second, while the cluster was idle. IP and
+    /// The average number of bytes per second that a node sent while the cluster was idle. IP and
     /// UDP headers are not counted.
     pub bytes_per_node_s: f64,
     /// Fingerprint of the whole simulation.

@@ -1,12 +1,11 @@
 //! Memberlist: a model of HashiCorp's memberlist on the same network, for comparison.
 //!
-//! The model implements memberlist's gossip and suspicion protocols, with the defaults for
-//! a LAN. Every 200 ms, each node sends its messages to three random nodes. The node sends
-//! each message at most 4 ⌈log10(N + 1)⌉ times. Each second, it probes the next member of a
-//! shuffled list. If that member does not answer, the node suspects it at the end of the
-//! second. A suspicion lasts for 6 · 4 · max(1, log10 N) s. If two more nodes independently
-//! suspect the member, the suspicion lasts only 4 · max(1, log10 N) s. The model ignores
-//! message sizes, joins and false suspicions.
+//! The model implements memberlist's gossip and suspicion protocols, with the defaults for a LAN.
+//! Every 200 ms, each node sends its messages to three random nodes. The node sends each message at
+//! most 4 ⌈log10(N + 1)⌉ times. Once per second, the node probes the next member of a shuffled
+//! list. If no answer arrives within one second, the node suspects that member. A suspicion lasts
+//! for 6 · 4 · max(1, log10 N) s. If two more nodes independently suspect the member, the suspicion
+//! lasts only 4 · max(1, log10 N) s. The model ignores message sizes, joins and false suspicions.
 //!
 //! Source: memberlist's config.go, suspicion.go, util.go (v0.5); SWIM (Das et
 //! al., DSN 2002); Lifeguard (arXiv:1707.00788).
@@ -25,7 +24,8 @@ const RETRANSMIT_MULT: u32 = 4;
 const PROBE_INTERVAL_MS: u64 = 1_000;
 const SUSPICION_MULT: f64 = 4.0;
 const SUSPICION_MAX_MULT: f64 = 6.0;
-/// Number of additional accusers that shorten a suspicion to its minimum.
+/// The number of additional accusers that are needed to reduce the suspicion timeout to its
+/// minimum.
 const CONFIRMATIONS: usize = 2;
 const MS: Ns = 1_000_000;
 const LIMIT: Ns = 300_000 * MS;
@@ -75,7 +75,7 @@ enum Happening {
 
 #[derive(Debug, Default)]
 struct Node {
-    /// Messages that the node passes on, and how often it has sent each.
+    /// The messages that the node forwards, and the number of times that it has sent each message.
     queue: BTreeMap<Message, u32>,
     heard: BTreeSet<Message>,
     suspects_since: Option<Ns>,
@@ -180,8 +180,8 @@ impl Model {
         }
         if let Message::Suspect(_) = message {
             let suspicions = state.heard.len();
-            // After the first suspicion and `CONFIRMATIONS` more, the node neither counts
-            // nor forwards further suspicions.
+            // A node counts and forwards only the first suspicion and the next `CONFIRMATIONS`
+            // suspicions.
             if suspicions > 1 + CONFIRMATIONS {
                 return;
             }
@@ -255,7 +255,8 @@ mod tests {
         assert!(figures.sends.max <= 16);
     }
 
-    /// With 1,000 nodes, the minimum suspicion timeout is 12 s.
+    /// The test expects no failure report before the minimum suspicion timeout, which is 12 s for
+    /// 1,000 nodes.
     #[test]
     fn a_death_is_known_after_the_suspicion_and_not_before() {
         let scale = Scale {

@@ -33,7 +33,7 @@ use stalls::Stalls;
 pub struct Progress {
     /// The current stage.
     pub stage: &'static str,
-    /// The finished part of this stage, from 0 to 1.
+    /// The fraction of this stage that is finished, from 0 to 1.
     pub done: f64,
     /// Virtual time.
     pub now: Mono,

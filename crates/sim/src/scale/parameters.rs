@@ -1,4 +1,4 @@
-//! Parameters: the settings of a measured cluster.
+//! Parameters: the settings of a simulation that measures a large cluster.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub struct Scale {
     pub loss_ppm: u32,
     /// Number of events that are published, one after another.
     pub events: usize,
-    /// How long nothing happens after the events.
+    /// How long the cluster stays idle after all events have been published.
     pub idle: Duration,
     /// Number of overloaded nodes. After the start of the cluster, they stall again and again.
     pub stalled: usize,
@@ -31,9 +31,9 @@ pub struct Scale {
     pub leave: usize,
     /// Number of nodes that join at the same time, at the end.
     pub join: usize,
-    /// Whether other nodes can notice the death of a process, by ICMP, a reset or the end
-    /// of a stream. If `false`, the simulation kills a process by cutting the power of its
-    /// host.
+    /// Whether other nodes can notice that a process has died, because they get an ICMP error, a
+    /// TCP reset or a closed stream. If `false`, the simulation kills a process by cutting the
+    /// power of its host.
     pub evidence: bool,
     /// Whether packets are encrypted.
     pub sealed: bool,

@@ -9,13 +9,13 @@ use super::Run;
 use crate::host::Place;
 use crate::world::World;
 
-/// The longest time to wait for a node to learn of a change. If the node needs longer, this
-/// limit is recorded as the node's time.
+/// The longest time to wait for a node to learn of a change. If the node needs longer, this limit
+/// is recorded instead of the real duration.
 const LIMIT: Duration = Duration::from_secs(60);
-/// A pause after each stage. The next stage needs a quiet cluster.
+/// The length of the pause after each stage. The next stage needs an idle cluster.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Time between two published events. It is longer than 630 ms, the time after which gossip
-/// sends the last repair message for a rumor.
+/// Time between two published events. The value must exceed 630 ms, because gossip needs that long
+/// to send the last repair message for a rumor.
 const EVENT_EVERY: Duration = Duration::from_millis(700);
 
 impl Run<'_> {
@@ -167,8 +167,8 @@ impl Run<'_> {
     /// Measures, for each remaining node, the time until it learns that `member` is in `state`.
     fn learn(&mut self, start: Mono, member: Place, state: MemberState) -> Vec<Duration> {
         let id = self.world.host(member).id;
-        // Skip overloaded nodes. They learn of the change late because of their stalls, not
-        // because of the protocol.
+        // Skip overloaded nodes. They receive updates late because they stall, and this delay says
+        // nothing about the protocol.
         let well = self.living.iter().filter(|place| !self.stalls.has(**place));
         let mut lack: BTreeSet<Place> = well.copied().collect();
         let mut took = Vec::new();

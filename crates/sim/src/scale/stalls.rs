@@ -1,9 +1,9 @@
 //! Stalls: simulates overloaded machines, whose processes stop for a while.
 //!
-//! Each machine works normally for some seconds. Then one of two things
-//! happens. Either its process stops for 2 to 10 s, as with a busy hypervisor
-//! or a full disk. Or the process gets too little CPU time for 10 s: it stops
-//! for 50 to 500 ms, runs for 10 to 100 ms, and so on.
+//! Each machine works normally for some seconds. Then one of two things happens. Either its process
+//! stops for 2 to 10 s, as with a busy hypervisor or a full disk. Or the process gets too little
+//! CPU time for 10 s. In this case, it alternates between stops of 50 to 500 ms and runs of 10 to
+//! 100 ms.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const STARVES_FOR: Duration = Duration::from_secs(10);
 enum Condition {
     Well,
     Stopped,
-    /// The process is stopped for a moment. Such short stops repeat until the time `until`.
+    /// The process is stopped for a short time. Such short stops repeat until the time `until`.
     Starved {
         until: Mono,
     },

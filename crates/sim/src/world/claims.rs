@@ -1,8 +1,8 @@
-//! Claims: simulates how a node asks a manager to confirm leader news.
-//! Unconfirmed news is called a claim.
+//! Claims: simulates how a node asks a manager to confirm leader news (the announcement of a
+//! leader). Unconfirmed news is called a claim.
 //!
-//! A real node calls managers. In the simulator, any reachable node with
-//! confirmed news answers in place of a manager.
+//! A real node sends this request to a manager. In the simulator, any reachable node can answer
+//! instead, if its own news is confirmed.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use crate::host::Place;
 
 /// The round-trip time of a simulated call from a node to a manager.
 const CALL: Duration = Duration::from_millis(2);
-/// The delay before a node asks again, if no manager has confirmed its leader news.
+/// The delay before a node repeats its request, if no manager has confirmed the node's news about
+/// the leader.
 const AGAIN: Duration = Duration::from_secs(5);
 
 impl World {
@@ -26,8 +27,8 @@ impl World {
         self.later(CALL, Happening::Claim { to, life, claim });
     }
 
-    /// Answers a node's request to confirm the leader news `claim`. If the answer is no, but the
-    /// node still uses this news, the node asks again after `AGAIN`.
+    /// Answers a node's request to confirm the leader news `claim`. If the news stays unconfirmed
+    /// and the node still uses it, the node repeats the request after `AGAIN`.
     pub(super) fn answer_claim(&mut self, place: Place, claim: LeaderNews) {
         let waits = self.hosts[place].peer();
         if !waits.is_some_and(|peer| peer.leader_claims().any(|waiting| *waiting == claim)) {
@@ -48,8 +49,8 @@ impl World {
         }
     }
 
-    /// Looks for a reachable node that has confirmed leader news. Returns this news if it is at
-    /// least as new as `claim`.
+    /// Looks for a reachable node whose leader news is already confirmed. Returns that node's news
+    /// if it is at least as new as `claim`.
     fn confirmed(&self, place: Place, claim: &LeaderNews) -> Option<LeaderNews> {
         let asker = &self.hosts[place];
         let mut others = self.hosts.iter().enumerate().filter(|(other, host)| {

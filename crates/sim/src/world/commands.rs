@@ -19,9 +19,9 @@ const RECORDS_PER_FRAME: usize = 250;
 impl World {
     // --- processes ---
 
-    /// Starts a process on a host. If the disk has the state of a node, the process
-    /// restarts that node. Otherwise it starts a new node. Returns `false` if a process
-    /// already runs here or the disk is full.
+    /// Starts a process on a host. If the disk has the state of a node, the process restarts that
+    /// node. Otherwise it starts a new node. Returns `false` if the host already runs a process, or
+    /// if its disk is full.
     pub fn start(&mut self, place: Place) -> bool {
         if self.hosts[place].process.is_some() {
             return false;
@@ -47,8 +47,8 @@ impl World {
         let (known, forgotten) = match record {
             Some(record) => {
                 shared.contacts = record.contacts;
-                // The monotonic clock keeps running while the node is down. `ms` is the time that
-                // was saved in `record`. Add the time that has elapsed since that save.
+                // The monotonic clock keeps running while the node is down. So take the value `ms`
+                // that was saved in `record`, and add the time that has elapsed since the save.
                 shared.reckoned_ms = record.reckoning.map(|(at, ms)| {
                     let elapsed = now.mono.saturating_sub(at);
                     ms.saturating_add(elapsed.as_millis() as u64)
@@ -216,7 +216,7 @@ impl World {
     pub fn set_drift(&mut self, place: Place, ppm: i32) {
         let now = self.now;
         self.hosts[place].clock.set_drift(now, ppm);
-        // With the new drift, the timer of the process is due at a different true time. So
+        // The new drift changes the simulated time at which the timer of the process expires. So
         // discard the scheduled wake-up.
         if let Some(process) = &mut self.hosts[place].process {
             process.armed = None;

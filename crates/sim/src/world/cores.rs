@@ -1,9 +1,9 @@
 //! Cores: the CPU cores that many processes of one machine share.
 //!
-//! Usually each host has its own CPU. If the world sets a number of cores, a process waits
-//! for a free core. Then it reads all input that has arrived in the meantime, and runs its
-//! timer if that is due. If more processes compete for the cores, each process waits
-//! longer, and then has more input to read.
+//! Usually each host has its own CPU. If the simulation has a fixed number of shared cores, a
+//! process must wait for a free core. Then the process reads all input that has arrived in the
+//! meantime, and handles its timer if the timer has expired. If more processes compete for the
+//! cores, each process waits longer, and then has more input to read.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::queue::Ns;
 /// The cores that all processes of a world share.
 #[derive(Clone, Debug)]
 pub struct Cores {
-    /// The time from which each core is free.
+    /// For each CPU core, the time at which it becomes free.
     free_at: Vec<Ns>,
     /// CPU time for a switch to another process.
     switch: Ns,

@@ -1,9 +1,10 @@
 //! Engine: the event loop of the simulator. It passes each event to the right process.
 //!
 //! A simulated process calls its `Peer` (the *core*) in the same order as a real node. If the
-//! process was suspended, it first reports this to the core. Then it passes the input to the core,
-//! and carries out all outputs. A process reads all waiting input before it checks its timer.
-//! Finally, if `Peer::pause` allows a pause, the process stops reading for a short time.
+//! process was suspended, it first informs the core of the suspension. Then the process passes the
+//! input to the core, and carries out all outputs. A process reads all waiting input before it
+//! checks its timer. Finally, if `Peer::pause` allows a pause, the process stops reading for a
+//! short time.
 
 use std::time::Duration;
 
@@ -119,9 +120,9 @@ impl World {
         self.pause_reading(to);
     }
 
-    /// Makes the process stop reading for a short time (a pause), if it has read all input
-    /// and `Peer::pause` allows a pause. In the simulator, all input waits until the pause
-    /// is over. A real node delays only the packets on its peer socket.
+    /// Makes the process stop reading input for a short time. This pause begins only if the process
+    /// has read all input, and `Peer::pause` allows it. In the simulator, all input waits until the
+    /// pause is over. A real node delays only the packets on its peer socket.
     fn pause_reading(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let mono = host.clock.now(self.now).mono;

@@ -72,7 +72,7 @@ pub struct News {
     pub event: Event,
 }
 
-/// The result of a write of a shared entry.
+/// The result of writing a shared entry.
 #[derive(Clone, Debug)]
 pub struct Deed {
     /// The host that made the write.
@@ -96,7 +96,7 @@ pub struct Traffic {
     pub packet_bytes_max: usize,
     /// Packets that the network lost.
     pub lost: u64,
-    /// Packets dropped because a socket was full.
+    /// The number of packets that were dropped because a socket was full.
     pub overflowed: u64,
     /// Beacons sent.
     pub beacons: u64,
@@ -202,11 +202,12 @@ pub struct World {
     pub recorded: Option<Vec<(SocketAddr, SocketAddr, Vec<u8>)>>,
     /// Records everything that happens, as a fingerprint or as text.
     pub trace: Trace,
-    /// Time between two probes. It applies to nodes that start later.
+    /// Time between two probes. A change affects only the nodes that start after the change.
     pub probe_interval: Duration,
-    /// Protocol constants. They apply to nodes that start later.
+    /// Protocol constants. A change affects only the nodes that start after the change.
     pub tuning: Tuning,
-    /// A bug that is deliberately enabled. It applies to nodes that start later.
+    /// A bug that is deliberately enabled. A change affects only the nodes that start after the
+    /// change.
     #[cfg(feature = "bugs")]
     pub bug: Option<dui_core::Bug>,
     /// CPU cores that all processes share. `None` means that each host has its own CPU.
@@ -254,7 +255,7 @@ impl World {
         Duration::from_nanos(self.now)
     }
 
-    /// All hosts. The index of a host is its place.
+    /// All hosts. A `Place` is an index into this slice.
     pub fn hosts(&self) -> &[Host] {
         &self.hosts
     }
@@ -300,7 +301,7 @@ impl World {
         .count()
     }
 
-    /// Records a command from outside in the trace.
+    /// Records in the trace a command that the caller has given to the world.
     pub(crate) fn note(&mut self, kind: &str, what: &dyn std::fmt::Debug) {
         self.trace.note(self.now, "", kind, what, &[]);
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Happening, World};
 use crate::host::{Arrival, Place};
 
-/// The largest number of bytes of a packet that an ICMP message quotes.
+/// The largest number of bytes that an ICMP error includes from the packet that caused the error.
 const QUOTED_BYTES_MAX: usize = 64;
 
 impl World {

@@ -61,8 +61,8 @@ impl World {
         }
     }
 
-    /// Closes the streams of a process that has exited or moved. If `told` and
-    /// `network.evidence` are both set, the kernel sends a FIN to the other side.
+    /// Closes the streams of a process that has exited or moved. If `told` and `network.evidence`
+    /// are both `true`, the kernel sends a FIN to the other side.
     pub(super) fn end_streams(&mut self, ends: Vec<(u64, usize)>, told: bool) {
         for (wire, end) in ends {
             if let Some(near) = self.end_mut(wire, end) {
@@ -146,8 +146,8 @@ impl World {
             let at = self.now + back;
             return self.end_later(at, opener, life, stream, EndOfStream::Broken);
         }
-        // The TCP connection is ready when the acceptor's answer arrives (`back`). With a
-        // key, the handshake then needs two more messages.
+        // The TCP connection is ready after the delay `back`, when the answer of the accepting host
+        // arrives. With a key, the handshake then needs two more messages.
         let mut ready_at = self.now + back;
         if keyed {
             ready_at += self.network.frame(opener, acceptor, &mut self.dice);
@@ -195,7 +195,7 @@ impl World {
         };
         let (place, life, stream, gone) = (far.place, far.life, far.stream, far.gone);
         if gone || !self.lives(place, life) {
-            // The receiving side has already closed the stream. If a frame arrives, its
+            // The receiving side has already closed the stream. If a frame arrives, the receiving
             // host answers with a reset.
             if matches!(segment, Segment::Fin) {
                 self.wires.remove(wire);
@@ -355,8 +355,8 @@ impl World {
         true
     }
 
-    /// If the keys or cluster names of two hosts do not match, returns the
-    /// refusal for each host. Otherwise returns `None`.
+    /// Compares the keys and the cluster names of two hosts. Returns `None` if they match.
+    /// Otherwise returns, for each host, the input which reports that the stream was refused.
     fn strangers(&self, opener: Place, acceptor: Place) -> Option<(Arrival, Arrival)> {
         let (one, other) = (&self.hosts[opener], &self.hosts[acceptor]);
         let (ours, theirs) = (one.keys.fingerprint(), other.keys.fingerprint());

@@ -26,9 +26,9 @@ pub fn fill(town: &mut Town, names: &[&str]) {
     town.run(secs(10));
 }
 
-/// Sends several requests with a forged sender to the node `from`, and measures the answers.
-/// Returns the largest ratio of answer size to request size, and the name of the request with this
-/// ratio. `sender` has the forged id and the source address.
+/// Sends several forged requests to the node whose name is `from`, and measures the size of its
+/// answers. Returns the largest ratio of answer size to request size, and the name of the request
+/// with this ratio. `sender` is the forged id and source address of the requests.
 pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64, &'static str) {
     let this = town.peer(from).record().info;
     let told = RumorIds {
@@ -38,8 +38,8 @@ pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64,
         large: Vec::new(),
     };
     let (mut peer, now) = town.take_out(from);
-    // Run the node's timers now. The timers may send packets that are not answers. The loop
-    // discards these packets before the first request.
+    // Run the node's timers now. The timers may send packets that are not answers to a forged
+    // request. The loop below discards these packets before it sends the first request.
     peer.handle(now, Input::Timeout);
     let mut most = (0.0, "");
     for (what, mut packet) in questions(told) {
@@ -66,8 +66,8 @@ pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64,
     most
 }
 
-/// Returns the requests that a node with no data could send. `told` contains
-/// the ids of rumors that the receiver may have.
+/// Returns the requests that a node with no data could send. `told` contains the ids of rumors that
+/// the receiver might store.
 fn questions(told: RumorIds) -> Vec<(&'static str, Packet)> {
     let all = |body| {
         vec![Range {

@@ -26,7 +26,7 @@ pub fn delete(town: &mut Town, name: &str, on: &str) -> Option<PendingWrite> {
     town.with(on, |peer, now| peer.delete(now, &key, Acks::Here).unwrap())
 }
 
-/// Writes many entries with equal values in one batch.
+/// Writes many entries in one batch. All entries get the same value.
 pub fn fill(town: &mut Town, on: &str, entries: usize, value_bytes: usize) {
     let keys: Vec<EntryKey> = (0..entries)
         .map(|n| key(&format!("filled/{n:08}")))
@@ -38,7 +38,7 @@ pub fn fill(town: &mut Town, on: &str, entries: usize, value_bytes: usize) {
     }
 }
 
-/// The value that the node `on` reads.
+/// Reads the entry `name` on the node `on`, and returns its value.
 pub fn get(town: &mut Town, name: &str, on: &str) -> Option<String> {
     town.with(on, |peer, now| {
         let entry = peer.entry(now, name)?;
@@ -46,7 +46,8 @@ pub fn get(town: &mut Town, name: &str, on: &str) -> Option<String> {
     })
 }
 
-/// The same as [`get`], but only reads the state of the node. The simulator does not run the node.
+/// The same as [`get`], but this function only inspects the state of the node, and does not run the
+/// node.
 pub fn read(town: &Town, on: &str, name: &str) -> Option<String> {
     let entry = town
         .peer(on)
@@ -78,8 +79,8 @@ pub fn changes(town: &Town, on: &str) -> Vec<(Change, String)> {
     .collect()
 }
 
-/// Returns the result of a write, or `None` if the write is not finished. A successful
-/// result says whether the key had a value before, and how many members store the write.
+/// Returns the result of a write, or `None` if the write is not finished. A successful result says
+/// whether the key had a value before, and how many members have stored the new value.
 pub fn written(
     town: &Town,
     on: &str,

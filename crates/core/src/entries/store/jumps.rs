@@ -50,7 +50,7 @@ fn a_value_lives_as_long_as_it_says_whatever_the_clock_does() {
     for round in 1..9 {
         let ahead = 2 * DAY_MS * round;
         assert!(tend(&mut entries, 2 * round, ahead + 2_000 * round).is_empty());
-        // An entry that is written after the jump expires by the new time.
+        // An entry that is written after the jump expires according to the changed clock.
         let stamped = entry("new", ahead + 2_000 * round, 500);
         assert!(matches!(entries.add(ahead, stamped), Merged::News { .. }));
         let done = tend(&mut entries, 2 * round + 1, ahead + 2_000 * round + 1_000);

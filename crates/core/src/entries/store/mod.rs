@@ -1,18 +1,18 @@
 //! Store: the entries that a node holds, and the order of their keys.
 //!
-//! One tree contains all entries, sorted by name (a hash of the key, then a hash of the
-//! version). It also stores fingerprints for comparisons. Reads and writes of one key use
-//! this tree, because searching for a hash is much faster than searching for a string. A
-//! second tree contains the keys of all values, sorted by key, and is used for listings.
+//! One tree contains all entries, sorted by name (a hash of the key, then a hash of the version).
+//! This tree also stores the fingerprints that nodes use to compare their entries. Reads and writes
+//! of one key use this tree, because searching for a hash is much faster than searching for a
+//! string. A second tree contains the keys of all values, sorted by key, and is used for listings.
 //! Overwriting an existing value does not change the second tree.
 //!
 //! A delete leaves a tombstone, and an expiry leaves a similar marker, called a stub. Tombstones
-//! and stubs are included in fingerprints, like values. Every node refuses writes above a certain
-//! age. A tombstone or stub is dropped at that age, because no node can bring an older write back
-//! any more.
+//! and stubs are included in fingerprints, like values. Every node refuses writes that are older
+//! than a fixed limit. When a tombstone or stub reaches that age, it is no longer needed and is
+//! dropped.
 //!
-//! The expiry of a ttl is not a write. Each node decides by itself when an entry expires.
-//! It uses the hybrid clock, which shows almost the same time on all nodes.
+//! The expiry of a ttl is not a write. Each node decides by itself when an entry expires. The node
+//! uses the hybrid logical clock, which shows almost the same time on all nodes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -24,8 +24,8 @@ use crate::clock::Timestamp;
 use crate::entry::{Entry, Kind, names_of};
 use crate::reconcile::{HIGHEST, Key, LOWEST, Set, Tree};
 
-/// Maps the name of a value to the number of ms by which clock jumps have postponed its
-/// expiry.
+/// Maps the name of a value to the delay of its expiry, in ms. The delay compensates for clock
+/// jumps.
 type Spared = BTreeMap<Key, u64>;
 
 /// See the [module](self).
@@ -43,15 +43,16 @@ pub(crate) struct Store {
     /// [`steady`](super::steady).
     spared: Spared,
     life_ms: u64,
-    /// An upper bound for the timestamps of all entries. The entry that had this
-    /// timestamp may have been removed.
+    /// An upper bound for the timestamps of all entries. The bound does not decrease when the
+    /// newest entry is removed.
     latest: Timestamp,
 }
 
 /// The result of a search for a key. It is valid until the store changes.
 #[derive(Debug)]
 pub(crate) struct Found {
-    /// The lowest name that this key can have.
+    /// The lowest name that an entry with the searched key can have. A name is a hash of the key,
+    /// followed by a hash of the version.
     lowest: Key,
     /// The stored entry for the key, with its name. The entry may be a tombstone.
     held: Option<(Key, Entry)>,
@@ -80,17 +81,17 @@ pub(crate) enum Merged {
     Old,
 }
 
-/// A change that the passing of time has caused.
+/// A change in the store that happens because an entry's time has run out.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Due {
-    /// A value has expired, and left this stub.
+    /// A value has expired, and was replaced with this stub (a marker similar to a tombstone).
     Expired(Entry),
     /// This tombstone or stub was dropped.
     Gone(Entry),
 }
 
 impl Store {
-    /// Starts without entries. Tombstones are kept for `tombstone_life`.
+    /// Creates an empty store. Tombstones are kept for `tombstone_life`.
     pub(crate) fn new(tombstone_life: Duration) -> Self {
         Self {
             by_name: Tree::default(),
@@ -129,8 +130,8 @@ impl Store {
         named.sort_unstable_by_key(|(name, _)| *name);
         named.dedup_by_key(|(name, _)| *name);
         self.by_name = Tree::from_sorted(named);
-        // No entry is due at time 0. This call is made only so that the tree computes its
-        // earliest due time.
+        // No entry is due at time 0. The only purpose of this call is to make the tree compute when
+        // the next entry is due.
         self.due_by(0, usize::MAX);
     }
 
@@ -226,7 +227,7 @@ impl Store {
         rest.map(|(_, entry)| entry).take(limit).collect()
     }
 
-    /// Number of values. It may include values that have just expired.
+    /// The number of values. The count can include values that have just expired.
     pub(crate) fn live(&self) -> usize {
         self.keys.len()
     }
@@ -255,8 +256,8 @@ impl Store {
         self.by_name.print().sum
     }
 
-    /// The earliest time at which an entry may be due, in ms of the hybrid
-    /// clock.
+    /// A lower bound for the next time at which an entry expires or must be dropped, in ms of the
+    /// hybrid clock.
     pub(crate) fn due_ms(&self) -> Option<u64> {
         self.by_name.due_ms()
     }
@@ -354,8 +355,8 @@ impl Store {
 
     // --- helpers ---
 
-    /// Handles an entry that is due. A value becomes a stub, and a tombstone or
-    /// stub is removed.
+    /// Handles an entry whose time has run out. A value becomes a stub, and a tombstone or stub is
+    /// removed.
     fn pass(&mut self, name: Key) -> Option<Due> {
         if let Some(Held::Value(entry)) = self.by_name.get(&name) {
             let stub = entry.expired();
@@ -366,8 +367,8 @@ impl Store {
         Some(Due::Gone(self.release(&name, &gone)))
     }
 
-    /// Returns the due times and names of at most `most` entries that are due at `at_ms`.
-    /// The result is sorted by due time.
+    /// Returns the due times and names of the entries that must expire or be dropped by the time
+    /// `at_ms`. The result has up to `most` items, and is sorted by due time.
     fn due_by(&mut self, at_ms: u64, most: usize) -> Vec<(u64, Key)> {
         let life_ms = self.life_ms;
         let spared = &self.spared;
@@ -425,8 +426,8 @@ impl Store {
         self.end_of(entry).is_some_and(|end_ms| end_ms <= at_ms)
     }
 
-    /// The time in ms at which the last trace of the entry (its tombstone or stub) is dropped.
-    /// `None` for a value without a ttl.
+    /// The time in ms at which the entry's tombstone or stub is dropped. `None` for a value without
+    /// a ttl.
     fn end_of(&self, entry: &Entry) -> Option<u64> {
         let expires_ms = entry.expires_ms();
         let ends_ms = match entry.kind() {

@@ -1,4 +1,4 @@
-//! Tests: the store behaves as a simple model does.
+//! Tests: compares the behavior of the store with a simple reference model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Add;
@@ -94,7 +94,7 @@ fn judge(entries: &Store) {
         Some(entry.expires_ms()?.saturating_add(spared_ms))
     });
     let due = due.chain(gone.iter().filter_map(|entry| entries.end_of(entry)));
-    // `due_ms()` must never be later than the earliest real due time. It may be earlier
+    // `due_ms()` must never be later than the earliest real due time. It is allowed to be earlier
     // if an entry was replaced.
     assert!(entries.due_ms().unwrap_or(u64::MAX) <= due.min().unwrap_or(u64::MAX));
 }
@@ -124,8 +124,8 @@ proptest! {
         for deed in &mixed {
             other.add(0, entry(*deed));
         }
-        // Merging is associative: it makes no difference whether another store
-        // has merged the writes before.
+        // Merging is associative: the result is the same if the writes were first merged in another
+        // store.
         let mut third = Store::new(LIFE);
         third.load(held(&other));
         for entry in held(&one) {
@@ -241,9 +241,9 @@ fn own_bytes() -> u64 {
     memory.physical_mem as u64
 }
 
-/// Fills a store with many deleted or expired entries. Returns the memory per entry, as measured
-/// and as the store counts it. `kept` keeps the stores of earlier calls alive. Otherwise a new
-/// store would reuse their freed memory.
+/// Fills a store with many deleted or expired entries. Returns two values for the memory per entry:
+/// the measured value and the store's own estimate. `kept` keeps the stores of earlier calls alive.
+/// Otherwise a new store would reuse their freed memory.
 fn bytes_of_each(kept: &mut Vec<Store>, left: Left, key_bytes: usize) -> (u64, u64) {
     const SOME: u64 = 200_000;
     let mut entries = Store::new(LIFE);

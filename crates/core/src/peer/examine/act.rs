@@ -1,4 +1,4 @@
-//! Act: the actions that an examination asks the peer to carry out.
+//! Act: the actions that an examination (`dui doctor`) cannot perform itself. `Peer` performs them.
 
 use std::net::SocketAddr;
 
@@ -53,10 +53,10 @@ pub(in crate::peer) struct Answer {
 pub(in crate::peer) enum By {
     /// In a packet to this address.
     Packet(SocketAddr),
-    /// On the path of the request. The `NodeId` is the sender of the request.
-    /// The answer also lists some members.
+    /// Send the answer on the path on which the request came. The `NodeId` is the sender of the
+    /// request. The answer also lists some members.
     Path(Path, NodeId),
-    /// On a new stream to this address, for the examination with this id. Pass the id of
-    /// the stream to [`Examinations::handle_answering`].
+    /// Send the answer on a new stream to this address. The `u64` is the id of the examination.
+    /// Pass the id of the stream to [`Examinations::handle_answering`].
     Stream(SocketAddr, u64),
 }

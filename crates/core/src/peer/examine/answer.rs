@@ -16,9 +16,8 @@ use crate::wire::{Examine, Examined, Path, Way, Ways};
 /// `OTHERS_KEPT` is how long it tracks each examination.
 const OTHERS_MAX: usize = 64;
 const OTHERS_KEPT: Duration = Duration::from_secs(15);
-/// Maximum number of answers that this node sends in one examination. Likewise,
-/// `FAVOURS_MAX` limits how often it sends extra packets, and `BEACONS_MAX` limits its
-/// beacons.
+/// Limits for one examination by another node. This node sends at most `ANSWERS_MAX` answers and
+/// `BEACONS_MAX` beacons. It sends extra test packets at most `FAVOURS_MAX` times.
 const ANSWERS_MAX: u32 = 256;
 const FAVOURS_MAX: u32 = 3;
 const BEACONS_MAX: u32 = 8;

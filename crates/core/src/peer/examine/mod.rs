@@ -9,13 +9,13 @@
 //!   ◀─ packets of five lengths, a stream of bo's own, a beacon
 //! ```
 //!
-//! The messages in the last line of the diagram test the direction from bo to ann. This works even
-//! if some messages from ann to bo are blocked.
+//! The messages in the last line of the diagram test the direction from bo to ann. This test works
+//! even if some messages from ann to bo are blocked.
 //!
-//! Every message contains the random id of the examination. A peer also answers an unknown node,
-//! but does not add that node to its member list. An answer by packet is never longer than its
-//! request, and it needs the same cookie check as any other packet. A node limits the memory and
-//! the messages that it spends on other nodes' examinations.
+//! Every message contains the random id of the examination. An examined node also answers unknown
+//! nodes, but does not add them to its member list. An answer in a packet is never longer than the
+//! request. The usual cookie check applies to these packets, too. A node limits the memory and the
+//! number of messages that it uses for other nodes' examinations.
 
 mod act;
 mod answer;
@@ -48,9 +48,9 @@ const OVERHEARD_MAX: usize = 64;
 /// Addresses to examine in addition to the known peers.
 #[derive(Clone, Debug, Default)]
 pub struct ExamineAlso {
-    /// Addresses at which a node should run.
+    /// Addresses at which a node is expected to run.
     pub expected: Vec<SocketAddr>,
-    /// Addresses at which a node may run.
+    /// Addresses at which a node might run, but is not expected.
     pub possible: Vec<SocketAddr>,
 }
 
@@ -160,10 +160,9 @@ impl Examinations {
         let Some(from) = refusal.from() else {
             return;
         };
-        // If the refused message was a beacon, its source port is not the peer port. Then
-        // only the IP address can match. But do not match a peer by IP address if the peer
-        // has answered or is an alive member. The refusal must then be about another node
-        // on the same host.
+        // A beacon does not come from the port on which its sender listens. So a refusal can also
+        // match a peer by IP address alone. Exclude peers that have answered or are alive members.
+        // In their case, the refusal must concern another node on the same host.
         let fits = |subject: &Subject| {
             let alone = !from.ip().is_loopback() && subject.seen.state != Some(MemberState::Alive);
             subject.id.is_none()

@@ -22,8 +22,8 @@ pub const SUBJECTS_MAX: usize = 64;
 /// The time between two attempts to send an unanswered request. Even if a path loses a third of its
 /// packets in each direction, the chance that all attempts fail is only 1 in 40,000.
 const TRY_EVERY: Duration = Duration::from_millis(150);
-/// The number of the first attempt that asks the peer which messages have arrived so far.
-/// All later attempts ask, too.
+/// From the attempt with this number on, each attempt asks the peer which test messages have
+/// arrived so far.
 const ROLL_CALL: u32 = 6;
 /// The value of `tries` when an examination is over.
 const OVER: u32 = u32::MAX;
@@ -69,8 +69,8 @@ impl Own {
     /// Begins an examination. In `subjects`, the members in the state `Alive` must come last.
     pub(super) fn new(now: Mono, mut subjects: Vec<Subject>, rng: &mut ChaCha12Rng) -> Self {
         let left_out = subjects.len().saturating_sub(SUBJECTS_MAX);
-        // Keep the peers that are not in the state `Alive`. Fill the remaining places with random
-        // `Alive` members.
+        // At most `SUBJECTS_MAX` peers are examined. Prefer the peers that are not in the state
+        // `Alive`, and choose the rest at random.
         let lost = subjects
             .iter()
             .take_while(|subject| subject.seen.state != Some(MemberState::Alive))
@@ -130,8 +130,9 @@ impl Own {
                 seen.stream = StreamSeen::Silent;
             }
             if !seen.answered() && seen.stream == StreamSeen::Silent {
-                // A node without a key does not say why it refuses a stream. Its beacons may have
-                // shown the reason, so look for a refusal from the same IP address.
+                // A node without a cluster key does not say why it refuses a stream. But if this
+                // node has refused that node's beacons, the reason is known. So look for a refusal
+                // with the same IP address.
                 let from_there =
                     |it: &&Refusal| it.from().is_some_and(|from| from.ip() == seen.address.ip());
                 let refusal = refusals.iter().find(from_there).cloned();
@@ -252,8 +253,8 @@ impl Own {
         }
     }
 
-    /// Repeats the request with the peer's cookie. The peer has sent this cookie in a
-    /// challenge, because it does not know our salt.
+    /// Repeats the request, and includes the peer's cookie. The peer has demanded this cookie in a
+    /// challenge, to make sure that our packets are not replays.
     pub(super) fn handle_challenge(
         &mut self,
         asker: Asker,
@@ -294,7 +295,7 @@ impl Own {
         for way in Way::PACKETS {
             let through = there.contains(way) && back.contains(way);
             let due = match way {
-                // From the attempt `ROLL_CALL` on, always send the short packet. The
+                // From attempt number `ROLL_CALL` on, always send the short packet, because its
                 // answer reports which other messages have arrived.
                 Way::Packet => !through || turn >= ROLL_CALL,
                 // Long packets are sent only if short ones get through.

@@ -1,14 +1,16 @@
 //! Model: a simplified model of managers that bootstrap a cluster. For each state, the
 //! model lists all events that can happen next.
 //!
-//! Each manager runs the real [`Bootstrap`]. Messages arrive in any order, twice,
-//! or never. Managers crash. They restart with their durable record, or with a new
-//! id if the record is lost. Each manager may see any subset of the others. The
-//! Raft group of a proposal is simplified to one step: a majority that holds the
-//! proposal makes one final decision.
+//! Each manager runs the real [`Bootstrap`]. Messages can arrive in any order, more than once, or
+//! never. Managers can crash. A crashed manager restarts with the record on its disk, or with a new
+//! id if this record is lost. Each manager can see any subset of the other managers.
 //!
-//! A query and its answer are also one step, and the answer may be lost. The model need
-//! not delay answers, because an answer that decides a proposal never changes later.
+//! The model does not simulate Raft. If a majority of a proposal's voters has accepted the
+//! proposal, one step decides it, and this decision is final.
+//!
+//! A manager can query another manager about a proposal. The query and its answer are one step,
+//! too, and the answer can be lost. The model does not delay answers: an answer that decides a
+//! proposal stays true, so a delay changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,11 +24,11 @@ use crate::ids::ClusterId;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Without {
     Nothing,
-    /// Removes one rule of the state machine, by switching on this bug.
+    /// Injects this bug into `Bootstrap`. The bug disables one rule.
     Rule(Bug),
-    /// Removes the rule that a manager never gives up an accepted proposal by itself.
+    /// Lets a manager abandon an accepted proposal on its own. The protocol forbids this.
     Holding,
-    /// Removes the rule that a written record is durable at once.
+    /// Skips the disk sync, so a manager loses its latest record in a crash.
     Syncing,
 }
 
@@ -84,8 +86,8 @@ struct Manager {
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct State {
-    /// The managers, indexed by id. An item is `None` if the manager has not started yet,
-    /// or if its record is lost.
+    /// The managers, indexed by id. An item is `None` if the manager has not started yet, or if it
+    /// has lost its data directory.
     managers: Vec<Option<Manager>>,
     born: usize,
     /// Every message that may still arrive: sender, receiver, proposal, message.
@@ -125,8 +127,8 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// Whether this event is a fault. A path to a settled state must not need
-    /// faults.
+    /// Whether this event counts as a fault. A new proposal also counts as a fault. The checker
+    /// requires that all open proposals can be decided without any further fault.
     pub(super) fn is_fault(&self) -> bool {
         matches!(self, Step::Crash(_) | Step::Lose(_) | Step::Propose(..))
     }
@@ -167,8 +169,8 @@ impl State {
             if bootstrap.current.is_some() {
                 steps.push(Step::Abort(id));
             } else if bootstrap.is_fresh() && self.proposals.len() < bounds.proposals {
-                // The proposer can choose any managers with higher ids, even managers that
-                // no longer exist.
+                // The proposer can choose any managers whose ids are higher than its own, even if
+                // they no longer exist.
                 let others: Vec<usize> = (id + 1..self.born).collect();
                 let sets = subsets(&others, bounds.n - 1).into_iter();
                 steps.extend(sets.map(|set| Step::Propose(id, set)));
@@ -337,8 +339,8 @@ impl State {
                 Output::Send {
                     to,
                     proposal,
-                    // Only `Propose` and `Accepted` are stored for later delivery. In this
-                    // model, the answer to a query arrives at once, or never.
+                    // Store only `Propose` and `Accepted` for later delivery. The model never
+                    // delays a query or its answer.
                     message: message @ (Message::Propose | Message::Accepted),
                 } => {
                     let made = self.proposals.iter().position(|made| *made == proposal);
@@ -413,7 +415,7 @@ impl State {
         None
     }
 
-    /// Whether no manager waits for an undecided proposal.
+    /// Whether the state is *settled*: no manager is waiting for the decision on a proposal.
     pub(super) fn is_settled(&self) -> bool {
         let waits = |manager: &Manager| {
             manager.bootstrap.record.slot.is_some() && manager.bootstrap.record.member.is_none()
@@ -421,8 +423,8 @@ impl State {
         !self.alive().any(|(_, manager)| waits(manager))
     }
 
-    /// Whether a manager holds a proposal that can never have a majority again.
-    /// Only an operator can resolve this situation.
+    /// Whether a manager has accepted a proposal that has permanently lost at least half of its
+    /// voters. Only an operator can resolve this situation.
     pub(super) fn is_beyond_help(&self, bounds: Bounds) -> bool {
         self.alive().any(|(_, manager)| {
             let slot = manager.bootstrap.record.slot.as_ref();

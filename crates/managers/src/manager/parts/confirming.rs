@@ -15,7 +15,7 @@ const REPORT_AGAIN: Duration = Duration::from_secs(60);
 /// The state of this node's requests to confirm leader news.
 #[derive(Debug, Default)]
 pub(crate) struct Confirming {
-    /// Whether this manager waits for an answer.
+    /// Whether a request to confirm leader news is in progress.
     pub(crate) asking: bool,
     /// The time of the last request to confirm the node's current leader news.
     held_asked: Option<Duration>,

@@ -34,8 +34,8 @@ pub(crate) struct GroupPart {
     pub(crate) not_before: Duration,
     /// The lower limit of the election timeout. It rises while there is no leader.
     pub(crate) floor: TimeoutFloor,
-    /// The id of the dead leader, and the time when this manager campaigns. The
-    /// time is `None` until it has been computed.
+    /// Set when the leader has died: its id, and the time at which this manager will start an
+    /// election. The time is `None` until it has been computed.
     pub(crate) lost: Option<(NodeId, Option<Duration>)>,
     /// Whether this manager campaigns when it has no contact with a leader.
     pub(crate) campaigns: Option<bool>,
@@ -100,8 +100,8 @@ impl GroupPart {
         lost
     }
 
-    /// Returns the dead leader if it is now the turn of `me` to campaign. The
-    /// voters campaign one after the other.
+    /// If `me` must start an election now, returns the id of the dead leader. The voters campaign
+    /// one after the other, so the result is `None` until the turn of `me` comes.
     pub(crate) fn campaign(
         &mut self,
         now: Duration,

@@ -1,5 +1,4 @@
-//! Parts: what a manager stores in memory between two inputs, in addition to its
-//! promises.
+//! Parts: the state that a manager keeps only in memory between two inputs.
 //!
 //! The [`Manager`](super::Manager) combines these parts. No part uses another
 //! part's data.

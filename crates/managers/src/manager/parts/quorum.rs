@@ -10,15 +10,15 @@ use crate::join::Observed;
 use crate::manager::{GroupFacts, NotDone};
 use crate::status::RaftStatus;
 
-/// The shortest time that a recovery waits for the live voters to elect a leader. If
-/// `ELECTION_TIMEOUTS` election timeouts take longer, the recovery waits that long.
+/// The shortest time that a recovery waits for the live voters to elect a leader. The recovery also
+/// waits for at least `ELECTION_TIMEOUTS` times the election timeout.
 const ELECTION_MAX: Duration = Duration::from_secs(3);
 const ELECTION_TIMEOUTS: u32 = 4;
-/// How long a manager remembers the time of an operator's first recovery request. After
-/// this time, another request starts the wait for an election again.
+/// How long a manager remembers the time of an operator's first recovery request. A later request
+/// counts as a new first request, so the recovery must wait for an election again.
 const ASKED_MAX: Duration = Duration::from_secs(600);
 
-/// A majority of the voters that is alive, as far as this manager knows.
+/// Evidence that a majority of the voters is alive, according to this manager's member list.
 #[derive(Debug)]
 pub(crate) struct Quorum {
     /// This manager's cluster.
@@ -33,8 +33,8 @@ pub(crate) struct Quorum {
 }
 
 impl Quorum {
-    /// Checks whether a majority of the voters of the cluster `own` is alive. Returns `None` if no
-    /// majority is alive. `raft` is the status of the group that this manager runs.
+    /// Returns `Some` if a majority of the voters of the cluster `own` is alive. `raft` is the
+    /// status of the group that this manager runs.
     pub(crate) fn find(
         own: Option<ClusterId>,
         raft: Option<&RaftStatus>,
@@ -65,7 +65,7 @@ impl Quorum {
     /// Returns an error if the cluster has a working leader, or may soon elect one. In
     /// both cases, the cluster must not be recovered.
     ///
-    /// - `led`: whether one of the leaders has a majority.
+    /// - `led`: whether a manager in `self.leaders` leads and can reach a majority.
     /// - `hasty`: whether to ignore an election that may be in progress.
     /// - `wanted_at`: when an operator first requested the recovery. This function sets the
     ///   time if it refuses the recovery because of a possible election.

@@ -7,17 +7,17 @@ use crate::backup::Backup;
 use crate::ids::ClusterId;
 use crate::manager::{NewCluster, NotDone, Ticket};
 
-/// What a manager stores about its recovery.
+/// The state that a manager keeps while it recovers a cluster or abandons a proposal.
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
     /// The id of the proposal that this manager holds, if an operator wants to abandon this
     /// proposal.
     pub(crate) abandons: Option<ClusterId>,
-    /// When an operator first requested a recovery. It is set only if the request was
-    /// refused because a majority might still elect a leader.
+    /// The time of an operator's first recovery request. This field is set only if the request was
+    /// refused because the voters might still elect a leader.
     pub(crate) wanted_at: Option<Duration>,
-    /// The last cluster that this manager has asked for its predecessors, and the
-    /// time of that request.
+    /// The latest `Request::Origins` that this manager has sent: the cluster that was asked, and
+    /// the time of the request.
     pub(crate) origins_asked: Option<(ClusterId, Duration)>,
     /// The step whose result this manager waits for.
     pub(crate) step: Option<Step>,
@@ -45,7 +45,7 @@ pub(crate) enum Step {
 /// Where the state of the new cluster comes from.
 #[derive(Debug)]
 pub(crate) enum Source {
-    /// This manager's own data of the given cluster. If the data cannot be used, the
+    /// This manager's local copy of the given cluster's data. If the data cannot be used, the
     /// `Result` contains the reason.
     Copy(ClusterId, Result<(), NotDone>),
     Backup(Box<Backup>),
@@ -62,8 +62,8 @@ pub(crate) enum By {
 #[derive(Debug)]
 pub(crate) enum Reset {
     Operator(Ticket),
-    /// The cluster `other` is the successor of this node's cluster (`own`): a recovery on
-    /// another manager has created it.
+    /// Another manager has recovered this node's cluster (`own`), and has created the cluster
+    /// `other` to replace it.
     Elsewhere {
         own: ClusterId,
         other: ClusterId,

@@ -1,13 +1,13 @@
 //! Trouble: reports problems of the managers' Raft log, and reports each problem only once.
 //!
-//! After a failure of the disk, the manager opens the Raft log again every 10 s. If the
-//! disk stays full, the Raft log fails again each time. The failures can differ: the log
-//! cannot be opened, or there is no space for a vote, or for the next record. Each problem
-//! is reported when it is new. The recovery is reported as well. The Raft log has recovered
-//! when it has written something and has worked for 30 s.
+//! After a failure of the disk, the manager opens the Raft log again every 10 s. If the disk stays
+//! full, the Raft log fails again each time. The error can be different each time. For example, the
+//! log cannot be opened, or there is no space for a vote or a record. This module reports each
+//! different error once. It also reports when the failure is over: when the Raft log has written
+//! data and has worked for 30 s.
 //!
-//! A snapshot needs much more space than a record. If a snapshot cannot be saved,
-//! the group keeps running. So this is reported as a separate problem.
+//! A snapshot needs much more space than a record. If a snapshot cannot be saved, the group keeps
+//! running. So a failed snapshot is reported as a separate problem.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,8 +23,7 @@ const WELL_AFTER: Duration = RETRY.saturating_mul(3);
 /// The maximum number of different problems that are remembered. When this limit is
 /// reached, the list is cleared, so each problem is reported again.
 const REPORTED_MAX: usize = 16;
-/// The limit for the 99th percentile of the sync time. A disk above this limit is reported
-/// as slow.
+/// A disk is reported as slow if the 99th percentile of its sync times exceeds this duration.
 const SLOW_FSYNC: Duration = Duration::from_millis(10);
 /// The shortest time between two warnings about a slow disk.
 const SLOW_AGAIN: Duration = Duration::from_secs(600);
@@ -37,7 +36,7 @@ pub(crate) struct Trouble {
     since: Duration,
     /// When the slow disk was last reported.
     slow_reported: Option<Duration>,
-    /// Whether a warning was logged that slow disks have raised the election timeout.
+    /// Whether this manager has already warned that slow disks make the election timeout longer.
     stretched_reported: bool,
     /// Whether it was logged that no snapshot can be saved.
     unsaved_reported: bool,
@@ -64,8 +63,8 @@ impl Trouble {
         !self.reported.is_empty() && !self.is_new(what)
     }
 
-    /// Returns `true` once when a reported problem is over. The caller must then log the
-    /// recovery.
+    /// Whether the reported problems have just ended. Returns `true` only once for each failure.
+    /// The caller must then log that the Raft log works again.
     pub(crate) fn ends(&mut self, now: Duration, store: &StoreMetrics) -> bool {
         let worked = now.saturating_sub(self.since) >= WELL_AFTER;
         let well = worked && store.fsyncs.count() > 0 && store.failed.is_none();

@@ -1,11 +1,11 @@
 //! Recover: creates a new cluster from the state of an old cluster that has lost its
 //! majority.
 //!
-//! Managers cannot decide by themselves that other managers are lost. During a partition, each side
-//! would decide that the other side is lost. So an operator has to decide. There is one exception:
-//! a cluster on loopback that has its data only in memory. No partitions are possible there, and
-//! the data of a manager is certainly lost when its process exits. One write of the manager's
-//! bootstrap record moves the manager from the old cluster to the new one:
+//! An operator must normally confirm that the missing managers are lost. If the managers decided
+//! this themselves, both sides of a partition would create a new cluster. The only exception is an
+//! in-memory cluster on loopback: it has no partitions, and its managers lose their data when they
+//! exit. In a recovery, a single write of the bootstrap record moves the manager from the old
+//! cluster to the new one. These are the steps:
 //!
 //! ```text
 //!   the old group stops        it no longer votes or appends records
@@ -68,9 +68,9 @@ impl Manager {
         match done {
             Done::Started(cluster, started) => self.handle_started(cluster, started),
             Done::Lock(Lock::Bootstrap, first) => self.handle_bootstrap_lock(first),
-            // Continue the cluster only if this manager has got the lock. An error means
-            // that the system has no abstract sockets. On such a system, no manager
-            // continues the cluster without an operator.
+            // Recover the cluster only if this manager got the kernel lock. An error means that the
+            // system does not support abstract Unix sockets, which implement the lock. On such a
+            // system, only an operator can start a recovery.
             Done::Lock(Lock::Successor(_), Ok(true)) => self.examine(By::Itself, true),
             Done::Lock(..) => {}
             Done::Read(copy) => self.handle_copy(copy.map(|copy| *copy)),
@@ -124,9 +124,9 @@ impl Manager {
         Ok(())
     }
 
-    /// Tries to create a successor of this cluster, with this manager as the only voter.
-    /// The old cluster was only in memory, and most of its voters have exited. So no newer
-    /// data exists, and the old cluster can never elect a leader again.
+    /// Tries to create a successor of this cluster, with this manager as the only voter. Called
+    /// when most voters of an in-memory cluster have exited. Their data is lost, so the old cluster
+    /// can never elect a leader again.
     pub(super) fn continue_alone(&mut self) {
         if let Some(group) = &self.facts.group
             && group.state.decision() == Some(Decision::Created)
@@ -171,8 +171,8 @@ impl Manager {
             return self.recover_from(by, source);
         };
         if raft.is_none() {
-            // Leaders answer only managers of their own group, and this manager runs no
-            // group. So this manager cannot ask, and has to rely on the leader news.
+            // This manager runs no Raft group, so no leader would answer its request. Rely on the
+            // leader news instead.
             let led = !quorum.leaders.is_empty();
             return self.judge(by, &quorum, led, source);
         }
@@ -181,11 +181,12 @@ impl Manager {
         Ok(())
     }
 
-    /// Continues the recovery, unless the old cluster works or may soon work again. `led`
-    /// says whether one of the leaders has a majority.
+    /// Continues the recovery, unless the old cluster works or may soon work again. `led` is `true`
+    /// if a leader of the old cluster can reach a majority.
     fn judge(&mut self, by: By, quorum: &Quorum, led: bool, source: Source) -> Result<(), NotDone> {
-        // A manager that restores a backup has promised nothing to the old cluster. So this
-        // manager does not wait for an election in the old cluster.
+        // A manager that restores a backup takes no part in the elections of the old cluster. So it
+        // does not wait for such an election. So this manager does not wait for an election in the
+        // old cluster.
         let hasty = matches!(source, Source::Backup(_));
         let (group, wanted_at) = (self.facts.group.as_ref(), &mut self.recovery.wanted_at);
         quorum.judge(led, hasty, group, wanted_at, self.now.mono)?;
@@ -234,7 +235,7 @@ impl Manager {
         Ok((alone.id(), revision))
     }
 
-    /// Creates the data of the new group.
+    /// Creates the data for the Raft group of the new cluster, starting from `copy`.
     fn create_successor(
         &mut self,
         by: By,
@@ -291,8 +292,7 @@ impl Manager {
                 self.push(Output::Reply(ticket, Reply::NewCluster(Err(refused))))
             }
             By::Itself => {
-                // Release the kernel lock, because another voter may be able to continue
-                // the cluster.
+                // Release the kernel lock, so that another manager can try to recover the cluster.
                 self.push(Output::ReleaseLock);
                 tracing::warn!(
                     target: "dui", event = "not_carried_on", reason = %refused,

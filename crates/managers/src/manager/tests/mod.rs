@@ -1,4 +1,4 @@
-//! Tests: simulated clusters of managers, in which everything happens in any order.
+//! Tests: runs simulated clusters of managers, with events and faults in random order.
 
 #![allow(clippy::unwrap_used)]
 

@@ -40,9 +40,9 @@ impl Runner {
             None => Group::start(cluster, me, self.place(cluster), past, wire, floor).await,
         };
         let group = group.map_err(|error| error.to_string())?;
-        // Drop the data of the stopped group. It is outdated now, because the started group may
-        // vote. The data must not be dropped earlier: if a start fails, the next attempt needs
-        // it. For example, a start fails while the data directory is missing.
+        // The group is running again and can vote, so the copy of its data in `stopped` is
+        // outdated. Drop the copy only now, because a failed start needs it for the next attempt.
+        // For example, a start fails while the data directory is missing.
         self.groups.stopped = None;
         self.run_group(group).await
     }
@@ -64,8 +64,8 @@ impl Runner {
         Some(Done::Started(cluster, started))
     }
 
-    /// Waits until the group has loaded its state, and then runs the group. The group already
-    /// answers other managers while it loads, because they may need this manager's vote.
+    /// Waits until the group has loaded its state, and then runs the group. While the group is
+    /// loading, it already answers requests, because other managers might need this manager's vote.
     async fn run_group(&mut self, group: Group) -> Result<(), String> {
         *lock(&self.managers.group) = Some(group.clone());
         let following = follow_news(&self.managers.replica, &self.core, &self.history);
@@ -83,7 +83,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Carries out an output for the group that this manager runs.
+    /// Applies `output`, a command from the manager's state machine, to the running Raft group.
     pub(super) async fn act(&mut self, output: Output) {
         let Some(group) = self.groups.group().cloned() else {
             return;
@@ -95,8 +95,8 @@ impl Runner {
                     ephemeral: self.store.is_none(),
                 };
                 if let Err(error) = group.begin(&voters, kind).await {
-                    // Logging is enough. The error has stopped the group, and the manager sees this
-                    // in the status of the group.
+                    // It is enough to log the error. The error has stopped the Raft group, so the
+                    // manager will notice the failure in the group's status.
                     tracing::error!(target: "dui", event = "group_not_started", reason = %error);
                 }
             }

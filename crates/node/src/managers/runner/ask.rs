@@ -16,29 +16,28 @@ use crate::managers::lead::ASK_MAX;
 use crate::managers::state::Message;
 use crate::rpc::RpcClient;
 
-/// The longest total time for all requests that ask other managers to confirm one item of
-/// leader news.
+/// The total timeout for asking other managers to confirm one gossip message about the leader.
 const CONFIRM_MAX: Duration = Duration::from_secs(4);
-/// The timeout for checking whether a majority of the voters still confirms a leader.
+/// The timeout for checking whether a majority of the voters still follows a leader.
 const LED_MAX: Duration = Duration::from_secs(3);
 
 impl Runner {
-    /// Sends a request to other managers. The answer arrives as an input.
+    /// Sends a request to other managers. The answer is later passed to this manager as an `Input`.
     pub(super) fn ask(&self, question: Output) {
         let (calls, me) = (self.calls.clone(), self.setup.me);
         let sender = self.managers.messages.clone();
         tokio::spawn(async move {
             if let Some(input) = answer_to(question, &calls, me).await {
-                // This fails only if the runner has ended. Then nothing needs the
-                // answer.
+                // Sending fails only if the runner task has ended, and then the answer is no longer
+                // needed.
                 let _ = sender.send(Message::Input(input)).await;
             }
         });
     }
 
-    /// Returns whether one of these leaders still has a majority. Also returns `true` if a remote
-    /// leader does not answer, because that leader might still have a majority. An operator can
-    /// override the result with `dui recover --quorum --force`.
+    /// Returns whether a majority of the voters still follows one of `leaders`. Also returns `true`
+    /// if a remote leader does not answer, because that leader might still have a majority. An
+    /// operator can override the result with `dui recover --quorum --force`.
     pub(super) async fn has_majority(&self, leaders: Vec<NodeId>) -> bool {
         let Some(group) = self.groups.group() else {
             return true;
@@ -110,10 +109,12 @@ async fn call(calls: &RpcClient, to: NodeId, call: &Request) -> Option<Response>
     bytes.ok().and_then(|bytes| Response::decode(&bytes).ok())
 }
 
-/// Asks the managers in `asked` whether a claim of leadership is true. Returns the first answer
-/// that confirms the claim. A manager of an older version refuses this request. If such a manager
-/// is the claimed leader, this function asks it for a backup instead. A backup also confirms the
-/// claim, because a manager sends one only after a majority has confirmed its leadership.
+/// Asks the managers in `asked` whether the manager that claims to be the leader really is the
+/// leader. Returns the first answer that confirms the claim.
+///
+/// Older versions of dui do not support this request. If the claimed leader runs such a version,
+/// this function requests a backup instead. A manager sends a backup only after a majority has
+/// confirmed its leadership, so a backup also proves the claim.
 async fn confirm(
     calls: &RpcClient,
     asked: &[NodeId],

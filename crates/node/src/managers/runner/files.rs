@@ -70,7 +70,7 @@ impl Runner {
         }
     }
 
-    /// Moves away the data of groups to which this manager no longer belongs.
+    /// Renames the data directories of the Raft groups to which this manager no longer belongs.
     pub(super) async fn put_aside(&self, lost: Vec<ClusterId>) {
         let Some(store) = self.store.clone() else {
             return;
@@ -88,14 +88,14 @@ impl Runner {
         }
     }
 
-    /// Creates the data of a new group. `state` is its first state.
+    /// Creates the storage for a new Raft group. `state` is the group's initial state.
     pub(super) async fn create_group(
         &mut self,
         cluster: ClusterId,
         state: State,
     ) -> Result<(), String> {
-        // Drop the runner's copy of the state now. Then the thread that writes the state has the
-        // last copy, so that thread does the slow work of freeing the entries.
+        // Drop the runner's copy of the state now. The thread that writes the state then has the
+        // last copy. Freeing the entries is slow, and will happen on that thread.
         self.groups.restoring = None;
         let me = self.setup.me;
         let created = match self.place(cluster) {

@@ -22,12 +22,12 @@ pub(super) struct Groups {
     /// The in-memory store of a group that was created but has not started yet. It is
     /// used only if there is no data directory.
     pub(super) created: Option<(ClusterId, Opened)>,
-    /// The state from a backup. It is kept until the new group is created, or until the manager
-    /// refuses the backup. Freeing the last copy of a state takes time, so the runner then passes
-    /// this copy to another thread.
+    /// The state from a backup. The state is kept until the new group is created, or until the
+    /// manager refuses the backup. After that, the runner passes the state to another thread,
+    /// because freeing a large state is slow.
     pub(super) restoring: Option<State>,
-    /// Notifies the task of a leaving leader when another manager has replaced this leader as a
-    /// voter.
+    /// Used while this manager is the leader and is leaving. The channel notifies the departure
+    /// task when another manager has replaced this manager as a voter.
     pub(super) prepared: Option<oneshot::Sender<()>>,
 }
 
@@ -82,8 +82,8 @@ impl Groups {
         })
     }
 
-    /// Waits for the next change. Returns `true` if the group has agreed on something, and
-    /// `false` if its Raft status has changed.
+    /// Waits for the next change. Returns `true` if the replicated state has changed, and `false`
+    /// if the Raft status has changed.
     pub(super) async fn changed(&mut self) -> bool {
         let running = self.running.as_mut();
         let Some(running) = running.filter(|running| !running.ended) else {

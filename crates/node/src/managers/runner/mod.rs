@@ -110,7 +110,7 @@ impl Runner {
             let at = self.manager.deadline().map(|at| self.began + at);
             let durable = self.store.is_some() && self.groups.runs();
             // `select!` picks a ready source at random, so that a busy source cannot block the
-            // other sources. A handler that has started always runs to its end.
+            // other sources. After a branch is selected, its handler always runs to completion.
             tokio::select! {
                 () = self.core.stopped() => break,
                 Some(message) = self.messages.recv() => self.take_message(message).await,
@@ -126,7 +126,7 @@ impl Runner {
         self.groups.stop().await;
     }
 
-    /// Handles a change in the group. `agreed` is `true` if the agreed state has changed, and
+    /// Handles a change in the group. `agreed` is `true` if the replicated state has changed, and
     /// `false` if the Raft status has changed.
     async fn take_change(&mut self, agreed: bool) {
         let must_handle = |status| self.manager.must_handle(&status);
@@ -201,8 +201,8 @@ impl Runner {
             while next.is_none()
                 && let Some(output) = self.manager.poll_output()
             {
-                // Box this future, because it is large, and most inputs cause no output and do not
-                // need it.
+                // Box this future, because it is large and rarely needed. Most inputs cause no
+                // output.
                 next = Box::pin(self.carry_out(output)).await.map(Input::Done);
             }
         }
@@ -303,8 +303,8 @@ impl Runner {
             }
             Output::ShowMembership(is_member) => self.show_membership(is_member),
             Output::Prepared => {
-                // Ignore a send error. It only means that this leader has already handed over
-                // leadership, and no longer waits.
+                // Ignore a send error. It only means that this manager has already handed over
+                // leadership, and no longer waits for this signal.
                 let _ = self.groups.prepared.take()?.send(());
             }
             Output::Configure(_)
@@ -380,7 +380,8 @@ impl Runner {
 
 /// Whether this event must wake the runner. `manager` is `true` if this node is a manager. The
 /// filter saves work, because a node may have thousands of events. For example, the runner ignores
-/// all events about entries. On a worker, the runner also ignores other workers that join.
+/// all events about entries. If this node is a worker, the runner also ignores the join events of
+/// other workers.
 fn is_wanted(event: &NodeEvent, manager: bool) -> bool {
     match event {
         NodeEvent::Core(Event::LeaderNews(_) | Event::LeaderClaimed(_)) | NodeEvent::Reset => true,

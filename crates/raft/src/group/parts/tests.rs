@@ -99,7 +99,7 @@ impl Follower {
     }
 }
 
-/// Sends a snapshot whose encoding comes in pieces.
+/// Sends `bytes` as a snapshot that consists of several pieces.
 async fn send(to: &Arc<Follower>, bytes: &[u8]) -> Result<(), RPCError<Types>> {
     let mut network = Network {
         cluster: CLUSTER,
@@ -148,8 +148,8 @@ async fn a_leader_waits_longer_until_a_large_snapshot_is_saved() {
     assert_eq!(*last, PART_MAX + four_syncs);
 }
 
-/// Without the pause, the library would send the snapshot every half second while
-/// the disk is full.
+/// The sender must pause if the follower cannot save a snapshot. Otherwise, openraft would resend
+/// the snapshot every half second while the follower's disk is full.
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_that_could_not_be_saved_is_sent_again_after_a_pause() {
     let bo = Arc::new(Follower {

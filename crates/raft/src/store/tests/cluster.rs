@@ -1,5 +1,5 @@
-//! Cluster: the managers of one group in one process, each with a disk, to test
-//! how disks affect a group.
+//! Cluster: runs the managers of one group in one process. Each manager has its own disk, so that
+//! tests can check how disks affect a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -29,8 +29,8 @@ pub(super) struct Cluster {
     disks: Arc<Mutex<BTreeMap<NodeId, Memory>>>,
     /// These managers are cut off from all other managers.
     cut: Arc<Mutex<BTreeSet<NodeId>>>,
-    /// A manager that is cut off during a change of the voters. It cannot reach a manager
-    /// after that manager has received the first record of the change.
+    /// A manager that is cut off during a change of the voters. After it has sent the first record
+    /// of the change to another manager, it can no longer reach that receiver.
     cut_once_changing: Arc<Mutex<Option<NodeId>>>,
     /// How long a request takes, unless it is a heartbeat or a vote.
     log_call_takes: Arc<Mutex<Duration>>,

@@ -49,8 +49,8 @@ fn what_was_acknowledged_survives_a_crash_at_every_call_to_the_disk() {
                 let first = contents(&mut log).await;
                 assert!(possible.contains(&first), "{reported}: {first:?}");
 
-                // If a read has returned some data, this data must survive another crash, even if
-                // no change was written in between.
+                // Data that a read has returned must survive the next crash, even if nothing is
+                // written between the read and the crash.
                 let disk = disk.after_crash(&mut dice);
                 let mut log = open(&disk)
                     .unwrap_or_else(|e| panic!("{reported}: {e}"))
@@ -193,8 +193,8 @@ proptest! {
                     model = model.after(&step);
                     prop_assert_eq!(&contents(&mut log).await, &model);
                 }
-                // A purge does not wait for the disk. So append an empty list, which waits
-                // until all earlier changes are durable.
+                // A purge does not wait for the disk. So append an empty list of entries. This
+                // append completes only when all earlier changes are durable.
                 append(&mut log, vec![]).await.unwrap().await.unwrap().unwrap();
                 if close {
                     log.close();

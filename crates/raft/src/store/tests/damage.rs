@@ -31,17 +31,17 @@ proptest! {
             }
             Err(error) => return Err(TestCaseError::fail(error.to_string())),
             Ok(mut opened) => {
-                // Opening may succeed only if the flipped bit is in the last frame. This frame has
-                // a header of 16 bytes, and a commit mark of 5 bytes.
+                // The store must refuse to open, unless the flipped bit is in the last frame. This
+                // frame has a header of 16 bytes, and a body of 5 bytes.
                 prop_assert!(at >= bytes.len() - (16 + 5), "{}", at);
                 prop_assert_eq!(&block_on(contents(&mut opened.log)), history.now());
             }
         }
     }
 
-    /// Flips a bit in a log that was not closed cleanly. The last frame of such a log can
-    /// contain changes. In this test, the last frame contains one step, and only this step
-    /// may be lost.
+    /// Flips a bit in a log that was not closed cleanly. Damage to the last frame of such a log can
+    /// go undetected. In this test, the last frame contains only the last step of the test. The
+    /// store must not silently lose any earlier step.
     #[test]
     fn a_bit_that_flips_behind_a_crash_costs_the_last_frame_at_most(at in any::<prop::sample::Index>(), bit in 0..8_u8) {
         let disk = Memory::default();

@@ -75,9 +75,8 @@ fn a_file_is_removed_when_all_of_its_entries_are_purged() {
     });
 }
 
-/// The first file has entries that were replaced later, and the second file has their
-/// replacements. The test removes the first file with a purge, and then opens the log
-/// again.
+/// The first file has entries that were replaced later, and the second file has their replacements.
+/// The test purges entries so that the first file is removed. Then the test opens the log again.
 #[test]
 fn entries_that_were_replaced_in_a_later_file_do_not_come_back() {
     let disk = Memory::default();

@@ -27,8 +27,8 @@ async fn a_change_of_voters_that_its_leader_did_not_finish_is_finished_by_the_ne
     };
     until("it has caught up", caught_up).await;
 
-    // A change of the voters needs two records. Cut off the leader after it has sent the first
-    // record. So no other manager gets the second record.
+    // A change of the voters needs two records. Disconnect the leader after it has sent the first
+    // record, so that no other manager gets the second record.
     cluster.cut_once_changing(first);
     let replaced = ALL.into_iter().find(|id| *id != first).unwrap();
     let all = ALL.into_iter().chain([NEW]);

@@ -1,8 +1,7 @@
-//! Tests of a group's store, compared with a naive model.
+//! Tests that compare a group's store with a simple model.
 //!
-//! This file has the steps that the tests use, the Raft library's own test suite
-//! for stores, and the tests of writing. Each kind of disk failure has its own
-//! file.
+//! This file has the steps that the tests use, the Raft library's own test suite for stores, and
+//! the tests of writing. The tests for each kind of disk failure are in a separate file.
 
 #![allow(clippy::unwrap_used)]
 
@@ -40,8 +39,8 @@ use crate::codec::encode_entry;
 use crate::state_machine::StateMachine;
 use crate::types::{Entry, LogId, RaftId, Types, Vote};
 
-/// The size in bytes that a log file must exceed before the next file begins. It is
-/// small, so that a few steps already need several files.
+/// The size in bytes that a log file must exceed before the next file begins. The value is small,
+/// so that even a short test creates several files.
 const FILE_BYTES_MIN: u64 = 6_000;
 
 // --- the steps ---
@@ -240,7 +239,7 @@ impl History {
     }
 }
 
-/// Takes the steps until the disk fails.
+/// Runs the steps, and stops early if the disk fails.
 async fn live(log: &mut LogStore, steps: &[Step]) -> History {
     let mut history = History {
         states: vec![Model::default()],
@@ -275,7 +274,7 @@ async fn contents(log: &mut LogStore) -> Model {
     model
 }
 
-/// A closed store in one file, and its history.
+/// Returns a disk with a closed log that has one file, and the history of this log.
 fn closed() -> (Memory, History) {
     let disk = Memory::default();
     let history = block_on(async {

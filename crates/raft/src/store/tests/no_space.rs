@@ -1,5 +1,5 @@
-//! Tests with a disk that has no space for a snapshot. The manager continues with
-//! its log, and saves the snapshot later.
+//! Tests with a disk that has no space for a snapshot. The manager keeps appending to its log, and
+//! saves the snapshot later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,9 +79,9 @@ async fn a_manager_without_space_for_a_received_snapshot_goes_on_and_gets_it_lat
     for _ in 0..30 {
         write(&leader, 1, 1_000_000).await;
     }
-    // Wait until the first log file is removed, because only then does the new manager get
-    // a snapshot. Compare only the start of the file name, because the name got a suffix
-    // when the next file began.
+    // Wait until the first log file is removed. Before that, the new manager would get records
+    // instead of a snapshot. Compare only the start of the file name, because the store adds a
+    // suffix to the name of a full file.
     let purged = || {
         let names = ALL.map(|id| cluster.disk(id).names()).concat();
         let is_first = |name: &String| name.starts_with("log-0000000001");
@@ -104,8 +104,8 @@ async fn a_manager_without_space_for_a_received_snapshot_goes_on_and_gets_it_lat
     disk.room(None);
     let expected = leader.agreed().borrow().state.view();
     let caught_up = || (new.agreed().borrow().state.view() == expected).then_some(());
-    // Allow a long time, because the leader and the new manager each pause for five seconds
-    // after the failure.
+    // Allow a long time, because the leader and the new manager each pause for five seconds after a
+    // snapshot could not be saved.
     within(Duration::from_secs(20), "it has caught up", caught_up).await;
     for group in cluster.groups() {
         group.stop().await;
@@ -147,8 +147,8 @@ fn a_large_snapshot_leaves_the_last_space_to_the_log() {
     });
     let error = snapshots.save(1, pieces).unwrap_err();
     assert!(is_full(&error), "{error}");
-    // The free space is checked only after every 4 MiB. So the snapshot may use up to 4 MiB
-    // of the reserved space.
+    // The store checks the free space only once for every 4 MiB that it writes. So the snapshot may
+    // use up to 4 MiB of the reserved space.
     assert!(least + 4 * MIB >= SPARE_BYTES as usize, "{least}");
     snapshots.save(1, [vec![7; MIB]]).unwrap();
 }

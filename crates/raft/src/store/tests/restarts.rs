@@ -1,6 +1,6 @@
-//! Tests in which managers are killed or cut off before a record is acknowledged.
-//! No read may be stale, no acknowledged record may be lost, and an unknown outcome
-//! must be reported as unknown.
+//! Tests in which managers are killed or cut off before a record is acknowledged. Reads must not be
+//! stale, and acknowledged records must not be lost. If the outcome of a write is unknown, the
+//! error must say so.
 
 use std::time::Duration;
 
@@ -107,7 +107,7 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
         let has_it = || (group.watch_status().status().last >= last).then_some(());
         until("the record everywhere", has_it).await;
         // The group is still running, and `full_copy` must include the acknowledged record. The
-        // same is checked below for a stopped group.
+        // test later repeats this check with a stopped group.
         assert_eq!(
             group.full_copy().await.unwrap().state.revision(),
             acknowledged
@@ -123,8 +123,8 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
         let whole = group.full_copy().await.unwrap();
         assert_eq!(whole.state.revision(), acknowledged, "{survivor}");
         assert!(whole.state.demoted().contains(&NodeId(1_001)));
-        // The survivor does not know that the last record was committed. So `full_copy`
-        // counts this record in `unknown`.
+        // The manager `survivor` does not know that the last record was committed. So `full_copy`
+        // includes this record in the count `unknown`.
         assert!(applied < acknowledged && whole.unknown > 0, "{whole:?}");
     }
 }

@@ -52,8 +52,8 @@ impl Town {
         let group = &self.groups[&cluster];
         let alive = group.voters.iter().filter(|id| self.nodes.contains_key(id));
         let lost = alive.count() <= group.voters.len() / 2;
-        // Also count a removed voter that still believes that it votes. It may never learn
-        // of its removal, because all nodes that knew of the removal may be lost.
+        // Also count a removed voter that still believes that it votes. If all nodes that knew of
+        // the removal are lost, this voter never learns of it.
         let votes = |(id, node): (&NodeId, &Node)| {
             let news = node.manager.join.own_news();
             let news = news.filter(|news| news.cluster_id == cluster.0);

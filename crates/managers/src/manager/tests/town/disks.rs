@@ -20,7 +20,8 @@ pub(super) fn is_ephemeral(id: NodeId) -> bool {
 }
 
 impl Town {
-    /// The id of a new manager. The id decides which disk the manager has.
+    /// Returns an id for a new manager. The id encodes whether the manager has a fast disk, a slow
+    /// disk or no disk.
     pub(super) fn equip(&mut self, number: u128) -> NodeId {
         let ephemeral = self.loopback || (self.unlike && self.chance(2) == 0);
         NodeId(2 * number + u128::from(ephemeral))
@@ -48,9 +49,9 @@ impl Town {
         voters.iter().filter(follows).count() > voters.len() / 2
     }
 
-    /// Simulates an operator. If a manager reports that managers with and without a disk
-    /// cannot bootstrap together, the operator replaces the fresh managers that have no
-    /// disk.
+    /// Simulates an operator. If a manager reports that managers with and without a disk cannot
+    /// bootstrap together, the operator replaces each manager that has no disk, no cluster and no
+    /// proposal.
     pub(super) fn heed(&mut self) {
         let fresh = |id: &NodeId| self.nodes[id].manager.bootstrap.is_fresh();
         let refused =

@@ -28,7 +28,7 @@ pub(super) struct Group {
     pub(super) learners: BTreeSet<NodeId>,
     pub(super) leader: Option<NodeId>,
     pub(super) term: u64,
-    /// How often the voters of the group have changed.
+    /// The number of times that the set of voters has changed.
     pub(super) changes: u64,
 }
 
@@ -78,8 +78,8 @@ impl Town {
         let really = group.filter(|group| {
             group.leader == Some(id) && copy.leads == Some(group.term) && self.works(copy.cluster)
         });
-        // The real leader sees the newest state of the group. Other managers see only their
-        // own copy.
+        // The current leader sees the newest state of the group. Every other manager, including a
+        // replaced leader, sees only its own copy.
         let (mut raft, state) = match really {
             Some(group) => (group.raft(), Arc::new(group.state.clone())),
             None => (copy.raft, copy.state),
@@ -346,8 +346,8 @@ impl Town {
                 Step::SetVoters(voters) => {
                     group.learners.retain(|id| !voters.contains(id));
                     let former = std::mem::replace(&mut group.voters, voters.clone());
-                    // A change of the voters needs two records. If the leader did not learn
-                    // of the success, simulate that the second record is missing.
+                    // A change of the voters needs two log records. If the round is reported to the
+                    // leader as failed, simulate that only the first record was committed.
                     group.former = Some(former).filter(|_| !worked);
                     group.state.note_voters();
                     self.spread(cluster, id);

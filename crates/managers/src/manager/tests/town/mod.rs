@@ -2,8 +2,8 @@
 //!
 //! There are three kinds of towns:
 //!
-//! - On loopback, no manager has a disk or an expected number. The kernel decides
-//!   which manager bootstraps. A failed node never comes back.
+//! - On loopback, no manager has a disk or uses `--expect`. A kernel lock decides which manager
+//!   bootstraps. A failed node never comes back.
 //! - Three managers have a disk each, and one disk may be lost. Their network loses
 //!   and delays messages, and has partitions.
 //! - Some managers have no disk, and some have a slow one.
@@ -12,10 +12,10 @@
 //! object, which can change only while a majority is running. Each manager has a
 //! copy of the group's state, and this copy may be stale.
 //!
-//! Two formed clusters must never have voters at the same time. No fencing token
-//! may be lower than an earlier one. Managers with a disk and managers without one
-//! must not bootstrap together. When there are no more faults, all managers must
-//! belong to one cluster that has a leader.
+//! The simulation checks these rules. Two formed clusters must never have voters at the same time.
+//! Fencing tokens must never decrease. Managers with a disk and managers without one must not
+//! bootstrap together. When there are no more faults, all managers must belong to one cluster that
+//! has a leader.
 
 mod checks;
 mod disks;
@@ -58,15 +58,15 @@ pub(super) enum End {
     Lost,
 }
 
-/// A deliberate mistake in the simulation. It shows that the checks find such a mistake.
+/// A deliberate mistake in the simulation. Tests use it to prove that the checks detect the
+/// mistake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Mistake {
-    /// The managers do not follow a rule.
+    /// The code of the managers has this bug.
     Rule(Bug),
-    /// The kernel lets several managers continue the same cluster.
+    /// The kernel lock does not work, so several managers can recover the same cluster.
     EachContinues,
-    /// The kernel lets a manager bootstrap although the cluster already has
-    /// members.
+    /// A manager gets the bootstrap lock although another manager already belongs to a cluster.
     IgnoresMembers,
     /// The wall clocks always show zero.
     NoClock,
@@ -90,7 +90,7 @@ pub(super) struct Town {
     /// The nodes that are gone: their last state, and the contents of their disks.
     gone: BTreeMap<NodeId, (MemberState, Option<Disk>)>,
     born: u128,
-    /// How many more disks may be lost.
+    /// The number of disks that the simulation can still destroy.
     losses: usize,
     cuts: BTreeSet<(NodeId, NodeId)>,
     groups: BTreeMap<ClusterId, Group>,
@@ -301,7 +301,7 @@ impl Town {
     /// Crashes a process. This can happen at any moment, even between two outputs.
     fn crash(&mut self, id: NodeId) {
         if self.unlike && is_ephemeral(id) {
-            // Do not crash a manager without a disk in this kind of town. Its promises
+            // In a simulation with mixed disks, never crash a manager that has no disk. Its votes
             // would be lost, and the cluster could not continue without an operator.
             return;
         }
