@@ -144,9 +144,8 @@ impl InFlight {
         Ok(())
     }
 
-    /// Charges the response to the budget. `reads` is true if the request changes
-    /// nothing. If the budget is full, the response to such a request is replaced by a
-    /// refusal.
+    /// Counts the size of the response against the memory budget. If the budget is full and the
+    /// request is read-only (`reads`), returns a refusal instead of the response.
     pub(crate) fn answered(self, response: Response, reads: bool) -> Response {
         // Skip a streamed response, because its size is not known. The messages of a stream are
         // charged one by one.

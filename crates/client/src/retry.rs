@@ -136,8 +136,8 @@ impl Tries<'_> {
     }
 
     /// Chooses the error to return after the last attempt. If `last` is a temporary error and an
-    /// earlier attempt has an unknown outcome, returns the earlier error. Otherwise the caller
-    /// could wrongly conclude that no node executed the request.
+    /// earlier attempt has an unknown outcome, returns the earlier error. If the caller got `last`
+    /// in that case, it could wrongly conclude that no node executed the request.
     pub(crate) fn result(self, last: Error) -> Error {
         match worth_another(&last, true) {
             true => self.unknown.unwrap_or(last),

@@ -91,7 +91,7 @@ impl Suspicion {
         self.started + self.wait()
     }
 
-    /// Extends the wait by `by`, the time in which this node could not receive packets.
+    /// Postpones the deadline. `by` is how long this node could not receive packets.
     pub(crate) fn postpone(&mut self, by: Duration) {
         self.started += by;
     }

@@ -102,3 +102,55 @@ impl Join {
         left.into_iter().collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use dui_core::{Member, MemberState};
+
+    use super::super::tests::{ANN, BO, CY, NOTHING, cy, member, member_of, news, raft_status};
+    use super::*;
+
+    #[test]
+    fn a_voter_continues_alone_if_the_new_voters_exit_before_the_change_is_committed() {
+        let mut raft = raft_status(&BTreeSet::from([ANN, BO, CY]));
+        raft.configs.insert(0, BTreeSet::from([CY]));
+        raft.ephemeral = raft.voters.clone();
+        let (mut join, observed) = cy();
+        let news = news(7, &[CY], true);
+        join.note(&member_of(7), Some(&news));
+        let mut group = NOTHING;
+        group.runs = Some(&raft);
+        // If the news is newer than the log, the voters in the log are stale.
+        for revision in [news.revision - 1, news.revision] {
+            group.revision = revision;
+            let actions = join.next_actions(&member_of(7), group, &observed);
+            let continues = actions.contains(&JoinAction::ContinueAlone);
+            assert_eq!(continues, revision == news.revision);
+        }
+    }
+
+    #[test]
+    fn the_last_voter_waits_for_a_silent_manager_but_not_for_a_silent_worker() {
+        let mut raft = raft_status(&BTreeSet::from([ANN, CY]));
+        raft.ephemeral = raft.voters.clone();
+        let group = OwnGroup {
+            runs: Some(&raft),
+            ..NOTHING
+        };
+        for (role, next) in [
+            (Role::Manager, JoinAction::Ask(vec![BO])),
+            (Role::Worker, JoinAction::ContinueAlone),
+        ] {
+            let (mut join, mut observed) = cy();
+            observed.members.push(member(ANN, MemberState::Failed));
+            join.handle_reaped(&Member {
+                role,
+                crashed: false,
+                ..member(BO, MemberState::Failed)
+            });
+            let actions = join.next_actions(&member_of(7), group, &observed);
+            assert_eq!(actions, [next, JoinAction::WakeIn(CHECK_AGAIN)], "{role:?}");
+            assert_eq!(join.awaited().any(|id| *id == BO), role == Role::Manager);
+        }
+    }
+}

@@ -7,9 +7,9 @@ use dui_core::{Incarnation, MessageCounter, RunId};
 use super::*;
 use crate::bootstrap::Record;
 
-const ANN: NodeId = NodeId(1);
-const BO: NodeId = NodeId(2);
-const CY: NodeId = NodeId(3);
+pub(super) const ANN: NodeId = NodeId(1);
+pub(super) const BO: NodeId = NodeId(2);
+pub(super) const CY: NodeId = NodeId(3);
 
 pub(crate) fn member(id: NodeId, state: MemberState) -> Member {
     Member {
@@ -47,7 +47,7 @@ pub(crate) fn raft_status(voters: &BTreeSet<NodeId>) -> RaftStatus {
     }
 }
 
-fn news(cluster: u128, voters: &[NodeId], ephemeral: bool) -> LeaderNews {
+pub(super) fn news(cluster: u128, voters: &[NodeId], ephemeral: bool) -> LeaderNews {
     LeaderNews {
         cluster_id: cluster,
         revision: 9,
@@ -62,7 +62,7 @@ fn news(cluster: u128, voters: &[NodeId], ephemeral: bool) -> LeaderNews {
 
 /// Returns the manager Cy, and what Cy observes a minute after its start. Cy runs
 /// on loopback and has no data directory.
-fn cy() -> (Join, Observed) {
+pub(super) fn cy() -> (Join, Observed) {
     let join = Join::new(Setup {
         me: CY,
         manager: true,
@@ -82,7 +82,7 @@ fn fresh() -> Bootstrap {
     Bootstrap::new(CY, Record::default())
 }
 
-fn member_of(cluster: u128) -> Bootstrap {
+pub(super) fn member_of(cluster: u128) -> Bootstrap {
     let record = Record {
         member: Some(ClusterId(cluster)),
         ..Record::default()
@@ -120,7 +120,7 @@ fn proposals_of_managers_with_another_kind_of_disk_are_ignored() {
     }
 }
 
-const NOTHING: OwnGroup<'_> = OwnGroup {
+pub(super) const NOTHING: OwnGroup<'_> = OwnGroup {
     runs: None,
     written: None,
     log: LogEnd { term: 0, index: 0 },
@@ -501,49 +501,5 @@ fn a_silent_voter_that_comes_back_and_then_exits_has_ended() {
         assert!(join.has_ended(ANN, &observed), "{exit:?}, still listed");
         join.handle_reaped(&observed.members.remove(0));
         assert!(join.has_ended(ANN, &observed), "{exit:?}, no longer listed");
-    }
-}
-
-#[test]
-fn a_voter_continues_alone_if_the_new_voters_exit_before_the_change_is_committed() {
-    let mut raft = raft_status(&BTreeSet::from([ANN, BO, CY]));
-    raft.configs.insert(0, BTreeSet::from([CY]));
-    raft.ephemeral = raft.voters.clone();
-    let (mut join, observed) = cy();
-    let news = news(7, &[CY], true);
-    join.note(&member_of(7), Some(&news));
-    let mut group = NOTHING;
-    group.runs = Some(&raft);
-    // If the news is newer than the log, the voters in the log are stale.
-    for revision in [news.revision - 1, news.revision] {
-        group.revision = revision;
-        let actions = join.next_actions(&member_of(7), group, &observed);
-        let continues = actions.contains(&JoinAction::ContinueAlone);
-        assert_eq!(continues, revision == news.revision);
-    }
-}
-
-#[test]
-fn the_last_voter_waits_for_a_silent_manager_but_not_for_a_silent_worker() {
-    let mut raft = raft_status(&BTreeSet::from([ANN, CY]));
-    raft.ephemeral = raft.voters.clone();
-    let group = OwnGroup {
-        runs: Some(&raft),
-        ..NOTHING
-    };
-    for (role, next) in [
-        (Role::Manager, JoinAction::Ask(vec![BO])),
-        (Role::Worker, JoinAction::ContinueAlone),
-    ] {
-        let (mut join, mut observed) = cy();
-        observed.members.push(member(ANN, MemberState::Failed));
-        join.handle_reaped(&Member {
-            role,
-            crashed: false,
-            ..member(BO, MemberState::Failed)
-        });
-        let actions = join.next_actions(&member_of(7), group, &observed);
-        assert_eq!(actions, [next, JoinAction::WakeIn(CHECK_AGAIN)], "{role:?}");
-        assert_eq!(join.awaited().any(|id| *id == BO), role == Role::Manager);
     }
 }
