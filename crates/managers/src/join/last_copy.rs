@@ -24,7 +24,7 @@
 
 use std::collections::BTreeSet;
 
-use dui_core::{NodeId, Role};
+use dui_core::{LeaderNews, NodeId, Role};
 
 use super::{CHECK_AGAIN, Join, JoinAction, Observed, OwnGroup};
 use crate::bugs::Bug;
@@ -63,7 +63,7 @@ impl Join {
     /// the Raft log and the leader news. A manager can be sure of this only on loopback, and only
     /// if no voter has a data directory. In other setups, a missing voter might only be cut off, or
     /// might come back with its data.
-    fn has_lost_its_majority(
+    pub(crate) fn has_lost_its_majority(
         &self,
         own: ClusterId,
         group: OwnGroup<'_>,
@@ -79,13 +79,14 @@ impl Join {
         let disks = raft.voters.iter().any(|id| !raft.ephemeral.contains(id))
             || news.is_some_and(|news| !news.ephemeral);
         let left = |id: NodeId| id == self.setup.me || !self.has_ended(id, observed);
-        let works = news.is_some_and(|news| {
-            // If this manager's log includes the news, the log may list newer voters than the
-            // news. This manager never votes for a shorter log. So only the other voters in the
-            // news can still elect a leader that lacks the newer voters.
-            let helps = |id: NodeId| id != self.setup.me || group.revision < news.revision;
-            let voters = news.voters.iter();
-            let left = voters.filter(|id| left(**id) && helps(**id)).count();
+        let is_newest = |own: &&LeaderNews| news.is_none_or(|news| own.revision >= news.revision);
+        let applied = group.applied.filter(is_newest);
+        // The log can list newer voters that are not committed. If this manager has applied the
+        // newest known voters, it votes for no shorter log. So only the other committed voters
+        // can elect a leader that lacks the newer voters.
+        let helps = |id: NodeId| left(id) && (id != self.setup.me || applied.is_none());
+        let works = applied.or(news).is_some_and(|news| {
+            let left = news.voters.iter().filter(|id| helps(**id)).count();
             left > news.voters.len() / 2
         });
         !disks && !works && !raft.can_decide(left)
@@ -111,21 +112,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_voter_continues_alone_if_the_new_voters_exit_before_the_change_is_committed() {
+    fn the_majority_is_lost_if_the_new_voters_exit_before_the_change_is_committed() {
         let mut raft = raft_status(&BTreeSet::from([ANN, BO, CY]));
         raft.configs.insert(0, BTreeSet::from([CY]));
         raft.ephemeral = raft.voters.clone();
-        let (mut join, observed) = cy();
-        let news = news(7, &[CY], true);
-        join.note(&member_of(7), Some(&news));
-        let mut group = NOTHING;
-        group.runs = Some(&raft);
-        // If the news is newer than the log, the voters in the log are stale.
-        for revision in [news.revision - 1, news.revision] {
-            group.revision = revision;
-            let actions = join.next_actions(&member_of(7), group, &observed);
-            let continues = actions.contains(&JoinAction::ContinueAlone);
-            assert_eq!(continues, revision == news.revision);
+        let (mut join, mut observed) = cy();
+        let (dan, eve) = (NodeId(4), NodeId(5));
+        let others = [dan, eve].map(|id| member(id, MemberState::Alive));
+        observed.members.extend(others);
+        let gossiped = news(7, &[CY], true);
+        join.note(&member_of(7), Some(&gossiped));
+        for (revision, voters, is_lost) in [
+            (gossiped.revision, &[CY][..], true),
+            // The gossiped news is newer than the log, so the voters in the log are stale.
+            (gossiped.revision - 1, &[CY], false),
+            // The other committed voters can elect a leader without this manager.
+            (gossiped.revision + 1, &[CY, dan, eve], false),
+        ] {
+            let mut applied = news(7, voters, true);
+            applied.revision = revision;
+            let mut group = NOTHING;
+            (group.runs, group.applied) = (Some(&raft), Some(&applied));
+            let found = join.has_lost_its_majority(ClusterId(7), group, &observed);
+            assert_eq!(found, is_lost, "{revision}");
         }
     }
 

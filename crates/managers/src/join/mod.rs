@@ -133,8 +133,8 @@ pub struct OwnGroup<'a> {
     pub written: Option<ClusterId>,
     /// The end of this manager's log.
     pub log: LogEnd,
-    /// The revision of the state that this manager has applied.
-    pub revision: u64,
+    /// The leader news according to the records that this manager has applied.
+    pub applied: Option<&'a LeaderNews>,
 }
 
 /// What the caller has to do.

@@ -124,7 +124,7 @@ pub(super) const NOTHING: OwnGroup<'_> = OwnGroup {
     runs: None,
     written: None,
     log: LogEnd { term: 0, index: 0 },
-    revision: 0,
+    applied: None,
 };
 
 #[test]

@@ -52,7 +52,7 @@ impl Facts {
             runs: runs.map(|group| &group.raft),
             written,
             log: runs.map(|group| group.log).unwrap_or_default(),
-            revision: runs.map_or(0, |group| group.state.revision()),
+            applied: runs.and_then(|group| group.news.as_ref()),
         }
     }
 }

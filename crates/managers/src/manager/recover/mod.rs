@@ -153,6 +153,12 @@ impl Manager {
                        another voter (\"dui managers\")";
             return Err(NotDone::new("no_copy", why));
         }
+        // The group still ran while this manager took the lock and read its data. Meanwhile, a
+        // new leader may have replaced the voters in this manager's log.
+        let (own, observed) = (self.facts.own_group(None), &self.facts.observed);
+        if matches!(by, By::Itself) && !self.join.has_lost_its_majority(origin, own, observed) {
+            return Err(NotDone::new("not_done", "the cluster has a majority again"));
+        }
         let may = self.beginning(&copy.state, by).map(drop);
         if force {
             return self.stop_and_copy(by, origin, may);
@@ -185,8 +191,7 @@ impl Manager {
     /// if a leader of the old cluster can reach a majority.
     fn judge(&mut self, by: By, quorum: &Quorum, led: bool, source: Source) -> Result<(), NotDone> {
         // A manager that restores a backup takes no part in the elections of the old cluster. So it
-        // does not wait for such an election. So this manager does not wait for an election in the
-        // old cluster.
+        // does not wait for such an election.
         let hasty = matches!(source, Source::Backup(_));
         let (group, wanted_at) = (self.facts.group.as_ref(), &mut self.recovery.wanted_at);
         quorum.judge(led, hasty, group, wanted_at, self.now.mono)?;

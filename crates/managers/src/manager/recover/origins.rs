@@ -19,7 +19,7 @@ impl Manager {
             return Err(NotDone::new("not_a_manager", why));
         }
         if self.setup.ephemeral {
-            let why = "this node has no data directory: it is a new one whenever it is started";
+            let why = "this node has no data directory: it runs as a new node after each start";
             return Err(NotDone::new("no_data_dir", why));
         }
         Ok(())
@@ -44,9 +44,9 @@ impl Manager {
             self.leaving.departing = true;
             self.bootstrap.abort();
             tracing::warn!(
-                target: "dui", event = "reset", remedy = "start this node again: it is a new one then",
+                target: "dui", event = "reset", remedy = "restart this node: it then runs as a new node",
             );
-            self.explain("this manager was reset: start it again, and it is a new one");
+            self.explain("this manager was reset: after a restart, it runs as a new manager");
         }
         match reset {
             Reset::Operator(ticket) => {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod last_copy;
 mod town;
 
 use crate::bugs::Bug;
