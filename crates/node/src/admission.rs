@@ -30,7 +30,7 @@ use crate::shares::{Consumer, may_take};
 
 /// The largest ratio of an authenticated client's connections to the port's free connections. With
 /// a ratio of 3, a single client gets three quarters of the port's connections. This leaves room
-/// for the client's event streams, which may use five eighths of the port's connections.
+/// for the client's event streams, which can use two thirds of the port's connections.
 const SHARE: usize = 3;
 
 /// The value of `waits_since` while the node processes a request of the connection.
