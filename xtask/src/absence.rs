@@ -31,7 +31,7 @@ const BANNED: &[&str] = &[
 ];
 /// Calls that return I/O errors to the caller. The caller must not discard these errors.
 const LOOKS: &[&str] = &["try_exists(", "metadata("];
-/// Code that drops an error.
+/// Code patterns that discard an error.
 const DROPS: &[&str] = &[
     ".is_ok",
     ".is_err()",

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::Complaint;
 use crate::lexer::{lines_with, split};
 
-/// For each crate, the crates of this workspace that it may depend on. The rule also
+/// For each crate, the crates of this workspace that it is allowed to depend on. The rule also
 /// applies to the dependencies of its tests.
 const CRATES: &[(&str, &[&str])] = &[
     ("dui-core", &[]),
@@ -47,7 +47,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("xtask", &[]),
 ];
 
-/// Crates that may use the Raft library. The vendored crates belong to this library.
+/// Crates that are allowed to use the Raft library. The vendored crates belong to this library.
 const RAFT: &[&str] = &["crates/raft/", "vendor/"];
 
 /// The modules of `dui-core` that must not use membership, gossip, discovery or entries.
@@ -66,10 +66,10 @@ const FOUNDATION: &[&str] = &[
     "entry",
     "diagnosis",
 ];
-/// The modules of `dui-core` that may use the modules in `FOUNDATION`, but must not use one
-/// another.
+/// The modules of `dui-core` that are allowed to use the modules in `FOUNDATION`, but must not use
+/// one another.
 const MIDDLE: &[&str] = &["membership", "gossip", "discovery", "entries"];
-/// The module of `dui-core` that may use all other modules.
+/// The module of `dui-core` that is allowed to use all other modules.
 const TOP: &str = "peer";
 
 /// Checks the Cargo.toml of one crate.
@@ -101,8 +101,9 @@ pub fn check_manifest(path: &str, manifest: &str) -> Vec<Complaint> {
         .collect()
 }
 
-/// Checks that a source file, or the Cargo.toml of a crate, does not use the Raft library. Only the
-/// Cargo.toml of the workspace may specify the version of that library.
+/// Checks that a source file, or the Cargo.toml of a crate, does not use the Raft library. The
+/// folders in `RAFT` are exempt. The Cargo.toml of the workspace is exempt too, because it
+/// specifies the version of the library.
 pub fn check_raft(path: &str, text: &str) -> Vec<Complaint> {
     if RAFT.iter().any(|folder| path.starts_with(folder)) || path == "Cargo.toml" {
         return Vec::new();

@@ -4,7 +4,7 @@
 //! a string. The code part and the comment part both keep the line breaks of the source, so
 //! that a complaint can report the line number.
 
-/// A source text in two parts.
+/// A source text, separated into its code and its comments.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Split {
     /// Only the code. Comments and the contents of strings are replaced by spaces.

@@ -1,4 +1,4 @@
-//! Modules: resolves each name that a file uses to the file that defines it.
+//! Modules: for each name that a file uses, finds the file that defines this name.
 //!
 //! A file can import a name directly, through a `pub use` in another file, or through a glob. The
 //! import is attributed to the file that defines the name, and not to files that only re-export it.

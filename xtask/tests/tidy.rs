@@ -14,8 +14,8 @@ const PURE: &[&str] = &[CORE, "crates/kv/src/", "crates/sim/src/"];
 /// Crates that must be pure, but whose tests are exempt. One of these tests reads a clock
 /// to print its own duration.
 const PURE_BUT_TESTS: &[&str] = &["crates/managers/src/"];
-/// The main file of the `dui-sim` command. It may read a clock, because it prints how long a run
-/// took.
+/// The main file of the `dui-sim` command. It is allowed to read a clock, because it prints how
+/// long a run took.
 const SIM_PROGRAM: &str = "crates/sim/src/main.rs";
 
 #[test]
@@ -159,8 +159,8 @@ fn files() -> Vec<File> {
     files
 }
 
-/// Whether the file belongs to the fuzz targets. They are exempt from the layer check: they
-/// have their own workspace, and may import core directly.
+/// Whether the file belongs to the fuzz targets. They are exempt from the layer check: they have
+/// their own workspace, and are allowed to import `dui-core` directly.
 fn is_fuzz(file: &File) -> bool {
     file.path.starts_with("fuzz/")
 }

@@ -18,8 +18,8 @@ async fn main() -> Result<()> {
     let (ann, at_ann) = start("ann", &[]).await?;
     let (bo, at_bo) = start("bo", &[ann.peer_address().into()]).await?;
 
-    // The client uses one of these nodes. If that node fails, it uses the other
-    // one.
+    // The client uses one of these nodes. If that node fails, the client switches to the other
+    // node.
     let client = Client::of(&[&at_ann, &at_bo])?;
     let written = client
         .put("config/limit", "80", &WriteOptions::default())

@@ -17,8 +17,8 @@ use crate::rates::Rates;
 use crate::requests::Requests;
 use crate::tls::Tls;
 
-/// The default limit for open event streams. [`App::with_watchers`] sets another limit.
-/// Each stream needs a connection and a few kilobytes. A dashboard needs one stream.
+/// The default limit for open event streams. To change the limit, use [`App::with_watchers`]. Each
+/// stream needs a connection and a few kilobytes. A dashboard needs one stream.
 pub const WATCHERS_MAX: usize = 256;
 
 /// The memory budget in bytes for the large bodies of unauthenticated requests. A login is an
@@ -28,13 +28,13 @@ const TOKENLESS_BYTES_MAX: usize = 1 << 20;
 /// The settings of the API. The node has its own, separate settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Whether clients on other hosts are served without a token. Then every host that can reach
-    /// the port can control the node. So set this field only if the user has passed
+    /// Whether clients on other hosts are served without a token. If `true`, every host that can
+    /// reach the port can control the node. So set this field only if the user has passed
     /// `--api-insecure`. The field has no effect if tokens are required: see
     /// [`App::require_tokens`].
     pub open: bool,
-    /// Whether `/metrics` also requires a token. It has an effect only if tokens
-    /// are required.
+    /// Whether `/metrics` also requires a token. This field has an effect only if the client port
+    /// requires tokens.
     pub metrics_token: bool,
     /// Whether the node was started with `--insecure`. This value is shown in `/v1/self`.
     pub insecure: bool,
@@ -89,7 +89,7 @@ struct Shared {
 }
 
 impl App {
-    /// Creates the API of the node behind this handle.
+    /// Creates the API for the node that `handle` refers to.
     pub fn new(handle: Handle, settings: Settings) -> Self {
         Self::with_watchers(handle, settings, WATCHERS_MAX)
     }
@@ -124,7 +124,8 @@ impl App {
         }))
     }
 
-    /// Updates the addresses of the client port and the health port that `/v1/self` shows.
+    /// Records new addresses for the client port and the health port. `/v1/self` shows these
+    /// addresses.
     pub fn moved(&self, client_address: SocketAddr, health_address: SocketAddr) {
         let mut settings = self.locked();
         settings.client_address = client_address;
@@ -175,9 +176,8 @@ impl App {
         match client {
             Ok(Principal::Anyone) => Login::NotNeeded,
             Ok(Principal::Token(token)) if token.name() == name => Login::Accepted,
-            // A login with an empty name and an empty token is not counted as a
-            // failure. A client sends such a login only to check whether the node
-            // requires one.
+            // A login with an empty name and an empty token is not counted as a failure. A client
+            // sends such a login only to check whether the node requires authentication.
             _ if name.is_empty() && token.is_empty() => Login::Refused,
             _ => {
                 self.failures().note_login(address);
@@ -192,7 +192,8 @@ impl App {
         self.0.gateway.as_ref()
     }
 
-    /// The store for the queries that other programs fetch from this node and answer over HTTP.
+    /// Returns the store of incoming queries. Other programs fetch these queries and answer them
+    /// over HTTP.
     pub(crate) fn taken(&self) -> &Arc<Taken> {
         &self.0.taken
     }
@@ -212,8 +213,8 @@ impl App {
     }
 
     /// From now on, the client port uses TLS with these settings. Open connections are not
-    /// affected, with one exception: a connection is closed if the CA that signed its
-    /// client certificate is removed.
+    /// affected, with one exception: a connection is closed if the new settings no longer trust the
+    /// CA that signed the client's certificate.
     pub fn use_tls(&self, tls: Tls) {
         self.0.tls.send_replace(Some(tls));
     }
@@ -325,7 +326,8 @@ impl App {
     }
 }
 
-/// One slot in the limit for open event streams. Dropping this value frees the slot.
+/// Counts one event stream as open until this value is dropped. The number of open streams is
+/// limited.
 #[derive(Debug)]
 pub(crate) struct StreamSlot {
     app: App,

@@ -7,8 +7,7 @@ use dui_node::HandleError;
 
 use crate::refusal::Refusal;
 
-/// The longest wait for the node's main loop. Normally it answers within
-/// microseconds.
+/// The longest wait for the node's main loop. Normally the main loop answers within microseconds.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Waits for the node to answer `question`, with the default timeout.

@@ -1,8 +1,8 @@
 //! Audit: logs each command of an operator.
 //!
-//! The log line shows which client sent the command, and the result. If the client
-//! disconnects before the response, the line says that the result is unknown. In this
-//! case the node may still execute the command.
+//! The log line shows the client that sent the command, and the result of the command. If the
+//! client disconnects before the response, the line says that the result is unknown. In this case
+//! the node may still execute the command.
 
 use std::net::IpAddr;
 

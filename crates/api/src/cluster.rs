@@ -1,4 +1,4 @@
-//! Cluster: asks every node for its own status, and collects the answers.
+//! Cluster: collects the status of every node. Each node reports about itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use crate::queries::{live, silent};
 use crate::refusal::Refusal;
 use crate::status;
 
-/// The name of the query with which a node requests the status of other nodes. Programs
-/// cannot use this name.
+/// The name of the query with which a node requests the status of other nodes. The name is
+/// reserved, so clients of the API cannot use it.
 const QUERY: &str = "dui/status";
 /// How long to wait for the answers of the nodes. A node that takes longer is
 /// overloaded or unreachable.
@@ -63,8 +63,8 @@ pub async fn tell_status(app: App) {
     while let Some(query) = queries.next().await {
         if let Ok(status) = status::of(&app).await {
             let status = NodeStatus {
-                // An answer to a query is limited to 8 KiB, so omit the list of discovery
-                // providers.
+                // Omit the list of discovery providers, so that the answer fits into the limit of 8
+                // KiB.
                 providers: Vec::new(),
                 ..status
             };

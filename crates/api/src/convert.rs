@@ -232,9 +232,9 @@ pub(crate) fn managers(
                 (_, _, true) => api::Part::Learner,
                 _ => api::Part::Standby,
             },
-            // If the Raft group has no information about this manager, use the leader's
-            // announcement (`news`). If `ephemeral` is true in the announcement, no voter has a
-            // data directory.
+            // The Raft group might not know whether this manager has a data directory. In that
+            // case, use the leader's announcement: `news.ephemeral` means that no voter has a data
+            // directory.
             durable: kind.or_else(|| news.filter(|it| votes && it.ephemeral).map(|_| false)),
             matched: own.or_else(|| leading.and_then(|status| status.matched.get(&id).copied())),
         }

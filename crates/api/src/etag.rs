@@ -10,8 +10,8 @@ use axum::http::{HeaderMap, HeaderValue};
 /// capacity. With spare capacity, the conversion to a header value would need another allocation.
 const SHARED_BYTES: usize = 51;
 
-/// Creates the etag of a version. The version consists of hexadecimal digits,
-/// perhaps with a dash.
+/// Creates the etag of a version. The version must contain only hexadecimal digits and an optional
+/// dash.
 pub(crate) fn etag(version: impl Display) -> HeaderValue {
     let mut quoted = String::with_capacity(SHARED_BYTES);
     // Writing to a string cannot fail.

@@ -51,10 +51,9 @@ fn check_text(query: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Decodes a percent-encoded string. If `plus` is true, `+` means a space, as in a
-/// query. Returns `None` if a `%` is not followed by two hexadecimal digits. This
-/// function checks that itself, because the crate `percent_encoding` accepts such a
-/// `%`.
+/// Decodes a percent-encoded string. If `plus` is true, `+` means a space, as in a query. Returns
+/// `None` if a `%` is not followed by two hexadecimal digits. This check is done here, because the
+/// crate `percent_encoding` accepts such a `%`.
 pub(crate) fn decode(text: &str, plus: bool) -> Option<Cow<'_, [u8]>> {
     let is_code = |rest: &str| {
         let digits = rest.as_bytes().get(..2);

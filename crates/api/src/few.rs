@@ -1,7 +1,7 @@
 //! Few: limits the number of items when a list in a request body is deserialized.
 //!
-//! A short JSON body can contain a million empty items. After parsing, they take much
-//! more memory than the body.
+//! A short JSON body can contain a million empty items. After parsing, these items take much more
+//! memory than the body.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -1,9 +1,9 @@
 //! Flat: flattens the OpenAPI schemas, so that each schema lists all of its fields
 //! itself.
 //!
-//! Some types of the API contain the fields of another type. Their schemas refer to the
-//! other schema (`allOf`). Client generators handle `allOf` in different ways, or not
-//! at all. So this module copies all fields into such a schema.
+//! Some types of the API contain the fields of another type. The schema of the outer type then
+//! refers to the schema of the inner type (`allOf`). Client generators handle `allOf` in different
+//! ways, or not at all. So this module copies all fields into the outer schema.
 
 use std::collections::{BTreeMap, BTreeSet};
 

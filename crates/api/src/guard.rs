@@ -9,11 +9,11 @@
 //!   the guard refuses requests from another origin (header `Origin`). An attacker can also make
 //!   the page's domain resolve to the node's address (DNS rebinding). The browser then treats the
 //!   page and the node as the same origin. So the guard also refuses requests that address the node
-//!   by a host name.
+//!   by a host name other than `localhost`.
 //!
-//! With TLS, DNS rebinding fails, because the browser notices that the node's
-//! certificate is not valid for the domain of the page. Web pages cannot send gRPC, so
-//! gRPC requests may use any host name.
+//! Any host name is allowed with TLS, and for gRPC requests. With TLS, DNS rebinding fails, because
+//! the node's certificate is not valid for the domain of the page. Web pages cannot send gRPC
+//! requests at all.
 
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -39,7 +39,8 @@ use crate::etcd::{self, Call};
 use crate::in_flight::InFlight;
 use crate::refusal::Refusal;
 
-/// All routes of a port, and the guard, which checks whether each request is allowed.
+/// The routes of a port, together with their *guard*. The guard checks whether each request is
+/// allowed.
 ///
 /// The guard is not a layer of the router. With a layer, axum would copy the route
 /// several times for each request.
@@ -262,7 +263,7 @@ fn check_limits(app: &App, client: Option<&Consumer>, request: &Request) -> Resu
     }
 }
 
-/// The client that the guard has found for this request.
+/// The client of this request, as identified by the access check.
 pub(crate) fn client(extensions: &Extensions) -> Result<&Principal, Refusal> {
     let detail = "the router of this request has no guard";
     let client = extensions.get();
@@ -381,8 +382,8 @@ fn host(request: &Request) -> Option<&str> {
     }
 }
 
-/// Returns the [`host`] of the request, if it is an address or `localhost`.
-/// Otherwise returns a refusal.
+/// Returns the [`host`] of the request, if the host is an IP address or `localhost`. Otherwise
+/// returns a refusal.
 fn check_host(request: &Request) -> Result<&str, Refusal> {
     let has_one = request.headers().get_all(HOST).iter().nth(1).is_none();
     let of_target = request.uri().authority();

@@ -1,12 +1,12 @@
-//! Health: answers the three probes of orchestrators. Each probe returns success, or
-//! the reason for the failure.
+//! Health: answers the three health probes that an orchestrator such as Kubernetes sends. If a
+//! probe fails, the response contains the reason.
 //!
 //! - *Live*: does the main loop run? If not, the node must be restarted.
 //! - *Started*: are the sockets bound?
 //! - *Ready*: can the node accept work?
 //!
-//! These probes must not be mixed up. Otherwise, an orchestrator would restart nodes
-//! that are only waiting for their first peer.
+//! *Live* must not depend on *Ready*. Otherwise, an orchestrator would restart nodes that are only
+//! waiting for their first peer.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ fn ok() -> Json<Health> {
     })
 }
 
-/// Whether the main loop runs (health port).
+/// Whether the node's main loop is running. Served on the health port.
 #[utoipa::path(
     get, path = "/healthz", operation_id = "getLiveness", tag = "health",
     responses(
@@ -49,7 +49,7 @@ pub(crate) async fn live(State(app): State<App>) -> Answer {
     Ok(ok())
 }
 
-/// Whether the node's sockets are bound (health port).
+/// Whether the node's sockets are bound. Served on the health port.
 ///
 /// This probe always succeeds, because the node can respond only after its sockets are bound.
 #[utoipa::path(
@@ -60,7 +60,7 @@ pub(crate) async fn started() -> Json<Health> {
     ok()
 }
 
-/// Whether the node is ready (health port).
+/// Whether the node is ready. Served on the health port.
 ///
 /// A node becomes ready when it has found a peer, or has finished its first search for
 /// peers. If the node bootstraps with other managers (`--expect`), it must also know a
@@ -102,7 +102,7 @@ fn lacking(leadership: &LeaderStatus, others: bool) -> String {
     }
 }
 
-/// The metrics in the text format of Prometheus (health port).
+/// The metrics in the text format of Prometheus. Served on the health port.
 #[utoipa::path(
     get, path = "/metrics", operation_id = "getMetrics", tag = "health",
     responses(

@@ -1,9 +1,9 @@
-//! HTTP/1.1: serves connections with one request at a time.
+//! HTTP/1.1: serves connections that each carry one request at a time.
 //!
-//! Every connection without TLS begins here. An HTTP/2 client first sends a preface
-//! that is not a valid HTTP/1.1 request. So when hyper fails to parse the preface, the
-//! connection is passed on to `http2`. This also works if the bytes arrive slowly, and
-//! adds no delay for HTTP/1.1 clients.
+//! Every connection without TLS is first treated as HTTP/1.1. An HTTP/2 client first sends a
+//! preface that is not a valid HTTP/1.1 request. So when hyper fails to parse the preface, the
+//! connection is passed on to `http2`. This also works if the bytes arrive slowly, and adds no
+//! delay for HTTP/1.1 clients.
 
 use std::pin::Pin;
 
@@ -48,7 +48,7 @@ pub(crate) async fn serve(stream: Stream, session: &Session) -> hyper::Result<Op
     });
     let mut http = http1::Builder::new()
         .timer(TokioTimer::new())
-        // A client may close its sending side, and still wait for the answer.
+        // Some clients close their sending side, and still wait for the answer.
         .half_close(true)
         .keep_alive(session.keep_alive)
         .header_read_timeout(session.head_timeout)

@@ -1,4 +1,4 @@
-//! In flight: charges the memory that one request uses to the node's memory budget.
+//! In flight: counts the memory of each request against the node's memory budget.
 //!
 //! The request body is counted when it arrives. The response is counted before it is created. Both
 //! stay counted until the client has received the response. The first bytes of the body and of the
@@ -41,16 +41,16 @@ const INCLUDED_BYTES: usize = 512;
 /// The largest body of a request whose route has no limit of its own.
 pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
 
-/// The memory that one request takes from the budget. It is released when the last
-/// clone is dropped.
+/// The memory that one request takes from the budget. The memory is released when the last clone of
+/// this value is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct InFlight(Arc<Share>);
 
 #[derive(Debug)]
 struct Share {
     account: Account,
-    /// The free allowance in bytes. It applies to the request body and to the response
-    /// separately.
+    /// How many bytes are not charged to the memory budget. The request body and the response each
+    /// have this allowance.
     free: usize,
     /// The size of the answer, as far as it is known.
     answer: AtomicUsize,
@@ -88,7 +88,7 @@ impl InFlight {
         extensions.get().cloned()
     }
 
-    /// The client whose limits apply. `None` if no limits for single clients apply.
+    /// The client whose limits apply. `None` if no per-client limits apply.
     pub(crate) fn into_client(self) -> Option<Consumer> {
         self.0.account.consumer().cloned()
     }

@@ -1,8 +1,8 @@
 //! Log limit: logs many events of the same kind in one line.
 //!
-//! Each source of events, such as an address, gets one line a minute. So a source with many events
-//! cannot suppress the lines of other sources. If there are too many sources, the additional
-//! sources share one line.
+//! Each source of events, such as an address, gets at most one log line per minute. So a source
+//! with many events cannot suppress the lines of other sources. If there are too many sources, the
+//! additional sources share one line.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 /// The minimum time between two log lines for the same source.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of sources that get their own log lines.
+/// The maximum number of event sources, such as addresses, that get their own log lines.
 const SOURCES_MAX: usize = 16;
 
 /// Limits how often events of one kind are logged, and counts the events between two log lines.
@@ -26,7 +26,7 @@ struct Sources<Source> {
 #[derive(Debug, Default)]
 struct Lines {
     last_at: Option<Instant>,
-    /// The number of events since the last line.
+    /// The number of events since the last log line.
     events: u64,
 }
 

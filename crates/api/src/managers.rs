@@ -20,8 +20,7 @@ use crate::resolve::{NAMED, Preference, find};
 /// The longest wait for the leader's answer. The leader needs at most 10 s, and the
 /// extra second allows for network delay.
 const OPERATE_TIMEOUT: Duration = Duration::from_secs(11);
-/// The longest wait until the voters have changed and this node has learned of the
-/// change.
+/// The longest time that this node waits to see a requested change of the voters.
 const CHANGE_MAX: Duration = Duration::from_secs(3);
 /// The time between two checks of whether the voters have changed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -106,9 +105,8 @@ fn stands_by(_: &[Manager], manager: &Manager) -> bool {
     manager.part == Part::Standby
 }
 
-/// Whether the manager is a voter, or cannot become one yet because too few managers are alive. The
-/// number of voters must stay odd, so voters are usually added in pairs. A manager then has to wait
-/// until a second manager is available.
+/// Returns `true` if the manager is a voter. Also returns `true` if too few managers are alive to
+/// add voters. The number of voters must stay odd, so voters are usually added in pairs.
 fn votes_or_waits(managers: &[Manager], manager: &Manager) -> bool {
     let votes = |manager: &&Manager| matches!(manager.part, Part::Leader | Part::Voter);
     let alive = |manager: &&Manager| manager.state == MemberState::Alive;

@@ -38,8 +38,8 @@ pub(crate) async fn this(State(app): State<App>) -> Answer<SelfInfo> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct MembersQuery {
-    /// Return only members in these states, separated by commas: `alive`,
-    /// `suspect`, `failed`, `left`.
+    /// Return only members in these states: `alive`, `suspect`, `failed` or `left`. Separate
+    /// several states by commas.
     #[param(example = "alive,suspect")]
     state: Option<String>,
 }
@@ -144,9 +144,9 @@ pub(crate) struct ForgetQuery {
 
 /// Remove a member permanently. All nodes refuse its id from now on.
 ///
-/// If several members have the given name, the node chooses the member that has failed or
-/// left, even with `force`. A name selects a live member only if no other member has this
-/// name.
+/// If several members have the given name, the node chooses the member that has failed or left.
+/// `force` does not change this choice. A name selects a live member only if no other member has
+/// this name.
 ///
 /// To remove a node that is not in the member list, pass all 32 digits of its id. The response then
 /// has an empty `name`, `address` and `version`. If that node is not a voter, you must also set

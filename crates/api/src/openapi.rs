@@ -61,8 +61,8 @@ pub(crate) fn health_port() -> Server {
     Server::new("http://127.0.0.1:8888")
 }
 
-/// A body of raw bytes instead of JSON. Clients that are generated from the document
-/// read and write it as bytes.
+/// A body of raw bytes instead of JSON. With this schema, generated API clients treat the body as
+/// bytes.
 pub(crate) struct Octets;
 
 impl PartialSchema for Octets {

@@ -1,6 +1,6 @@
 //! Patience: a timeout for a client that sends or reads too slowly.
 //!
-//! A transfer may take any time, as long as the client keeps a minimum speed
+//! There is no limit for the total time of a transfer, as long as the client keeps a minimum speed
 //! ([`Pace`]).
 
 use std::io;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use dui_node::Pace;
 use tokio::time::{Sleep, sleep_until};
 
-/// A timeout that detects a client that sends or reads too slowly.
+/// A timeout that expires if a client sends or reads too slowly.
 pub(crate) struct Patience {
     interval: Duration,
     /// The current wait; `None` while the node does not wait for the client.

@@ -8,8 +8,8 @@ use crate::app::App;
 use crate::auth::{Policy, Principal};
 use crate::refusal::Refusal;
 
-/// Tracks whether the client of a stream, or of a request that may take minutes, is
-/// still authorized.
+/// Tracks whether a client is still authorized. Streams need this check, and it is also used for
+/// requests that can take minutes.
 pub(crate) struct Permit {
     client: Principal,
     policies: watch::Receiver<Policy>,

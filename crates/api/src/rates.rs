@@ -18,7 +18,7 @@ use dui_node::Consumer;
 /// clients that have sent nothing for a second are removed.
 const CLIENTS_MAX: usize = 10_000;
 
-/// Limits the requests of all clients.
+/// Limits the request rate of each client.
 #[derive(Debug)]
 pub(crate) struct Rates {
     /// One second divided by the rate limit. Each allowed request advances its client's timestamp

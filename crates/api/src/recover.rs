@@ -30,14 +30,14 @@ use crate::openapi::{Always, Octets};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 
-/// The maximum size of a backup. Consistent entries must fit into memory, so any
-/// realistic quota is far below this limit.
+/// The maximum size of a backup in bytes. Real backups are far smaller, because all consistent
+/// entries must fit into memory.
 pub(crate) const BACKUP_BYTES_MAX: usize = 64 << 30;
 /// How many bytes of a backup are in memory at a time while the node sends the backup.
 const SENDING_BYTES: usize = 2 << 20;
 /// How many chunks of an uploaded backup can be queued for the decoding thread.
 const PARTS_MAX: usize = 4;
-/// The number of bytes at the start of a request body that are enough to recognize a backup.
+/// How many bytes at the start of a request body are needed to recognize a backup.
 const BEGINNING_BYTES: u64 = 4 << 10;
 
 /// How long a restore waits for another restore to end.
@@ -70,14 +70,14 @@ pub(crate) struct RecoverQuery {
     #[param(value_type = Option<bool>)]
     reset: Option<String>,
     /// If `true`, this manager withdraws its proposal to bootstrap a cluster.
-    // The alias is the former name of the parameter. The OpenAPI document does not mention
-    // it.
+    // `abandon_founding` is the former name of this parameter. The OpenAPI document omits that
+    // name.
     #[serde(alias = "abandon_founding")]
     #[param(value_type = Option<bool>)]
     abandon_bootstrap: Option<String>,
 }
 
-/// The result of a recovery request. Its form depends on the parameter of the request.
+/// The result of a recovery request. Each kind of recovery has its own form of result.
 #[derive(Serialize, ToSchema)]
 #[serde(untagged)]
 pub(crate) enum Outcome {
@@ -212,10 +212,11 @@ pub(crate) async fn backup(
 /// The node must be a manager that belongs to no cluster. This manager creates the cluster alone,
 /// and other managers can join later.
 ///
-/// Fencing tokens are revisions, and must never decrease. So the first revision of the new cluster
-/// is at least 2^40 higher than the last revision in the backup. The first revision also depends on
-/// the current time. If the clock is correct, the first revision is higher than the revisions of
-/// all clusters that were restored earlier.
+/// Fencing tokens are revisions, and must never decrease. The old cluster may have used more
+/// revisions after the backup was made. So the first revision of the new cluster is at least 2^40
+/// higher than the last revision in the backup. The first revision also depends on the current
+/// time. If the clock is correct, the first revision is higher than the revisions of all clusters
+/// that were restored earlier.
 #[utoipa::path(
     put, path = "/v1/restore", operation_id = "restoreBackup", tag = "leader",
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "A backup from `GET /v1/backup`"),

@@ -1,5 +1,5 @@
-//! Refusal: an error that is sent to a client, as problem details with a stable
-//! code.
+//! Refusal: an error that is sent to a client. Each error has a stable code, and uses the JSON
+//! format of RFC 9457 ("problem details").
 
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
@@ -8,7 +8,7 @@ use dui_client::{Code, Problem};
 use dui_node::core::{ForgetError, PublishError, WriteError};
 use dui_node::{HandleError, NotDone, WriteFailure};
 
-/// The media type of problem details.
+/// The media type of error responses ("problem details", RFC 9457).
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 
 /// A refused request, with the reason. This value is also attached to the response as

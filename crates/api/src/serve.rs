@@ -1,8 +1,8 @@
 //! Serving: accepts connections, enforces limits, and shuts down within a fixed time.
 //!
-//! Some clients send only half of a request, never read, or open more and more
-//! connections. They must not block other clients, and must not delay the end of
-//! the process. So this crate has its own loop for accepting connections.
+//! Some clients send only half of a request, never read, or open more and more connections. Such
+//! clients must not block other clients, and must not delay the end of the process. To guarantee
+//! this, the crate has its own loop for accepting connections.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -38,9 +38,9 @@ type Connections = JoinSet<Option<Work>>;
 /// Accepts connections from `listener`, and serves the routes of `port`, until `shutdown` resolves.
 /// `port` can also be a `Router`, which then gets the limits of a client port.
 ///
-/// After `shutdown`, event streams get a last event `leaving`, and end. Open
-/// requests have 2 s to finish. All other connections are closed. When this
-/// function returns or is dropped, no task of the server is left.
+/// After `shutdown`, each event stream sends the event `leaving`, and then ends. Open requests have
+/// 2 s to finish. Idle connections are closed. When this future completes or is dropped, all tasks
+/// of the server end.
 pub async fn serve(
     listener: TcpListener,
     port: impl Into<Port>,
@@ -72,7 +72,8 @@ pub async fn serve_moving(
             () = threads.end_idle() => {}
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
-                    // If the port is full, the connection is closed at once.
+                    // If `admit` returns `None`, the stream is dropped, which closes the
+                    // connection.
                     if let Some(accepted) = port.admit(peer) {
                         let closing = Closing::new(closing.clone());
                         spawn(&mut connections, &mut threads, (stream, peer), accepted, closing);
@@ -227,9 +228,9 @@ async fn connection(
         },
     };
     let ended = tokio::select! {
-        // `biased` makes the certificate check run first. The first request may have
-        // arrived together with the certificate. That request must not be served if the
-        // CA was removed during the handshake.
+        // `biased` makes the certificate check run first. The first request may have arrived
+        // together with the certificate. That request must not be served if the certificate's CA
+        // was removed from the TLS settings during the handshake.
         biased;
         Some(()) = OptionFuture::from(refused) => {
             return tracing::trace!(%peer, "certificate no longer accepted");

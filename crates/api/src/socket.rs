@@ -1,12 +1,12 @@
 //! Socket: wraps a client connection for hyper, the HTTP library.
 //!
-//! The wrapper has three tasks:
+//! The wrapper does three things:
 //!
 //! - It marks the connection as idle while the server waits for the client. If there are too many
 //!   connections, the server can close an idle one.
 //! - It closes the connection if the client does not read the response.
-//! - If hyper cannot parse a request, the wrapper sends an error response with the reason. This
-//!   replaces hyper's own response, which has only a status.
+//! - If hyper cannot parse a request, the wrapper replaces hyper's error response, which has only a
+//!   status. The new response also contains the reason.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -39,8 +39,8 @@ const LINGER: Duration = Duration::from_secs(1);
 /// programs on this host.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
 
-/// Up to this response size in bytes, the head and the body are copied into one buffer. The kernel
-/// sends one small buffer faster than two buffers.
+/// The size in bytes of the largest response whose head and body are copied into one buffer. The
+/// kernel sends one small buffer faster than two buffers.
 const JOINED_BYTES_MAX: usize = 1024;
 
 /// What a connection is doing now.
@@ -58,9 +58,9 @@ pub(crate) struct Stage {
 
 /// The node waits for the head of a request, or is reading it.
 const HEAD: u8 = 0;
-/// The node handles the request. The body may still be arriving.
+/// The node is handling the request. The body may still be arriving.
 const WORK: u8 = 1;
-/// The answer is ready, but nothing of it is written yet.
+/// The answer is ready, but no part of it is written yet.
 const ANSWER: u8 = 2;
 /// At least a part of the answer is written.
 const WRITTEN: u8 = 3;
@@ -89,12 +89,12 @@ impl Stage {
             return;
         }
         self.has_moved.store(false, Ordering::Relaxed);
-        // If the registration fails, the old thread keeps polling the socket. The
+        // If the registration fails, the connection's previous thread keeps polling the socket. The
         // connection still works, only more slowly, so the error is ignored.
         let _ = stream.register_here();
-        // Wake the task, because a write may be waiting for a wake-up from the old
-        // thread. That thread no longer polls the socket, so its wake-up would never
-        // come.
+        // Wake the task, because a write may still be waiting for a wake-up from the connection's
+        // previous thread. That wake-up would never come, because that thread no longer polls the
+        // socket.
         context.waker().wake_by_ref();
     }
 
@@ -131,7 +131,7 @@ pub(crate) struct Socket {
     stage: Arc<Stage>,
     /// The timeout for a client that does not read.
     patience: Patience,
-    /// Whether hyper has written its own error response, because it could not parse a request.
+    /// Whether hyper has failed to parse a request, and has written its own error response.
     rejected: bool,
     /// Whether the client's first bytes are a TLS record.
     is_tls: bool,
@@ -163,9 +163,9 @@ impl Socket {
         self.stream
     }
 
-    /// Closes a connection after hyper has finished with it. First reads and discards
-    /// the remaining input for a short time. If the connection were closed immediately,
-    /// a client that is still sending would not receive the response.
+    /// Closes a connection after hyper has finished with it. Before closing, this function reads
+    /// and discards the remaining input for a short time. If the connection were closed
+    /// immediately, a client that is still sending would not receive the response.
     pub(crate) async fn end(mut self, error: Option<&hyper::Error>) {
         let ending = async {
             if self.rejected {
@@ -181,16 +181,15 @@ impl Socket {
             while self.stream.read(&mut rest).await? > 0 {}
             io::Result::Ok(())
         };
-        // Ignore the result: the connection is closed in any case, also after a timeout.
+        // Ignore the result: the connection is closed in any case, even after a timeout.
         let _ = timeout(LINGER, ending).await;
     }
 
-    /// Whether hyper is now writing its own error response, because it could not parse a request
-    /// head.
+    /// Whether hyper has failed to parse a request head, and is now writing its own error response.
     fn rejects(&mut self) -> bool {
         self.rejected |= self.stage.is(HEAD);
-        // In the stage `ANSWER`, the response is ready. hyper writes only "100 Continue" before
-        // that stage. So a write in this stage is a part of the response.
+        // In the stage `ANSWER`, every write is a part of the response. A write in the stage `WORK`
+        // can only be "100 Continue".
         if self.stage.is(ANSWER) {
             self.stage.set(WRITTEN);
         }

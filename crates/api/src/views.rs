@@ -16,16 +16,16 @@ use crate::refusal::Refusal;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ViewsQuery {
-    /// Return only views with a higher number.
+    /// Return only views whose number is higher than this value.
     #[param(example = 7)]
     after: Option<u64>,
 }
 
 /// The views: numbered member lists on which the managers have agreed.
 ///
-/// All nodes have the same views in the same order. A node keeps the last 1,024
-/// views that it has received. If a node has joined late, its first view lists all
-/// members.
+/// All nodes have the same views in the same order. A node keeps the last 1,024 views that it has
+/// received. A view normally lists only the changes since the previous view. But the first view
+/// that a node receives lists all members, even if the node has joined late.
 #[utoipa::path(
     get, path = "/v1/views", operation_id = "listViews", tag = "leader", params(ViewsQuery),
     responses(

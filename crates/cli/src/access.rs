@@ -71,8 +71,8 @@ pub(crate) fn create(path: &Path, secret: &str) -> Result<(), String> {
     whole_or_none(path, written).map_err(|error| format!("cannot write {place}: {error}"))
 }
 
-/// Removes a new file if it was not written completely. Otherwise, the next attempt
-/// would find the incomplete file and refuse to overwrite it.
+/// Removes a new file if it was not written completely. If the incomplete file stayed, the next
+/// attempt would refuse to overwrite it.
 fn whole_or_none(path: &Path, written: io::Result<()>) -> io::Result<()> {
     if written.is_err() {
         // Ignore an error from the removal. The write error is more useful to the user.

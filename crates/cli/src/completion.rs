@@ -125,8 +125,8 @@ fn contexts() -> Vec<CompletionCandidate> {
     names.map(CompletionCandidate::new).collect()
 }
 
-/// Cuts a key after its next slash. For example, if `con` is typed, `config/port`
-/// becomes `config/`.
+/// Cuts `key` after the first slash that follows the prefix `typed`. For example, if `con` is
+/// typed, `config/port` becomes `config/`.
 fn up_to_slash<'a>(key: &'a str, typed: &str) -> &'a str {
     let rest = key.get(typed.len()..).unwrap_or_default();
     match rest.find('/') {
@@ -152,8 +152,8 @@ fn asked<T>(request: impl AsyncFnOnce(Client) -> Result<T, Error>) -> Option<T> 
     })
 }
 
-/// Parses the flags that select a node from the words typed so far. If there are no
-/// such flags, the environment variables apply.
+/// Parses the words that were typed so far, and returns the flags that select a node. If there are
+/// no such flags, the environment variables select the node.
 fn meant() -> Option<Ask> {
     let words: Vec<OsString> = std::env::args_os().collect();
     let pairs = words.windows(2);

@@ -38,7 +38,7 @@ pub(crate) struct Job {
     pub(crate) command: Command,
     pub(crate) variables: Vec<(&'static str, String)>,
     pub(crate) input: Vec<u8>,
-    /// How long the command may take.
+    /// The time limit for the command.
     pub(crate) time_max: Duration,
 }
 
@@ -227,7 +227,7 @@ impl Group {
         self.release();
     }
 
-    /// Makes `command` start in this process group.
+    /// Configures `command` to join this `Group` when it starts.
     pub(crate) fn add(&self, command: &mut Command) {
         if let Some(group) = self.leader {
             command.process_group(group.as_raw());
@@ -253,8 +253,8 @@ fn send(signal: Signal, group: Pid) {
     let _ = killpg(group, Signal::SIGCONT);
 }
 
-/// The process groups of all processes that run under the lock with this key. Processes
-/// in another session are ignored.
+/// The process groups of all processes that run under the lock with this key. Only the Unix session
+/// of this process is searched.
 fn groups_of(key: &str) -> BTreeSet<Pid> {
     let variable = format!("{LOCK}={key}").into_bytes();
     let session = getsid(None);

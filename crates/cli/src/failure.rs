@@ -72,14 +72,14 @@ impl From<dui_client::Error> for Failure {
     }
 }
 
-/// Converts an error from writing JSON.
+/// Converts an error that occurred while writing JSON.
 impl From<serde_json::Error> for Failure {
     fn from(error: serde_json::Error) -> Self {
         Self::failed(format!("cannot write JSON: {error}"))
     }
 }
 
-/// Converts an error from writing to stdout.
+/// Converts an error that occurred while writing to stdout.
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         match error.kind() {

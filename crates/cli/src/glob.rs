@@ -6,8 +6,9 @@ pub(crate) fn fits(pattern: &str, text: &str) -> bool {
     let pattern: Vec<char> = pattern.chars().collect();
     let text: Vec<char> = text.chars().collect();
     let (mut at, mut read) = (0, 0);
-    // Where to continue after a mismatch. The first number is the position in the pattern after the
-    // last `*`. The second is the position in the text after the part that this `*` matches.
+    // Where to continue after a mismatch. The first number is an index into the pattern, just after
+    // the last `*`. The second is an index into the text, just after the characters that this `*`
+    // matches.
     let mut star = None;
     while let Some(next) = text.get(read) {
         match pattern.get(at) {
@@ -55,8 +56,8 @@ mod tests {
         ] {
             assert_eq!(fits(pattern, text), expected, "{pattern} {text}");
         }
-        // The running time depends only on the product of the two lengths. It does not
-        // grow exponentially with the number of stars.
+        // The running time is at most proportional to the pattern length times the text length. It
+        // does not grow exponentially with the number of stars.
         assert!(!fits(&"a*".repeat(64), &"a".repeat(63)));
         assert!(!fits(&("*a".repeat(64) + "b"), &"a".repeat(10_000)));
     }

@@ -28,15 +28,16 @@ use crate::failure::Failure;
 /// passes, the guard kills the user's command.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// Starts the guard of a process group, and keeps sending it new deadlines. Each deadline is the
-/// earliest time at which the lock can be lost, minus the safety margin `before`.
+/// Starts the guard, a process that kills `group` when a deadline passes. Keeps sending new
+/// deadlines to the guard. Each deadline is the earliest time at which the lock can be lost, minus
+/// the safety margin `before`.
 ///
 /// This function returns only if the guard cannot be started, and then returns the error.
 pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Error {
     let ends_ms = || {
-        // Read the clock before asking how long the lock is held. If this process is paused between
-        // the two steps, the deadline is too early, which is safe. The deadline must never be too
-        // late.
+        // Read the clock first, and then the remaining time of the lock. If this process is paused
+        // between the two steps, the deadline is too early, which is safe. The deadline must never
+        // be too late.
         let now_ms = now_ms();
         now_ms + lock.certain_for().saturating_sub(before).as_millis() as u64
     };
@@ -57,15 +58,16 @@ pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Er
             sleep(EVERY).await;
         }
     }
-    // The write failed, because the command has killed the guard. Continue without a guard.
+    // The write failed, because the user's command has killed the guard process. Continue without a
+    // guard.
     pending().await
 }
 
 /// Runs the guard process. At the deadline `ends_ms`, the guard kills the command that runs under
 /// the lock `key`. Each new deadline that arrives on stdin replaces the previous deadline.
 pub(crate) fn stand(key: &str, mut ends_ms: u64) -> Failure {
-    // The command may send a signal to its whole group. The guard must ignore such
-    // signals.
+    // The user's command might send a signal to its whole process group, which includes this guard
+    // process. The guard must ignore such signals.
     let _ = SigSet::all().thread_block();
     let stdin = stdin();
     loop {

@@ -24,8 +24,8 @@ type Failures = LogLimit<(String, String)>;
 
 /// Returns the reason why this process cannot run handler commands, or `None` if it can run them.
 pub(crate) fn refusal() -> Option<&'static str> {
-    // A process with PID 1 must reap all orphaned processes. It would also reap the handler
-    // commands, so their exit codes would be lost.
+    // A process with PID 1 must reap all orphaned processes. A loop that reaps any child would also
+    // reap the handler commands, and their exit codes would be lost.
     (std::process::id() == 1).then_some(
         "a node with --handler cannot be the first process of a container: use docker run --init, \
          or shareProcessNamespace: true in Kubernetes",
@@ -59,8 +59,8 @@ async fn answer(command: String, query: Query, failures: Arc<Failures>) {
         variables: vec![
             ("DUI_QUERY", query.name.clone()),
             ("DUI_QUERY_FROM", query.from.to_string()),
-            // The command must not get the cluster key, so clear `DUI_KEY`. An empty variable
-            // counts as not set.
+            // The command must not get the cluster key, so clear `DUI_KEY`. dui treats an empty
+            // `DUI_KEY` as not set.
             ("DUI_KEY", String::new()),
         ],
         input: query.payload.clone(),

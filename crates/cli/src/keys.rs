@@ -3,10 +3,10 @@
 //! Each line has one key in base64. A line that begins with `#` is a comment. The first key
 //! encrypts, and all keys decrypt. A key has 32 random bytes, so nobody can guess it.
 //!
-//! A user who can write the file can make this node join another cluster. So the file is refused if
-//! other users can write it. A user who can read the file can add a node to this cluster. But
-//! container secrets are often readable by all users, so read access causes only a warning. A file
-//! that belongs to another user also causes a warning.
+//! A user with write access to the file could make this node join another cluster. So the file is
+//! refused if other users can write it. A user with read access could add another node to this
+//! cluster. But read access for other users causes only a warning, because container secrets are
+//! often readable by all users. A file that belongs to another user also causes a warning.
 
 use std::fs::{File, Metadata};
 use std::io::{ErrorKind, Read};
@@ -28,10 +28,9 @@ const KEY_BYTES: usize = 32;
 /// limit matters if the user passes the path of a large file by mistake.
 const FILE_BYTES_MAX: usize = 64 * 1024;
 
-/// The result of reading a key file. On success, it contains the keys. It also contains a warning
-/// if other users can read the file, or if another user owns the file. An error message says what
-/// is wrong, and includes the path, the line and the remedy. The message never contains any part of
-/// a key.
+/// The result of reading a key file. `Ok` contains the keys, and a warning if another user owns the
+/// file or can read it. `Err` says what is wrong, and includes the path, the line number and the
+/// remedy. The error never contains any part of a key.
 pub(crate) type KeyFile = Result<(Keyring, Option<String>), String>;
 
 /// Protects the memory of this process. Call this before reading keys. After the call, other

@@ -13,8 +13,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-/// The delay before the first retry if a port cannot be reopened after the node's address has
-/// changed. The delay doubles with each attempt.
+/// How long to wait after the first failed attempt to reopen a port at the node's new address. The
+/// delay doubles with each attempt.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
@@ -29,7 +29,7 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    /// Opens a port at `bind`.
+    /// Listens on `port` at the IP address `bind`.
     ///
     /// # Errors
     /// Why the port cannot be opened, and what to do.
@@ -76,7 +76,7 @@ impl Mover {
         }
         match listen(ip, same(self.at)) {
             Ok(listener) => {
-                // This cannot fail, because the listener was just opened.
+                // `local_addr` cannot fail, because the listener was just opened.
                 self.at = listener.local_addr().unwrap_or(self.at);
                 // Ignore the error. The send fails only if the server has ended because the node is
                 // stopping.

@@ -2,8 +2,8 @@
 //!
 //! The first node on a host uses the default client port, and each further node uses a higher port.
 //! If no node listens on the default port, this module reads the kernel's socket tables to find the
-//! higher ports that are in use. A port that is also bound for UDP is skipped, because it is the
-//! peer port of a node and not a client port.
+//! higher ports that are in use. A port that is also bound for UDP is skipped, because such a port
+//! is for traffic between nodes and not for clients.
 
 use std::collections::BTreeSet;
 use std::fs::read_to_string;
@@ -13,8 +13,8 @@ use std::time::Duration;
 use crate::stderr;
 use crate::text::Text;
 
-/// The number of ports above the default client port that are searched for a node. Higher ports
-/// probably belong to other programs.
+/// How many ports are searched for a local node. The search begins just above the default client
+/// port. Higher ports probably belong to other programs.
 const PORTS_MAX: u16 = 32;
 /// How long to wait for a connection on this host. Normally it takes much less
 /// time.
@@ -45,8 +45,8 @@ pub(crate) fn any() -> String {
     address(usual)
 }
 
-/// The addresses of all nodes on this host. Some addresses may belong to other programs, because
-/// the kernel's socket tables do not show whether a port belongs to a node.
+/// The addresses at which nodes on this host might listen. Some addresses might belong to other
+/// programs, because the kernel's socket tables do not show whether a port belongs to a node.
 pub(crate) fn all() -> Vec<String> {
     let usual = client_port();
     let ports = [usual].into_iter().chain(others(usual));
@@ -62,8 +62,8 @@ fn client_port() -> u16 {
 }
 
 /// Returns the port number from the environment variable `variable`, or else `default`. If this
-/// process runs in the container of a node, both have the same environment. So the result is the
-/// port of that node.
+/// process runs in the container of a node, this process and the node have the same environment. So
+/// the result is the port of that node.
 fn port(variable: &str, default: u16) -> u16 {
     let port = std::env::var(variable).ok();
     port.and_then(|port| port.parse().ok()).unwrap_or(default)
@@ -82,8 +82,8 @@ fn others(usual: u16) -> Vec<u16> {
 
 /// Parses a socket table such as `/proc/net/tcp`. Returns the ports that are open on loopback.
 fn ports(table: &str) -> BTreeSet<u16> {
-    /// The socket states `TCP_LISTEN` and `TCP_CLOSE`. The second state is needed because
-    /// unconnected UDP sockets have it.
+    /// The socket states `TCP_LISTEN` and `TCP_CLOSE`. The kernel reports an unconnected UDP socket
+    /// as `TCP_CLOSE`.
     const STATES: [&str; 2] = ["0A", "07"];
     let port = |line: &str| {
         let mut fields = line.split_whitespace().skip(1);

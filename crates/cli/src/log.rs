@@ -20,8 +20,8 @@ const VALUE_CHARS_MAX: usize = 400;
 /// The initial capacity of the buffer for a line. Most lines are shorter.
 const LINE_BYTES: usize = 512;
 
-/// The `tracing` target for lines that are always written, regardless of the log level. An example
-/// is the line `ready`, because the program that started the node might wait for this line.
+/// The `tracing` target for lines that are always written, regardless of the log level. For
+/// example, the program that started the node might wait for the line `ready`.
 pub(crate) const ALWAYS: &str = "dui::always";
 
 /// The name of the node in this process. It is added to JSON lines.

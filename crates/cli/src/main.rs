@@ -1,6 +1,6 @@
 //! The `dui` binary: turns processes into a cluster.
 //!
-//! stdout has the data, and stderr has everything else. The exit codes are:
+//! Commands write their data to stdout, and everything else to stderr. The exit codes are:
 //!
 //! - 0: success
 //! - 1: a request was refused, or the node left the cluster without a confirmation
@@ -95,7 +95,7 @@ fn main() {
 type Work = Pin<Box<dyn Future<Output = Result<u8, Failure>>>>;
 
 /// Creates the future of a command. `dui run` does not use [`dispatch`], because the future of
-/// `dispatch` needs ten more memory pages on the stack.
+/// `dispatch` is large. Creating that future would use ten additional pages of stack memory.
 fn start(command: Command) -> Work {
     match command {
         Command::Run(args) => boxed(|| run::run(args)),

@@ -67,8 +67,8 @@ fn page(command: &Command) -> io::Result<Vec<u8>> {
     Ok(page)
 }
 
-/// Adds the notes that `--help` shows below the options to the manual page. Each note becomes a
-/// section of the page.
+/// Adds one section to the manual page for each note. The notes are the paragraphs that `--help`
+/// shows below the options.
 fn write_notes(command: &Command, page: &mut dyn Write) -> io::Result<()> {
     let notes = command.get_after_long_help();
     let notes = notes.or_else(|| command.get_after_help());

@@ -31,8 +31,8 @@ pub(crate) fn raise_own_file_limit() -> io::Result<()> {
     Ok(())
 }
 
-/// Builds the child process that will `exec` the user's command. `command` has the program and its
-/// arguments.
+/// Builds the child process that will `exec` the user's command. `command` contains the program and
+/// its arguments.
 pub(crate) fn child(command: impl IntoIterator<Item: AsRef<OsStr>>) -> Command {
     // `/proc/self/exe` still works after an upgrade has replaced the binary on disk.
     let mut child = Command::new("/proc/self/exe");
@@ -54,7 +54,7 @@ pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsStrin
     }
     let _ = SigSet::empty().thread_set_mask();
     if let (Some(soft), Ok((_, hard))) = (files, getrlimit(Resource::RLIMIT_NOFILE)) {
-        // If this fails, the command keeps the higher limit that it inherits from the parent.
+        // If this fails, the command keeps the parent's raised limit of open files.
         let _ = setrlimit(Resource::RLIMIT_NOFILE, soft, hard);
     }
     let (program, arguments) = match command {

@@ -27,7 +27,7 @@ pub(crate) fn options(
         Place::Auto => false,
     };
     let pod_ip = match pod_ip.filter(|text| !text.is_empty()) {
-        // The node's address follows from `--bind` alone, so ignore `POD_IP`, even if its value is
+        // `--bind` alone determines the node's address, so ignore `POD_IP`, even if its value is
         // invalid. In this case, the variable is probably inherited from the parent process, and is
         // not meant for dui.
         Some(_) if bind_decides && advertise.is_none() => None,
@@ -83,7 +83,7 @@ pub(crate) fn name_of_container() -> Option<NodeName> {
     name.trim().parse().ok()
 }
 
-/// Converts a port setting. The result records whether the user set the port.
+/// Converts a port setting to a `Port`. The result records whether the user set the port.
 pub(crate) fn port(setting: &Sourced<PortNumber>) -> Port {
     let PortNumber(number) = setting.value;
     Port {
@@ -92,14 +92,15 @@ pub(crate) fn port(setting: &Sourced<PortNumber>) -> Port {
     }
 }
 
-/// The port for clients of etcd. `None` if the user has not set it.
+/// The port on which this node serves the etcd API. `None` if the user has not set it.
 pub(crate) fn etcd_port(settings: &Settings) -> Option<Port> {
     let PortNumber(number) = settings.etcd_port.value?;
     let asked = true;
     Some(Port { number, asked })
 }
 
-/// The providers of `--discovery`, and a provider for the addresses of `--join`.
+/// The discovery providers from `--discovery`, and one more provider for the addresses from
+/// `--join`.
 fn providers(settings: &Settings) -> Vec<Provider> {
     let mut providers = settings.discovery.value.0.clone();
     let join = &settings.join.value;

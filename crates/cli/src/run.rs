@@ -40,8 +40,9 @@ use crate::token_file::TokenFile;
 use crate::version::version;
 use crate::{handler, keys, plan, rotation, stderr, supervisor};
 
-/// How much longer than `--leave-timeout` a node may take to leave. With the default settings, the
-/// whole shutdown should take at most 10 s, because Docker kills a container 10 s after SIGTERM.
+/// The extra time, in addition to `--leave-timeout`, that the shutdown waits for the node to leave
+/// the cluster. With the default settings, the whole shutdown should take at most 10 s, because
+/// Docker kills a container 10 s after SIGTERM.
 const LEAVE_MARGIN: Duration = Duration::from_millis(500);
 /// How long a node keeps memory that it no longer needs.
 const UNUSED_MEMORY_KEPT: Duration = Duration::from_secs(30);
@@ -212,7 +213,7 @@ fn refused(settings: &Settings, problem: String) -> Failure {
         (LogFormat::Text, None) => Failure::config(problem),
         (LogFormat::Text, Some(remedy)) => Failure::config(format!("{problem}\n{remedy}")),
         (LogFormat::Json, remedy) => {
-            // A program may parse the log as JSON. So log the whole error as one JSON line, and
+            // A program might parse the log as JSON. So log the whole error as one JSON line, and
             // print no plain text.
             tracing::error!(target: ALWAYS, event = "start_failed", reason = problem, remedy);
             Failure::config("")
@@ -225,8 +226,7 @@ fn loaded(args: &RunArgs) -> Result<Loaded, Failure> {
         .map_err(|problems| Failure::config(problems.join("\n")))
 }
 
-/// Loads the cluster keys. Also returns a warning about the permissions of the key file, if there
-/// is one.
+/// Loads the cluster keys. If the permissions of the key file are unsafe, also returns a warning.
 pub(crate) fn keyring(loaded: &Loaded) -> Result<(Keyring, Option<String>), Failure> {
     if loaded.key.is_some() || loaded.settings.key_file.value.is_some() {
         keys::guard();
@@ -244,7 +244,7 @@ pub(crate) fn keyring(loaded: &Loaded) -> Result<(Keyring, Option<String>), Fail
 struct Opened {
     node: Node,
     clients: Listeners,
-    /// A second client port, for clients of etcd.
+    /// A second client port, which serves the etcd API.
     etcd: Option<Listeners>,
     probes: Listeners,
     /// The discovery providers, as text for people.
@@ -449,8 +449,8 @@ impl Running {
         Ok(self.goodbye(settings.leave_timeout.value).await)
     }
 
-    /// Marks the node as not ready, waits for the time of `--drain`, and then makes the node leave
-    /// the cluster. Returns the exit code.
+    /// Marks the node as not ready, waits as long as `--drain` specifies, and then makes the node
+    /// leave the cluster. Returns the exit code.
     async fn goodbye(mut self, leave_timeout: Duration) -> u8 {
         self.app.drain().await;
         let finish = async {

@@ -16,7 +16,7 @@ use crate::failure::Failure;
 use crate::table::Layout;
 use crate::text::Text;
 
-/// The output of a command.
+/// Writes the output of a command to stdout.
 pub(crate) struct Screen {
     pub(crate) colour: bool,
     pub(crate) terminal: bool,
@@ -42,7 +42,8 @@ impl Screen {
         }
     }
 
-    /// Whether stdout is a terminal of any kind.
+    /// Whether stdout is a terminal. Unlike the field `terminal`, this is also true with
+    /// `TERM=dumb`.
     pub(crate) fn is_a_terminal(&self) -> bool {
         io::stdout().is_terminal()
     }
@@ -85,8 +86,8 @@ impl Screen {
         Ok(self.print(&text)?)
     }
 
-    /// Writes bytes without escaping. Use this only if dui itself generated the bytes,
-    /// or if a program reads them.
+    /// Writes bytes without escaping. Use this only if dui itself generated the bytes, or if stdout
+    /// goes to a program and not to a terminal.
     pub(crate) fn write(&self, bytes: &[u8]) -> io::Result<()> {
         let mut stdout = io::stdout().lock();
         stdout.write_all(bytes)?;
@@ -150,9 +151,9 @@ fn closed(file: impl AsFd) -> bool {
             .is_some_and(|found| found.intersects(PollFlags::POLLERR | PollFlags::POLLHUP))
 }
 
-/// Joins `body` and `foot`, and cuts the result to at most `rows` lines. If lines of `body` are
-/// cut, a last line says how many are missing. The cursor cannot move above the first row of a
-/// terminal, so a longer text could not be redrawn in place.
+/// Joins `body` and `foot`, and cuts the result to at most `rows` lines. If `body` is cut, its last
+/// line says how many lines are missing. The cursor cannot move above the first row of a terminal,
+/// so a longer text could not be redrawn in place.
 fn fit(body: &str, foot: &str, rows: usize) -> String {
     let room = rows.saturating_sub(foot.lines().count());
     let mut lines: Vec<&str> = body.lines().collect();

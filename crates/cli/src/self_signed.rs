@@ -1,8 +1,8 @@
 //! Self-signed: creates a certificate authority, and certificates for a node and a
 //! client, so that users can try out TLS.
 //!
-//! The key of the authority is not stored. So nobody can create another certificate
-//! that these nodes or clients accept.
+//! The private key of the authority is not stored. So nobody can use this authority to sign further
+//! certificates.
 
 use std::fs::{self, DirBuilder};
 use std::net::IpAddr;
@@ -36,7 +36,7 @@ const LINE_CHARS: usize = 64;
 /// that use these files.
 ///
 /// # Errors
-/// If a name is not a valid host name or IP address. Also if a file already exists or cannot be
+/// If a name is not a valid host name or IP address, or if a file already exists or cannot be
 /// written. In these cases, no new files are left behind.
 pub(crate) fn make(names: &[String], out: &Path) -> Result<Text, Failure> {
     if let Some(name) = names.iter().find(|name| !is_host(name)) {

@@ -53,8 +53,8 @@ pub(crate) enum Children {
 }
 
 impl Signals {
-    /// Begins to handle the signals of this process. Call this before anything can block.
-    /// Also call it before there is a second thread, because threads inherit the signal mask.
+    /// Begins to handle the signals of this process. Call this before any operation that can block.
+    /// Also call it before any other thread is started, because threads inherit the signal mask.
     ///
     /// # Errors
     /// If a system call fails.
@@ -118,13 +118,13 @@ impl Signals {
     }
 }
 
-/// The data that is needed to start the signal thread later. Until that thread starts, signals stay
-/// pending in the kernel.
+/// The data that is needed later to start the thread that waits for signals. Until that thread
+/// starts, signals stay pending in the kernel.
 pub(crate) struct Held(Option<(Waiter, SigSet)>);
 
 impl Held {
-    /// Starts the thread that waits for signals, unless it is already running. Call this before
-    /// anything can block.
+    /// Starts the thread that waits for signals, unless it is already running. Call this before any
+    /// operation that can block.
     ///
     /// # Errors
     /// If a system call fails.

@@ -27,12 +27,12 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 
 /// The maximum size of the queue in bytes, which is enough for a few thousand lines. The writer
-/// thread can hold the same amount of unwritten lines in its own buffer.
+/// thread has its own buffer, which can hold the same number of bytes.
 const QUEUE_BYTES_MAX: usize = 512 * 1024;
 /// The maximum size of one write, in bytes. It equals `PIPE_BUF`. A pipe write of at most this size
 /// is atomic, so the lines of several processes are never mixed.
 const WRITE_BYTES_MAX: usize = 4096;
-/// Time until a failed write is tried again.
+/// The delay before a failed write is retried.
 const RETRY: Duration = Duration::from_secs(1);
 /// How many writes can happen in quick succession before the writer thread begins to wait for more
 /// lines.
@@ -56,7 +56,7 @@ pub(crate) fn start() -> io::Result<()> {
 }
 
 /// Sets up the queue, but does not start the writer thread. From now on, log lines cannot block
-/// this process. The lines may stay in the queue until [`start`] is called.
+/// this process. The lines might stay in the queue until [`start`] is called.
 ///
 /// # Errors
 /// If the process has no free file descriptor.
@@ -87,7 +87,7 @@ pub(crate) fn tell_dropped_by(tell: fn(u64) -> String) {
     }
 }
 
-/// Waits until all lines are written, but at most for `wait_max`.
+/// Waits until all lines are written, but no longer than `wait_max`.
 pub(crate) fn finish(wait_max: Duration) {
     if let Some(lines) = STDERR.get() {
         lines.finish(wait_max);
@@ -102,7 +102,7 @@ struct Shared {
     state: Mutex<State>,
     /// Wakes the writer thread when a line arrives, or when the process is exiting.
     work: Condvar,
-    /// Notified when the thread has ended.
+    /// Notified when the writer thread has ended.
     done: Condvar,
 }
 
@@ -259,8 +259,9 @@ impl Shared {
 struct Writer {
     file: File,
     shared: Arc<Shared>,
-    /// A timestamp that limits the rate of writes. Each write adds [`GATHER`] to it. If the
-    /// timestamp is too far in the future, the writer thread pauses between writes.
+    /// The state of the rate limit for writes. Each write moves this time [`GATHER`] further into
+    /// the future. If this time is too far ahead of the clock, the writer thread pauses between
+    /// writes.
     paid_until: Instant,
 }
 
@@ -333,8 +334,8 @@ fn whole_lines(lines: &[u8]) -> usize {
         .map_or(lines.len(), |end| end + 1)
 }
 
-/// If the file is a pipe, opens it again in non-blocking mode. The mode of the original
-/// descriptor must not change, because other processes share it.
+/// If the file is a pipe, opens it again in non-blocking mode. The mode of the original descriptor
+/// must not change, because other processes share that descriptor.
 fn own_pipe(file: &File) -> io::Result<File> {
     if !file.metadata()?.file_type().is_fifo() {
         return Err(ErrorKind::Unsupported.into());
@@ -357,8 +358,7 @@ fn ends_within_a_line(file: &File) -> bool {
         let regular = found.file_type().is_file();
         let end = found.len().checked_sub(1).filter(|_| regular);
         let end = end.ok_or(ErrorKind::Unsupported)?;
-        // Open the file again, because the descriptor itself may only allow
-        // writing.
+        // Open the file again, because the existing descriptor might be write-only.
         let file = File::open(path_of(file))?;
         let mut last = [0];
         file.read_exact_at(&mut last, end)?;
@@ -390,7 +390,7 @@ mod tests {
         let lines = Lines::new(OwnedFd::from(writer).into());
         lines.add("first\n");
         assert!(lines.0.state().queue.is_empty());
-        // These lines are too many for the buffer of a pipe, and nobody reads the pipe yet.
+        // These lines do not fit into the buffer of a pipe, and nobody reads the pipe yet.
         let line = |number: usize| format!("{number:>199}\n");
         let all: Vec<String> = (0..1_000).map(line).collect();
         all.iter().for_each(|line| lines.add(line));
@@ -443,7 +443,8 @@ mod tests {
         assert!(one_more > QUEUE_BYTES_MAX, "{dropped} of {all} lines");
     }
 
-    /// A node logs about 40 lines per second when hundreds of nodes start on one machine.
+    /// Checks that frequent lines are combined into few writes. A node logs about 40 lines per
+    /// second when hundreds of nodes start on one machine.
     #[test]
     fn forty_lines_in_a_second_take_nine_writes() {
         let start = Instant::now();

@@ -12,8 +12,8 @@ pub(crate) struct Layout {
     /// The maximum width of a line. A line can be wider if it has cells that must not be truncated.
     pub(crate) columns: usize,
     pub(crate) colour: bool,
-    /// Whether a row may be printed on several lines if the table is too wide. This is `false` for
-    /// a pipe, because the reading program may expect one line for each row.
+    /// Whether each row is printed on several lines if the table is too wide. This is `false` for a
+    /// pipe, because the reading program might expect one line for each row.
     pub(crate) folds: bool,
 }
 
@@ -46,7 +46,7 @@ impl Cell {
         Self { text, paint, fit }
     }
 
-    /// A cell with a value. It may be truncated.
+    /// A cell with a value. The value is truncated if the column is too narrow.
     pub(crate) fn value(text: impl Into<String>) -> Self {
         let fit = Fit::Cut;
         Self {
@@ -55,7 +55,7 @@ impl Cell {
         }
     }
 
-    /// A cell with sentences. They may be wrapped.
+    /// A cell with sentences. They are wrapped if the column is too narrow.
     pub(crate) fn prose(text: impl Into<String>) -> Self {
         let fit = Fit::Wrapped;
         Self {
@@ -230,7 +230,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// The layout for a terminal with this many columns and without colours.
+    /// The layout for a terminal that is `columns` wide and shows no colours.
     pub(crate) fn terminal(columns: usize) -> Layout {
         let folds = true;
         Layout {

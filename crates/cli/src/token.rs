@@ -18,8 +18,8 @@ use crate::access::{create, unreadable};
 use crate::failure::Failure;
 
 const TOKEN_BYTES: usize = 32;
-/// The maximum number of bytes that are read from a token file. The limit exists because a wrong
-/// path may lead to a large file.
+/// The maximum number of bytes that are read from a token file. The limit exists because the user
+/// might pass the path of a large file by mistake.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The text of a token. When this value is dropped, its memory is overwritten with zeros.

@@ -30,7 +30,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The token file of a node.
 pub(crate) struct TokenFile {
     path: PathBuf,
-    /// The version that was read last. `None` if the file must be read again.
+    /// The version that the file had when it was last read. `None` if the file must be read again.
     seen: Option<FileVersion>,
     /// The last error that was logged.
     problem: Option<String>,
@@ -69,7 +69,7 @@ impl TokenFile {
         }
     }
 
-    /// If the file has changed, reads it, waits for the time `settle`, and returns its tokens.
+    /// If the file has changed, reads it, pauses for the duration `settle`, and returns its tokens.
     /// Returns `None` if the file is unchanged, is not valid, or changes again during the wait.
     async fn changed(&mut self, settle: Duration) -> Option<Tokens> {
         let (path, seen) = (self.path.clone(), self.seen);
@@ -107,9 +107,9 @@ impl TokenFile {
     }
 }
 
-/// Reads the tokens from the file, and then calls `wait`. Also returns the file's version, if that
-/// is known. Returns `None` if the file still has the version `seen`, or if the file changes before
-/// `wait` returns.
+/// Reads the tokens from the file. Also returns the `FileVersion` of the file, if it is known.
+/// Returns `None` if the version still equals `seen`. After the read, calls `wait` to pause, and
+/// returns `None` if the file has changed in the meantime.
 fn read_if_changed(
     path: &Path,
     seen: Option<FileVersion>,

@@ -2,10 +2,10 @@
 //!
 //! Clones of a client share their connections, which stay open between requests.
 //!
-//! If a node has neither a token file nor TLS, the URL of a request must have an IP address. The
-//! node refuses host names to prevent DNS rebinding. In that attack, a web page controls the node
-//! through a domain that resolves to the node's address. For this reason, the client replaces
-//! `localhost` with 127.0.0.1 in `http` URLs.
+//! If a node has neither a token file nor TLS, the URL of a request must contain an IP address.
+//! Such a node refuses host names, in order to prevent DNS rebinding. In that attack, a web page
+//! controls the node through a domain that resolves to the node's address. For this reason, the
+//! client replaces `localhost` with 127.0.0.1 in `http` URLs.
 
 use std::fmt::Display;
 use std::io;
@@ -53,8 +53,8 @@ pub(crate) const OPERATE_TIMEOUT: Duration = Duration::from_secs(20);
 /// own timeout. The client waits for that timeout plus this margin.
 pub(crate) const MARGIN: Duration = Duration::from_secs(4);
 
-/// Maximum size of a response. It is enough for 1,024 events of 8 KiB, even if JSON has
-/// to escape every byte.
+/// The maximum size of a response, in bytes. It is enough for 1,024 events of 8 KiB, even if JSON
+/// has to escape every byte.
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A client of one node, or of several nodes that can replace one another. A clone
@@ -71,7 +71,7 @@ pub struct Client {
     authorization: Option<HeaderValue>,
 }
 
-/// A probe for the health port.
+/// A kind of health check that a node answers on its health port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
     /// `/healthz`: whether the main loop runs.
@@ -146,9 +146,9 @@ impl Client {
         Ok(self)
     }
 
-    /// Sets the certificate authorities for nodes at `https://` addresses. The client
-    /// accepts a node only if one of these authorities has signed its certificate. `pem` is
-    /// the content of a file such as `ca.pem`.
+    /// Sets the certificate authorities for nodes at `https://` addresses. The client accepts a
+    /// node only if one of these authorities has signed the node's certificate. `pem` is the
+    /// content of a file such as `ca.pem`.
     ///
     /// # Errors
     /// [`Error::BadCertificate`] if the text has no certificate.
@@ -170,9 +170,8 @@ impl Client {
         Ok(self.reconnected())
     }
 
-    /// Makes the client resolve the host names of nodes with `look_up`. By default, the
-    /// client uses the system resolver, but a static binary cannot rely on that
-    /// resolver.
+    /// Sets the function that resolves the host names of nodes. By default, the client uses the
+    /// system resolver, but a static binary cannot rely on that resolver.
     #[must_use]
     pub fn with_names<F>(mut self, look_up: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
@@ -280,7 +279,8 @@ impl Client {
     }
 
     /// Makes a manager a stand-by, and returns the manager in its new state. If no other manager
-    /// replaces it as a voter within 3 s, the result still shows the demoted manager as a voter.
+    /// becomes a voter in its place within 3 s, the result still shows the demoted manager as a
+    /// voter.
     pub async fn demote(&self, id_or_name: &str) -> Result<Manager, Error> {
         self.operate(manager_path(id_or_name, "/demote")).await
     }
@@ -327,9 +327,9 @@ impl Client {
         Ok(Watch::new(response.into_body(), address))
     }
 
-    /// Makes the node leave its cluster. Waits until the node has left, but for at most two
-    /// minutes. The node's process keeps running in the state `left` until somebody stops it. It is
-    /// safe to call this method again.
+    /// Makes the node leave its cluster. Waits up to two minutes until the node has left. The
+    /// node's process keeps running in the state `left` until somebody stops it. It is safe to call
+    /// this method again.
     pub async fn leave(&self) -> Result<LeaveOutcome, Error> {
         let call = Call::new(Method::POST, "/v1/leave");
         self.json(call, LEAVE_TIMEOUT).await
@@ -382,7 +382,8 @@ impl Client {
         self.nodes.turn_from(address);
     }
 
-    /// Sends an operator's request. It is idempotent, so the client may repeat it.
+    /// Sends an operator's request. The request must be idempotent, because the client can repeat
+    /// it.
     async fn operate<T: DeserializeOwned>(&self, path: String) -> Result<T, Error> {
         let call = Call::new(Method::POST, path).repeatable();
         self.json(call, OPERATE_TIMEOUT).await
@@ -462,7 +463,7 @@ impl Client {
         self.send_with(payload, call, address).await
     }
 
-    /// The same as [`Self::send`], with another body.
+    /// The same as [`Self::send`], but `payload` is the body of the request.
     pub(crate) async fn send_with(
         &self,
         payload: Payload,
@@ -491,7 +492,7 @@ pub(crate) struct Call {
     path: String,
     headers: Vec<(HeaderName, String)>,
     body: Bytes,
-    /// Whether the request is idempotent, so that the client may repeat it.
+    /// Whether the request is idempotent, so that the client can safely repeat it.
     repeatable: bool,
 }
 
@@ -684,8 +685,8 @@ fn host(authority: &Authority, scheme: &str) -> Option<String> {
     if authority.as_str().contains('@') {
         return None;
     }
-    // Replace `localhost` with 127.0.0.1 only for `http`. With `https`, the node's
-    // certificate may be valid only for the name `localhost`.
+    // Replace `localhost` with 127.0.0.1 only for `http`. With `https`, the node's certificate
+    // might contain the name `localhost` but not the IP address.
     if host.eq_ignore_ascii_case("localhost") && scheme == "http" {
         return Some(Ipv4Addr::LOCALHOST.to_string());
     }

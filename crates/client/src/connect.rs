@@ -23,7 +23,7 @@ use tower_service::Service;
 use crate::trust::Trust;
 use crate::upload::Upload;
 
-/// Longest wait for a connection.
+/// The timeout for opening a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest time that the client keeps an idle connection open.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(20);

@@ -185,7 +185,7 @@ impl Client {
 
     /// Executes a transaction atomically. All its writes get the same revision.
     pub async fn txn(&self, txn: &Txn) -> Result<TxnResult, Error> {
-        // This cannot fail, because JSON can express all values of these types.
+        // This cannot fail, because every `Txn` can be serialized as JSON.
         let body = serde_json::to_vec(txn).unwrap_or_default();
         let call = Call::new(Method::POST, "/v1/consistent:txn")
             .with(CONTENT_TYPE, "application/json")

@@ -16,8 +16,7 @@ pub struct ConsistentEntry {
     /// Then U+FFFD replaces the invalid bytes.
     #[cfg_attr(feature = "openapi", schema(example = "config/limits"))]
     pub key: String,
-    /// The value: up to 1.5 MiB of any bytes. In JSON it is `value` or
-    /// `value_base64`.
+    /// The value: arbitrary bytes, at most 1.5 MiB. In JSON it is `value` or `value_base64`.
     #[serde(flatten)]
     pub value: EntryValue,
     /// The revision of the last change of the entry.

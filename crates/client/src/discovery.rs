@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 pub struct Discovery {
     /// The providers in use.
     pub providers: Vec<ProviderInfo>,
-    /// Addresses of known or discovered peers at which no node answers now. The responding
-    /// node retries each address as long as a provider reports that address.
+    /// Addresses at which no node answers now. They belong to known or discovered peers. The
+    /// responding node retries each address as long as a provider reports that address.
     pub lost: Vec<String>,
 }
 
@@ -19,8 +19,8 @@ pub struct Discovery {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ProviderState {
-    /// A node has answered at an address of this provider, or the provider has
-    /// received a beacon.
+    /// A node has answered at an address that this provider has found, or the provider has received
+    /// a beacon.
     Working,
     /// The provider has no error, but no node has answered yet.
     Waiting,
@@ -32,7 +32,7 @@ pub enum ProviderState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ProviderInfo {
-    /// `multicast`, `static` and so on.
+    /// The name of the provider, such as `multicast` or `static`.
     #[cfg_attr(feature = "openapi", schema(example = "multicast"))]
     pub name: String,
     /// Where the provider searches, such as a multicast group, host names or a file path.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The results of an examination.
+/// The results of the network diagnostics (`dui doctor`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Diagnosis {
@@ -42,7 +42,7 @@ pub struct Check {
     /// `packet_size`, `tcp`, `multicast`, `broadcast`, `clock` or `address`.
     #[cfg_attr(feature = "openapi", schema(example = "udp"))]
     pub name: String,
-    /// The peer or thing that was checked. Empty if the check was skipped.
+    /// The target of the check, such as a peer. Empty if the check was skipped.
     pub subject: String,
     /// The result.
     pub state: CheckState,

@@ -15,8 +15,7 @@ pub struct Entry {
     /// The key: 1 to 1,024 bytes of UTF-8.
     #[cfg_attr(feature = "openapi", schema(example = "config/limits"))]
     pub key: String,
-    /// The value: up to 1 MiB of any bytes. In JSON it is `value` or
-    /// `value_base64`.
+    /// The value: arbitrary bytes, at most 1 MiB. In JSON it is `value` or `value_base64`.
     #[serde(flatten)]
     pub value: EntryValue,
     /// The content type from the request that wrote the value. `null`: there was
@@ -172,8 +171,8 @@ pub struct BatchResults {
     pub results: Vec<BatchResult>,
 }
 
-/// The result of one operation. It is the same as for a request with only this
-/// operation.
+/// The result of one operation. It contains the same data as the response to a separate request for
+/// this operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct BatchResult {

@@ -17,8 +17,8 @@ use crate::watch_event::WatchEvent;
 
 type Connecting = Pin<Box<dyn Future<Output = Result<Watch, Error>> + Send>>;
 
-/// A stream of events that switches to another node when necessary. The events of each
-/// node come in order. This stream never ends. To stop it, drop it.
+/// A stream of events that switches to another node when necessary. Events that come from the same
+/// node arrive in order. This stream never ends. To stop it, drop it.
 ///
 /// An error means that the client could not watch any node. When the caller requests the next
 /// event, the stream tries again. The delay before each attempt grows.

@@ -1,7 +1,7 @@
 //! Gateway: a client for etcd's JSON gateway. Both etcd and dui nodes serve this API.
 //!
-//! This API is for programs that work with both etcd and dui, such as `dui migrate`. In
-//! the gateway's JSON format, numbers are encoded as strings, and bytes as base64.
+//! This module is for programs that work with both etcd and dui, such as `dui migrate`. In the
+//! gateway's JSON format, numbers are encoded as strings, and bytes as base64.
 
 use http_body_util::BodyExt;
 use hyper::Method;
@@ -13,8 +13,8 @@ use serde::de::DeserializeOwned;
 use crate::client::{Call, Client, no_answer, not_understood};
 use crate::error::Error;
 
-/// Maximum length of a message in a stream. A message may have several changes. Each change has up
-/// to 1.5 MiB, or 2 MiB when it is encoded as base64.
+/// The maximum size of a message in a stream, in bytes. A message can contain several changes. Each
+/// change has up to 1.5 MiB, or 2 MiB when it is encoded as base64.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// A response stream from etcd's JSON gateway. It returns the messages in order.
@@ -29,8 +29,8 @@ pub struct Messages {
 }
 
 impl Client {
-    /// Sends a request to a method of the JSON gateway, such as `kv/range`. After an
-    /// error, the client may retry the request at another node.
+    /// Sends a request to a method of etcd's JSON gateway, such as `kv/range`. After an error, the
+    /// client might automatically send the request again, to another node.
     ///
     /// # Errors
     /// [`Error::Etcd`] with the message of etcd. See also [`Error`].

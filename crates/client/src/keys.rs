@@ -16,7 +16,7 @@ pub struct MemberKeys {
     pub state: MemberState,
     /// The fingerprints of the member's keys. The first key encrypts, and every key decrypts.
     /// Empty: the member does not encrypt. `null`: the keys are not known, because the member has
-    /// just started, was away for a day, or runs an older version of dui.
+    /// just started, was absent from the cluster for a day, or runs an older version of dui.
     pub keys: Option<Vec<String>>,
 }
 

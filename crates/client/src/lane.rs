@@ -259,7 +259,7 @@ struct Wire {
     /// The headers that are the same for all requests of this connection. They are sent after the
     /// other headers.
     headers: Vec<u8>,
-    /// The head of the current request.
+    /// The request line and the headers of the current request.
     head: Vec<u8>,
     /// The part of the answer that has arrived.
     received: Vec<u8>,
@@ -305,11 +305,11 @@ impl Wire {
     }
 }
 
-/// The head of an answer.
+/// The data from the head (the status line and the headers) of a response.
 #[derive(Debug, PartialEq, Eq)]
 struct Head {
     status: u16,
-    /// The length of the head.
+    /// The total length of the status line and the headers, in bytes.
     bytes: usize,
     body_bytes: usize,
     /// Whether the node closes the connection after this answer.
@@ -317,7 +317,8 @@ struct Head {
 }
 
 impl Head {
-    /// Parses the head of a response. Returns `None` if the head is not complete yet.
+    /// Parses the status line and the headers of a response. Returns `None` if they have not
+    /// arrived completely yet.
     fn read(received: &[u8]) -> io::Result<Option<Self>> {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut answer = httparse::Response::new(&mut headers);

@@ -1,4 +1,5 @@
-//! Leases: if nobody renews a lease, its consistent entries are deleted.
+//! Leases: time limits for consistent entries. If nobody renews a lease, the entries that are
+//! attached to it are deleted.
 
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ impl Client {
     /// seconds, and at least 2 s.
     ///
     /// # Errors
-    /// See [`Error`]. The same is true for all methods below.
+    /// See [`Error`]. The methods below can return the same errors.
     pub async fn grant_lease(&self, ttl: Duration) -> Result<Lease, Error> {
         let ttl = format!("{}ms", ttl.as_millis());
         let path = query("/v1/leases", &[("ttl", Some(&ttl))]);

@@ -69,7 +69,7 @@ impl LockOptions {
         self
     }
 
-    /// Longest wait for the lock. By default, there is no limit.
+    /// Sets the longest time to wait for the lock. By default, there is no limit.
     #[must_use]
     pub fn wait(mut self, wait: Duration) -> Self {
         self.wait = Some(wait);
@@ -108,7 +108,7 @@ impl Lock {
         &self.held.name
     }
 
-    /// The fencing token. Each later holder has a higher token. Send it with each write, so
+    /// The fencing token. Each later holder has a higher token. Send this token with each write, so
     /// that the receiver can refuse writes with a lower token.
     pub fn token(&self) -> u64 {
         self.held.token
@@ -136,13 +136,13 @@ impl Lock {
         self.nearly_lost(Duration::ZERO).await;
     }
 
-    /// Waits until [`Self::certain_for`] returns at most the duration `left`. This happens if the
-    /// client could not renew the lock for a while.
+    /// Waits until the guaranteed remaining time of the lock ([`Self::certain_for`]) is at most
+    /// `left`. This happens if the client could not renew the lock for a while.
     pub async fn nearly_lost(&self, left: Duration) {
         self.kept.nearly_over(left).await;
     }
 
-    /// Releases the lock, and returns when the next client can acquire the lock.
+    /// Releases the lock. After this method has succeeded, the next client can acquire the lock.
     ///
     /// # Errors
     /// [`Code::UnknownLease`] if the client had already lost the lock.
@@ -176,7 +176,8 @@ impl Leadership {
         self.client.write_once(call).await
     }
 
-    /// Resigns, and returns when the next candidate can lead.
+    /// Gives up the leadership. After this method has succeeded, the next candidate can become the
+    /// leader.
     ///
     /// # Errors
     /// [`Code::UnknownLease`] if the client had already lost the leadership.
@@ -185,20 +186,21 @@ impl Leadership {
     }
 }
 
-/// Follows the leader of an election, and the value that the leader announces.
+/// Watches an election. Reports each change of the leader, or of the value that the leader
+/// announces.
 #[derive(Clone, Debug)]
 pub struct Observe {
     client: Client,
     name: String,
-    /// The revision of the last known leader, or 0 if there was no leader. This is
-    /// `None` before the first response.
+    /// The revision of the leader's entry in the last response, or 0 if there was no leader. This
+    /// is `None` before the first response.
     known: Option<u64>,
 }
 
 impl Observe {
-    /// Returns the leader with its announced value, or `None` if no client leads. The
-    /// first call returns the current leader. Each later call waits for a change, and
-    /// returns the newest state.
+    /// Returns the leader with its announced value, or `None` if the election has no leader. The
+    /// first call returns the current leader. Each later call waits for a change, and returns the
+    /// newest state.
     ///
     /// # Errors
     /// Fails if no node answers. The next call tries again.
@@ -264,8 +266,8 @@ impl Client {
         }
     }
 
-    /// Waits until this client leads the election. Then announces `value`, such as this
-    /// client's address, to all other clients. The value must not be empty.
+    /// Waits until this client wins the election. Then announces `value`, such as this client's
+    /// address, to all other clients. The value must not be empty.
     ///
     /// # Errors
     /// The same as for [`Self::lock`].
@@ -296,7 +298,7 @@ impl Client {
         Ok(lock.map(Leadership))
     }
 
-    /// Follows the leaders of an election.
+    /// Watches the election `name` for changes of its leader.
     pub fn observe(&self, name: &str) -> Observe {
         Observe {
             client: self.clone(),
@@ -376,8 +378,8 @@ impl Client {
             let round = left.unwrap_or(ROUND).min(ROUND);
             let wait = milliseconds(round);
             let path = query(path, &[("lease", Some(&kept.id)), ("wait", Some(&wait))]);
-            // It is safe to repeat this request, because a repeated request with the
-            // same lease keeps its position in the queue.
+            // It is safe to repeat this request, because the client keeps its position in the queue
+            // if it uses the same lease.
             let call = Call::new(Method::POST, path).body(value.to_vec());
             let time = round + self.consistent_timeout();
             let answer = self.json(call.repeatable(), time).await;

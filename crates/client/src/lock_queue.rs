@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::binary::EntryValue;
 
-/// A lock or a leadership that a client has.
+/// A lock that a client holds, or an election that a client has won.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HeldLock {

@@ -15,10 +15,10 @@ use crate::member::MemberState;
 pub enum Part {
     /// The manager leads.
     Leader,
-    /// The manager votes, and may lead.
+    /// The manager votes, and can become the leader.
     Voter,
-    /// The manager receives the Raft log, and will vote when it has all records. This role appears
-    /// only if the responding node is a voter or a learner. Other nodes report a learner as a
+    /// The manager receives the Raft log, and will vote when it has all records. Only voters and
+    /// learners report this role in their responses. All other nodes report a learner as a
     /// stand-by.
     Learner,
     /// The manager does not vote, but can replace a voter.

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Role {
-    /// The node votes and may lead.
+    /// The node can vote, and can become the leader.
     Manager,
     /// The node does everything except voting and leading.
     Worker,
@@ -104,7 +104,7 @@ pub struct Member {
         schema(example = "7f3a9c0d5e6b41829d10c4a7e2f80b35")
     )]
     pub id: String,
-    /// The human-readable name of the node. Several nodes may have the same name.
+    /// The human-readable name of the node. Several nodes can have the same name.
     #[cfg_attr(feature = "openapi", schema(example = "grace-hopper-7f3a"))]
     pub name: String,
     /// Manager or worker.
@@ -134,7 +134,8 @@ pub struct Member {
     pub since: String,
 }
 
-/// Members in the requested states, sorted by name. The responding node is one of them.
+/// The members that are in the requested states, sorted by name. The list can include the
+/// responding node itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberList {
@@ -181,8 +182,8 @@ pub struct SelfInfo {
     /// Whether the node was started with `--insecure` and without a cluster key.
     #[serde(default)]
     pub insecure: bool,
-    /// Whether the node was started with `--api-insecure`. Then every host that
-    /// reaches this API can use it without a token.
+    /// Whether the node was started with `--api-insecure`. If so, every host that can connect to
+    /// this API can use the API without a token.
     #[serde(default)]
     pub api_insecure: bool,
 }

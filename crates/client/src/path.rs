@@ -1,6 +1,6 @@
-//! Paths and queries: escapes unusual characters in names.
+//! Path: builds the paths and query strings of URLs, and escapes special characters in them.
 //!
-//! Source: RFC 3986, section 2. Every character that is not unreserved is
+//! Source: RFC 3986, section 2. All characters except ASCII letters, digits and `-._~` are
 //! percent-encoded, byte by byte.
 
 use std::fmt::Write;
@@ -18,9 +18,9 @@ pub(crate) fn percent_encode(text: &str) -> PercentEncode<'_> {
     utf8_percent_encode(text, ESCAPED)
 }
 
-/// Builds the URL path of an entry. `entries` is the path of the collection. A path
-/// cannot have the segments `.` and `..`, or empty segments. If the key has such a
-/// segment, the key is put into the query instead.
+/// Builds the URL path of an entry. `entries` is the path of the collection. A path cannot have the
+/// segments `.` and `..`, or empty segments. If the key has such a segment, the key is put into the
+/// URL's query string instead.
 pub(crate) fn key_path(entries: &str, key: &str) -> String {
     let lost = key.is_empty() || key.split('/').any(|part| matches!(part, "." | ".." | ""));
     if lost {

@@ -28,10 +28,11 @@ pub struct Problem {
     /// The stable code for this kind of error; see docs/errors.md.
     #[cfg_attr(feature = "openapi", schema(example = "member_alive"))]
     pub code: String,
-    /// With `ambiguous_name`: the ids of the members that match the name or the id prefix.
+    /// Only for the code `ambiguous_name`: the ids of all members that match the requested name or
+    /// id prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ids: Vec<String>,
-    /// With `ack_timeout`: how many members have stored the write durably so far.
+    /// Only for the code `ack_timeout`: how many members have stored the write durably so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acked: Option<u64>,
 }
@@ -65,7 +66,7 @@ impl fmt::Display for Problem {
 
 macro_rules! codes {
     ($($name:ident = $word:literal, $status:literal, $title:literal;)*) => {
-        /// The codes of all errors. They are stable, because programs match them.
+        /// The codes of all errors. The codes never change, because programs depend on them.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum Code {

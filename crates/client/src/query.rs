@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::path::{percent_encode, query};
 use crate::status::NodeStatus;
 
-/// The answers of the members to a query.
+/// The result of a query: the answers that the members have sent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct QueryResult {
@@ -139,7 +139,7 @@ impl Client {
 
     /// Fetches the next query with this name from the node, so that the caller can answer the
     /// query. Returns `None` if no query arrives within `wait` (at most 60 s). Call this method
-    /// again within 30 s. After that time, the node stops collecting queries with this name.
+    /// again within 30 s. Otherwise the node stops collecting queries with this name.
     pub async fn next_query(
         &self,
         name: &str,

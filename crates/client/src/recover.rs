@@ -45,7 +45,7 @@ pub enum SharedChoice {
 }
 
 impl SharedChoice {
-    /// The word in requests and answers.
+    /// The name of the choice in requests and responses: `keep` or `discard`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Keep => "keep",
@@ -79,28 +79,27 @@ pub struct UnknownChoice;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Recovered {
-    /// The choice from the request.
+    /// The option that the operator has chosen in the request.
     pub shared: SharedChoice,
     /// Number of entries that the node has kept or dropped.
     pub entries: u64,
 }
 
-/// A new cluster that one manager has created alone, from the state of an earlier
-/// cluster.
+/// A new cluster that one manager has created alone, from the state of an old cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RecoveredCluster {
     /// The id of the new cluster.
     pub cluster_id: String,
-    /// The id of the earlier cluster.
+    /// The id of the old cluster, from which the state was recovered.
     pub recovered_from: String,
-    /// The last revision of the earlier cluster.
+    /// The last revision of the old cluster, from which the state was recovered.
     pub revision_before: u64,
     /// The fencing token of the new cluster's first leader. The token is at least 2^40 higher than
     /// `revision_before`.
     pub revision: u64,
-    /// The number of log records that the new cluster contains, although the earlier
-    /// cluster might not have committed them. It is 0 after a restore from a backup.
+    /// The number of recovered log records that the old cluster might not have committed. The new
+    /// cluster contains these records. The number is 0 after a restore from a backup.
     #[serde(default)]
     pub records_unknown: u64,
 }

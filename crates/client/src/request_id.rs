@@ -27,14 +27,14 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// The series of request ids that no request is using now. The list holds the last used id of each
-/// series.
+/// A pool of request ids. An id consists of a series and a number. For each series that is not in
+/// use now, the pool holds the last id of that series.
 #[derive(Debug, Default)]
 pub(crate) struct RequestIds(Mutex<Vec<RequestId>>);
 
 /// The id of a request in progress. Drop this value when the request has finished, even if there
-/// was no response. The next request then reuses the series of this id with a higher number, which
-/// invalidates this id.
+/// was no response. A later request can then use the same `series` with a higher `number`, which
+/// makes this id invalid.
 #[derive(Debug)]
 pub(crate) struct OpenRequest<'a> {
     id: RequestId,

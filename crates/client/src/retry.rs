@@ -8,10 +8,11 @@
 //!
 //! A client retries a request in three cases: no node has received the request, the node has
 //! refused the request, or the request is idempotent. Writes of shared entries are idempotent,
-//! because the second write stores the same value. Writes of consistent entries have a request id,
-//! so the second write changes nothing. However, if a write has an unknown outcome, the client
-//! retries it only within five minutes of the first attempt. After a longer time, the managers
-//! might have forgotten the request id, and the retry could overwrite a newer value.
+//! because a retry stores the same value again. Writes of consistent entries are also idempotent:
+//! the managers recognize a retry by its request id, and do not apply the write twice. However, if
+//! a write has an unknown outcome, the client retries it only within five minutes of the first
+//! attempt. After a longer time, the managers might have forgotten the request id, and the retry
+//! could overwrite a newer value.
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
@@ -29,8 +30,8 @@ const ROUNDS: usize = 4;
 const WAIT: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The longest time for which the client retries a write, measured from the first attempt. The
-/// managers remember request ids for ten minutes.
+/// The longest time for which the client retries a write, measured from the first attempt. This
+/// time must be shorter than the ten minutes for which the managers remember a request id.
 const REPEAT_MAX: Duration = Duration::from_secs(300);
 
 /// The nodes that a client can connect to, and the node that the client currently uses.
@@ -128,8 +129,8 @@ impl Tries<'_> {
         true
     }
 
-    /// Whether it is too late to retry a write. `error` is the error of the last attempt,
-    /// and `now` is the time after that attempt.
+    /// Whether it is too late to retry a write. `error` is the error of the last attempt, and `now`
+    /// is the current time.
     pub(crate) fn are_too_late(&self, error: &Error, now: Duration) -> bool {
         let is_unknown = self.unknown.is_some() || may_be_done(error);
         is_unknown && now.saturating_sub(self.began) > REPEAT_MAX
@@ -149,7 +150,8 @@ impl Tries<'_> {
 }
 
 /// Returns the backoff time after `rounds` rounds of attempts. In one round, the client tries each
-/// node once. Half of the time is random jitter.
+/// node once. To add jitter, the result is a random value between 50% and 100% of the full backoff
+/// time.
 pub(crate) fn wait(rounds: usize) -> Duration {
     let doubled = 1 << rounds.saturating_sub(1).min(16);
     let full = (WAIT * doubled).min(WAIT_MAX);

@@ -51,7 +51,7 @@ pub(crate) struct Parser {
 }
 
 impl Parser {
-    /// Takes the next bytes of the stream.
+    /// Parses the next chunk of the stream.
     ///
     /// # Errors
     /// The stream is malformed, and cannot be used any more.
@@ -103,8 +103,7 @@ impl Parser {
                 self.building.data.push('\n');
             }
             "id" if !value.contains('\0') => self.building.id = Some(value.into()),
-            // The line is a comment (its field is empty), `retry`, or an unknown
-            // field.
+            // Ignore comments (lines that begin with `:`), the field `retry`, and unknown fields.
             _ => {}
         }
         Ok(())

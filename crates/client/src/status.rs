@@ -28,7 +28,7 @@ pub struct NodeStatus {
     pub ready: bool,
     /// The node's own health. 0 is healthy, and 8 is the worst.
     pub awareness: u32,
-    /// The version of the program. It includes the commit, if that is known.
+    /// The version of the program. It includes the Git commit, if the commit is known.
     #[cfg_attr(feature = "openapi", schema(example = "0.1.0 (3f2a9c0d5e6b)"))]
     pub build: String,
     /// The name of the node's cluster.

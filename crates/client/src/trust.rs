@@ -78,7 +78,7 @@ fn config(roots: RootCertStore) -> ClientConfig {
     let builder = builder.with_protocol_versions(&[&TLS13]);
     let builder = builder.expect("the provider has ciphers of TLS 1.3");
     let mut config = builder.with_root_certificates(roots).with_no_client_auth();
-    // Nodes do not support resumed sessions.
+    // Nodes do not support TLS session resumption.
     config.resumption = Resumption::disabled();
     config
 }

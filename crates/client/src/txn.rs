@@ -1,4 +1,4 @@
-//! Transactions: several operations on consistent entries in one revision.
+//! Transactions: several operations on consistent entries that are executed atomically.
 
 use serde::{Deserialize, Serialize};
 
@@ -46,8 +46,8 @@ pub struct Compare {
     /// The key: 1 to 1,024 bytes of UTF-8.
     #[cfg_attr(feature = "openapi", schema(example = "config/limits"))]
     pub key: String,
-    /// The comparison operator. The entry is on the left side, and the given number or
-    /// value is on the right side.
+    /// The comparison operator. The left operand is a field of the stored entry, such as its
+    /// revision. The right operand is given in this condition.
     #[serde(default)]
     pub is: Comparison,
     /// The revision of the last change of the key.
@@ -74,17 +74,17 @@ pub struct Compare {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum Comparison {
-    /// The number or value of the entry is equal to the operand of the condition.
+    /// The compared field of the entry is equal to the value in the condition.
     #[default]
     #[serde(rename = "=")]
     Equal,
-    /// The number or value of the entry differs from the operand of the condition.
+    /// The compared field of the entry differs from the value in the condition.
     #[serde(rename = "!=")]
     NotEqual,
-    /// The entry's number or value is greater than the operand of the condition.
+    /// The compared field of the entry is greater than the value in the condition.
     #[serde(rename = ">")]
     Greater,
-    /// The entry's number or value is less than the operand of the condition.
+    /// The compared field of the entry is less than the value in the condition.
     #[serde(rename = "<")]
     Less,
 }
@@ -135,7 +135,7 @@ impl Compare {
         }
     }
 
-    /// Sets another comparison. The default is equality.
+    /// Sets the comparison operator. The default is `Equal`.
     #[must_use]
     pub fn is(mut self, is: Comparison) -> Self {
         self.is = is;

@@ -12,7 +12,7 @@ use hyper::body::{Body, Frame};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
-/// The size of the pieces that are read and sent.
+/// The size, in bytes, of the pieces in which the file is read and sent.
 const PIECE_BYTES: usize = 256 << 10;
 
 /// The body of a request.

@@ -20,9 +20,9 @@ const NOT_READY: &str = r#"{"type":"about:blank","title":"Not ready","status":50
 async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32) -> Client {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    // Lock requests are answered only after `is_refused` becomes true. With a short lease, the flag
-    // becomes true when the server refuses a renewal. With a long lease, the test ends before the
-    // first renewal, so the flag is true from the start.
+    // The server answers lock requests only when `is_refused` is true. With a short lease, this
+    // flag becomes true when the server refuses a renewal. A long lease is not renewed during the
+    // test, so in that case the flag is true from the start.
     let (is_refused, _) = watch::channel(ttl_ms > 1_000);
     tokio::spawn(async move {
         let mut answers = answers.iter();

@@ -4,7 +4,7 @@
 //! The benchmark creates 32 peers. Each peer first receives a list of 4,096 members, as if the peer
 //! had just joined. Then each peer probes members, handles gossip, and compares its member list
 //! with the lists of other members. Every probe is answered. Memory is measured as the growth of
-//! the process's resident memory, because a counting allocator needs unsafe code.
+//! the process's resident memory. (Counting the allocations instead would need unsafe code.)
 
 #![allow(clippy::unwrap_used)]
 
@@ -24,7 +24,7 @@ use rand_core::SeedableRng;
 const MEMBERS: u64 = 4_096;
 const PEERS: u64 = 32;
 const WALL_MS: u64 = 1_790_000_000_000;
-/// Number of members that fit into a packet of 1,200 bytes.
+/// Number of member records that fit into a packet of 1,200 bytes.
 const PER_PACKET: usize = 10;
 const ROUNDS: u32 = 300;
 const COMPARISONS: u64 = 10;

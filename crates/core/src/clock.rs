@@ -58,9 +58,9 @@ impl HybridClock {
         self.last
     }
 
-    /// Advances the clock to `last`, even if the wall clock is behind `last`. The timestamp comes
-    /// from another node, or from this node before a restart. The caller must check first that the
-    /// timestamp is not too far ahead. Otherwise one node with a wrong clock could move the hybrid
+    /// Advances the clock to `last`, even if the wall clock is behind `last`. `last` is a timestamp
+    /// from another node, or from this node before a restart. The caller must check first that
+    /// `last` is not too far ahead. Otherwise one node with a wrong clock could move the hybrid
     /// clocks of all other nodes far ahead of their wall clocks.
     pub fn resume(&mut self, now: Now, last: Timestamp) {
         if last > self.last {

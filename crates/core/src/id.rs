@@ -290,8 +290,8 @@ checked_name!(
     "cluster name"
 );
 checked_name!(
-    /// A human-readable label of a node. It does not identify the node, because several
-    /// nodes may have the same name. 1 to 63 bytes of letters, digits, `.`, `_`, `-`.
+    /// A human-readable label of a node. It does not identify the node, because several nodes can
+    /// have the same name. 1 to 63 bytes of letters, digits, `.`, `_`, `-`.
     NodeName,
     "node name"
 );

@@ -52,7 +52,7 @@ pub enum KeyError {
         /// The length of the key in bytes.
         got: usize,
     },
-    /// All bytes are zero. Perhaps the file was never written.
+    /// All bytes are zero. Perhaps no key was ever written to the key file.
     #[error("this cluster key has 32 zero bytes: it is not secret")]
     Zero,
     /// There are more keys than a keyring can hold.
@@ -64,7 +64,8 @@ pub enum KeyError {
     Restart,
 }
 
-/// Maximum number of keys. A node compares each unknown packet with every key.
+/// Maximum number of keys. To find the key for a received packet, a node might have to check every
+/// key.
 pub const KEYS_MAX: usize = 16;
 
 const REMEDY: &str = "make a key with \"dui keys generate\"";

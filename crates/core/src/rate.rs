@@ -2,9 +2,9 @@
 //! addresses.
 //!
 //! This module keeps a table with one token bucket per address. A full bucket has the same effect
-//! as no bucket, so full buckets are dropped. If the table overflows, most source addresses are
-//! forged. A per-address limit is then useless, because the sender can always forge another
-//! address. So while the table has no room, only the global limit applies to new addresses.
+//! as no bucket, so full buckets are dropped. An overflow of the table is a sign that most source
+//! addresses are forged. A per-address limit is then useless, because the sender can always forge
+//! another address. So while the table has no room, only the global limit applies to new addresses.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// Maximum number of addresses with a bucket.
+/// Maximum number of addresses that have their own token bucket.
 const ADDRESSES_MAX: usize = 4_096;
 /// The smallest number of token buckets that triggers a cleanup. A cleanup drops the buckets that
 /// are full.
@@ -61,12 +61,13 @@ impl Bucket {
     }
 }
 
-/// A limit for each address.
+/// A separate rate limit for each address.
 #[derive(Debug)]
 pub(crate) struct PerAddress {
     rate: Rate,
     buckets: BTreeMap<SocketAddr, Bucket>,
-    /// The table size, in buckets, at which the full buckets are dropped next.
+    /// The number of token buckets that triggers the next cleanup. A cleanup drops the full
+    /// buckets.
     room: usize,
     tidied: Mono,
 }
@@ -81,8 +82,7 @@ impl PerAddress {
         }
     }
 
-    /// Whether one more event of this address is allowed now. If so, it is
-    /// counted.
+    /// Whether the rate limit allows one more event for this address now. If so, counts the event.
     pub(crate) fn admit(&mut self, now: Mono, address: SocketAddr) -> bool {
         if self.buckets.len() >= self.room && !self.buckets.contains_key(&address) {
             if self.room < ADDRESSES_MAX || now.saturating_sub(self.tidied) >= TIDY_EVERY {
@@ -124,8 +124,8 @@ impl Quota {
         }
     }
 
-    /// Whether one more event of this address is allowed now. If so, it is
-    /// counted. Refused events do not count toward the limit for all addresses.
+    /// Whether the rate limits allow one more event for this address now. If so, counts the event.
+    /// Refused events do not count toward the limit for all addresses.
     pub(crate) fn admit(&mut self, now: Mono, address: SocketAddr) -> bool {
         let some_left = self.all.tokens(self.rate, now) >= 1.0;
         some_left && self.each.admit(now, address) && self.all.take(self.rate, now)

@@ -92,7 +92,7 @@ pub trait DiskFile: fmt::Debug + Send {
     fn uncache(&mut self, _end: u64) {}
 }
 
-/// Whether the disk is full, or the user has reached a quota.
+/// Whether `error` means that the disk is full or that the user has reached a quota.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -118,8 +118,8 @@ pub fn leave_space(disk: &dyn Disk) -> io::Result<()> {
             );
             Err(io::Error::new(io::ErrorKind::StorageFull, what))
         }
-        // If the free space cannot be read, continue. The next write will report a disk
-        // failure.
+        // If the free space cannot be read, continue. If the disk has failed, the next write will
+        // report the failure.
         _ => Ok(()),
     }
 }
@@ -127,8 +127,8 @@ pub fn leave_space(disk: &dyn Disk) -> io::Result<()> {
 /// The advice for the user if [`is_out_of_files`] is true for an error.
 pub const FILES_REMEDY: &str = "raise the limit of open files (ulimit -n)";
 
-/// Whether the process or the whole system has no file descriptor left. The disk
-/// did not cause such an error.
+/// Whether `error` means that the process or the whole system has run out of file descriptors. Such
+/// an error is not a disk failure.
 pub fn is_out_of_files(error: &io::Error) -> bool {
     const ENFILE: i32 = 23;
     const EMFILE: i32 = 24;
@@ -145,8 +145,8 @@ pub fn unfinished(name: &str) -> String {
     format!("{name}{UNFINISHED}")
 }
 
-/// Writes a file with these contents atomically: it writes a temporary file, and then
-/// renames it. The file is durable on return.
+/// Writes a file atomically: writes `contents` to a temporary file, and then renames this file to
+/// `name`. The file is durable when this function returns.
 ///
 /// # Errors
 /// An error of the disk. `name` then refers either to the new file or to the old file.
@@ -160,7 +160,7 @@ pub fn put(disk: &dyn Disk, name: &str, contents: &[u8]) -> io::Result<Box<dyn D
 /// with the final name is not touched.
 ///
 /// # Errors
-/// An error of the disk. Then nothing has changed.
+/// An error of the disk. After an error, the file `name` is unchanged.
 pub fn prepare(disk: &dyn Disk, name: &str, contents: &[u8]) -> io::Result<Box<dyn DiskFile>> {
     let unfinished = unfinished(name);
     let prepared = disk.create(&unfinished).and_then(|mut file| {
@@ -185,9 +185,9 @@ pub fn give_name(disk: &dyn Disk, name: &str) -> io::Result<()> {
     disk.sync_names()
 }
 
-/// Removes temporary files that a crash has left. `is_own` is called with the final name
-/// of each such file, and returns whether the file can be removed. Returns how many files
-/// were removed. Call this only while no file is being written.
+/// Removes temporary files that remain after a crash. `is_own` is called with the final name of
+/// each such file, and returns whether the file can be removed. Returns how many files were
+/// removed. Call this only while no file is being written.
 ///
 /// # Errors
 /// An error of the disk.

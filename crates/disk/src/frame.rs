@@ -86,8 +86,7 @@ impl Head {
         bytes
     }
 
-    /// Decodes the head of a frame at the offset `place`. Returns `None` if it is not
-    /// valid.
+    /// Decodes the head of a frame at the offset `place`. Returns `None` if the head is not valid.
     pub(crate) fn decode(bytes: &[u8; HEAD_BYTES], salt: u128, place: u64) -> Option<Self> {
         let head = Self {
             length: Self::length_of(bytes)? as u32,

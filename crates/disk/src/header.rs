@@ -34,9 +34,9 @@ pub struct Header {
     /// A copy of the number in the file's name. A mismatch shows that the file was
     /// renamed by mistake.
     pub number: u64,
-    /// The offset up to which the data is known to be synced. The offset refers to this file or to
-    /// another file of the log. The sync happened before this file got its final name. So a crash
-    /// cannot explain invalid data before this offset: such data is damaged.
+    /// An offset in this file or in another file of the log. All data before this offset was synced
+    /// before this file got its final name. So invalid data before this offset means damage, and
+    /// not a write that a crash interrupted.
     pub mark: u64,
     /// A random number that is different for every file. It is an input to the checksums of each
     /// frame.

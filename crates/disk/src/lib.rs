@@ -2,7 +2,7 @@
 //! back.
 //!
 //! There is one log for the shared entries, and one for the managers. Each log defines its own
-//! files and their contents. It also decides how to handle an incomplete write at its end. Both
+//! files and their contents. Each log also decides what to do if its last write is incomplete. Both
 //! logs are built on the same parts. A [`Disk`] provides the file operations, and a test can
 //! replace it. A file gets its final name only when it is [complete](put). [Frames] have checksums,
 //! which detect damage from a crash or a bad disk.

@@ -1,7 +1,7 @@
 //! A reader that fails if its input is larger than a limit.
 //!
-//! `Read::take` ends a large input without an error. That is dangerous: the first part of a
-//! file can look valid, but mean something different from the whole file. For example, a
+//! `Read::take` silently truncates an input that is too large. That is dangerous: the first part of
+//! a file can look valid, but mean something different from the whole file. For example, a
 //! truncated key file can lack its last key.
 
 use std::io::{self, ErrorKind, Read, Take};

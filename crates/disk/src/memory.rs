@@ -183,7 +183,7 @@ impl Memory {
         disk
     }
 
-    /// Lets the disk crash after this many more calls, or not at all with `None`.
+    /// Makes the disk crash after this many more calls. `None` cancels a planned crash.
     pub fn crash_after(&self, calls: Option<usize>) {
         let mut state = self.state();
         let had = state.calls;
@@ -250,7 +250,7 @@ impl Memory {
         self.state().files_left = files;
     }
 
-    /// With `true`, later syncs of files fail, and their data are lost.
+    /// If `fail` is `true`, later syncs of files fail, and the unsynced data is lost.
     pub fn fail_syncs(&self, fail: bool) {
         self.state().fail_syncs = fail;
     }

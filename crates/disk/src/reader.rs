@@ -36,7 +36,7 @@ impl From<Wrong> for ReadError {
 pub struct Frames {
     reader: BufReader<Reader>,
     header: Header,
-    /// The end of the last valid frame.
+    /// The offset at which the last valid frame ends.
     offset: u64,
     /// Bytes after `offset` that were already read, and do not form a valid frame.
     rest: Vec<u8>,
@@ -74,7 +74,7 @@ impl Frames {
         &self.header
     }
 
-    /// The end of the last valid frame that was read.
+    /// The offset directly after the last valid frame that was read.
     pub fn offset(&self) -> u64 {
         self.offset
     }

@@ -1,5 +1,5 @@
-//! Real: a directory on the real file system. It detects if one of its files is removed
-//! or replaced.
+//! Real: a directory on the real file system. This module detects when a file in the directory is
+//! removed or replaced.
 //!
 //! Suppose that another process removes, moves or replaces the directory of a log. Writes and syncs
 //! of the open files still succeed, but the data is missing after a restart. To detect this,
@@ -28,14 +28,13 @@ use nix::sys::statvfs::statvfs;
 use crate::directory::{Disk, DiskFile, Reader};
 use crate::missing::Missing;
 
-/// The directory of a real disk.
+/// A directory on a real disk.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
     /// The directory that contains this directory. `check` also checks the files of `outer`.
     outer: Option<Weak<Directory>>,
-    /// Number of path components after the path of `outer`. It is 1 if there is no
-    /// `outer`.
+    /// The number of directory levels from `outer` down to this directory. 1 if `outer` is `None`.
     depth: usize,
     /// The files that must exist, by name.
     held: Mutex<BTreeMap<String, Held>>,
@@ -43,7 +42,7 @@ pub struct Directory {
     full: std::sync::atomic::AtomicBool,
 }
 
-/// An open file. No other file can get its inode number while it is open.
+/// A file that is kept open, so that no other file can get the same inode number.
 #[derive(Debug)]
 struct Held {
     _file: File,
@@ -73,9 +72,9 @@ impl Directory {
         }
     }
 
-    /// Creates this directory if it is missing. Also creates its missing parents inside the outer
-    /// directory. Only the owner can access the new directories. The outer directory itself is
-    /// never created: it may be on a disk that an operator has not mounted yet.
+    /// Creates this directory if it is missing. Also creates the missing directories between
+    /// `self.outer` and this directory. Only the owner can access the new directories. `self.outer`
+    /// itself is never created, because it might be on a disk that is not mounted yet.
     ///
     /// # Errors
     /// An error of the system. It is also an error if one of these directories is a
@@ -320,8 +319,8 @@ pub fn open_own(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
 /// Whether this path exists, and is a directory.
 ///
 /// # Errors
-/// An error of the system. It is also an error if the path is a symbolic link, or not a
-/// directory.
+/// An error of the system. It is also an error if the path exists but is not a directory. A
+/// symbolic link does not count as a directory.
 pub fn is_own_directory(path: &Path) -> io::Result<bool> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.file_type().is_symlink() => Err(link(path)),
@@ -361,7 +360,7 @@ pub fn is_there(path: &Path) -> io::Result<bool> {
 /// Whether this path exists, and is a directory. Symbolic links are followed.
 ///
 /// # Errors
-/// An error of the system. It is also an error if the path is not a directory.
+/// An error of the system. It is also an error if the path exists but is not a directory.
 pub fn is_directory(path: &Path) -> io::Result<bool> {
     match fs::metadata(path) {
         Ok(found) if found.file_type().is_dir() => Ok(true),
@@ -484,7 +483,7 @@ mod tests {
         fs::write(path("victim"), "precious").unwrap();
         fs::create_dir(path("elsewhere")).unwrap();
         fs::create_dir(path("real")).unwrap();
-        // The data directory itself may be a link.
+        // The data directory itself is allowed to be a symbolic link.
         symlink(path("real"), path("data")).unwrap();
         let data = Arc::new(Directory::new(path("data")));
         put(&*data, "lock", b"").unwrap();

@@ -20,9 +20,9 @@ use crate::frame::frame;
 pub struct Appender {
     file: Box<dyn DiskFile>,
     salt: u128,
-    /// The end of the last frame that was synced.
+    /// The offset at which the last synced frame ends.
     end: u64,
-    /// The end of the last frame that was written.
+    /// The offset at which the last written frame ends.
     written: u64,
     /// The offset at which the preallocated zeros end.
     ahead: u64,
@@ -41,7 +41,7 @@ impl Appender {
         }
     }
 
-    /// The end of the last frame that was synced.
+    /// The offset at which the last synced frame ends.
     pub fn end(&self) -> u64 {
         self.end
     }
@@ -119,8 +119,8 @@ impl Appender {
     /// Removes all frames that were not synced, and the preallocated zeros. Returns
     /// whether the file was truncated successfully.
     pub fn cut(&mut self) -> bool {
-        // If the truncation fails, a later reader finds a torn frame at the end. The
-        // reader can handle that, because other files record where this file ends.
+        // If the truncation fails, a later reader finds an incomplete frame at the end of the file.
+        // This is harmless, because the valid length of this file is stored in other files.
         let cut = self.file.truncate(self.end);
         self.written = self.end;
         self.ahead = self.end;

@@ -9,8 +9,8 @@
 //!
 //! A failed request is retried if the failed attempt has changed nothing. It is also retried if a
 //! repetition is harmless. Reads and lease renewals are harmless to repeat. A request with an id is
-//! also harmless, because the managers use the id to detect duplicates. In all other cases, the
-//! client gets an error that says that the result is unknown.
+//! also harmless to repeat, because the managers use the id to detect duplicates. In all other
+//! cases, the client gets an error that says that the result is unknown.
 
 use std::time::Duration;
 
@@ -34,8 +34,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// How long a node keeps waiting for the old leader's response after it has learned of a new
 /// leader. This limit applies only to requests that can be retried.
 const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
-/// How long an attempt of a long-running request must last to reset the request's deadline. If an
-/// attempt fails after this time, the request gets the full [`TIME_MAX`] again for its retries.
+/// The threshold for resetting the deadline of a long-running request. If a failed attempt has
+/// lasted longer than this, the request gets the full [`TIME_MAX`] again for its retries.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// The largest number of requests of one stream that run concurrently. Concurrency lets the leader
@@ -53,7 +53,7 @@ pub(crate) enum Origin {
 }
 
 impl Etcd {
-    /// Carries out a request with a single response.
+    /// Carries out a request that has a single response.
     pub(crate) async fn call(
         &self,
         method: &'static Method,
@@ -88,8 +88,8 @@ impl Etcd {
     }
 
     /// Waits before the next attempt. `asked` is the node that got the failed attempt. `is_first`
-    /// is true if this was the first of the consecutive attempts at that node. In that case, the
-    /// wait ends as soon as another node is the leader.
+    /// is false if the last two attempts went to the same node. If `is_first` is true, the wait
+    /// ends as soon as another node is the leader.
     async fn pause(&self, asked: Option<Place>, is_first: bool) {
         tokio::select! {
             () = sleep(PAUSE) => {}
@@ -177,8 +177,8 @@ impl Etcd {
         }
         let limit = match origin {
             Origin::Client => until.saturating_duration_since(Instant::now()),
-            // Another node has forwarded the request. That node may already know that this
-            // node was elected, while this node does not know it yet. So wait briefly.
+            // Another node has forwarded the request. This node might be the new leader, and might
+            // not have learned the election result yet. So wait briefly.
             Origin::Node => PAUSE,
         };
         match self.consistent().leader(limit).await.map_err(failed)? {

@@ -275,8 +275,8 @@ mod tests {
             }));
         }
 
-        /// Returns the revisions and values of the announcements that the client receives
-        /// for the changes since the last call.
+        /// Processes the changes since the last call. Returns the revision and the value of each
+        /// announcement that the client receives.
         fn heard(&mut self) -> Vec<(i64, String)> {
             self.watches.update(&self.store);
             let events = self.watches.read(self.watch, &self.store).unwrap();

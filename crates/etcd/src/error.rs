@@ -9,9 +9,9 @@ use tonic::{Code, Status};
 /// The errors of etcd that do not come from the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// There is no leader. Nothing has changed.
+    /// There is no leader. The request had no effect.
     NoLeader,
-    /// This node is not the leader. Nothing has changed.
+    /// This node is not the leader. The request had no effect.
     NotLeader,
     /// The request took too long.
     TimedOut,

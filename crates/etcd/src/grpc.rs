@@ -1,4 +1,4 @@
-//! Grpc: serves the API by gRPC, for clients and for other nodes.
+//! Grpc: serves the API over gRPC, to clients and to other nodes.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -41,7 +41,7 @@ const PING_TIME: Duration = Duration::from_secs(20);
 /// How many requests another node may cancel at the same time. The limit is high, because
 /// all clients of that node can time out together.
 const GIVEN_UP_MAX: usize = 100_000;
-/// The HTTP/2 flow-control window for one forwarded request or stream. The connection has
+/// The HTTP/2 flow-control window for one forwarded request or stream, in bytes. The connection has
 /// no limit of its own, so a stalled stream does not block the other streams.
 const REQUEST_WINDOW: u32 = 256 << 10;
 
@@ -90,7 +90,7 @@ impl Etcd {
         Box::pin(grpc.streaming(call, request)).await
     }
 
-    /// Answers a call with one request and one response.
+    /// Answers a unary call, which has one request and one response.
     async fn answer_once<B>(
         &self,
         method: &'static Method,

@@ -102,8 +102,8 @@ fn txn_in(change: &Change) -> Option<&TxnRequest> {
     }
 }
 
-/// Returns the store to read from. For a serializable read, this is this node's own copy,
-/// which can be stale. For other reads, it is a copy that contains all earlier writes.
+/// Returns the store to read from. A serializable read uses this node's own copy, which can be
+/// stale. Other reads use a copy that contains all earlier writes.
 async fn store_to_read(etcd: &Etcd, is_serializable: bool) -> Result<Store, Status> {
     match is_serializable {
         true => etcd.copy(),

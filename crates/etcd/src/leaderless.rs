@@ -16,7 +16,7 @@ use crate::error::Problem;
 /// leader. This time is three times the election timeout of etcd.
 const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 
-/// Forwards responses as long as there is a leader.
+/// Forwards `responses`. Ends the stream with an error if there is no leader for `LEADERLESS_MAX`.
 pub(crate) fn while_led(consistent: Consistent, mut responses: Responses) -> Responses {
     let mut lost = Box::pin(async move {
         loop {

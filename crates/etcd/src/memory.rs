@@ -13,7 +13,7 @@ use tonic::Status;
 /// renewals are smaller, so they still work when the budget is used up.
 const FREE_BYTES: usize = 16 << 10;
 
-/// Reserves memory for a message in the budget. Returns `None` if the message is too small
+/// Reserves `bytes` of the memory budget for a message. Returns `None` if the message is too small
 /// to be counted.
 pub(crate) fn place_for(bytes: usize, budget: &Budget) -> Result<Option<Account>, BudgetFull> {
     if bytes <= FREE_BYTES {

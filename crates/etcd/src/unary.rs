@@ -57,7 +57,8 @@ where
     Ok(read.freeze())
 }
 
-/// The length of the message that begins with these bytes. `None` if the prefix is incomplete.
+/// The length of the message that begins with these bytes. `None` if the gRPC length prefix is
+/// incomplete.
 fn length_of(read: &[u8]) -> Result<Option<usize>, Status> {
     let Some([compression, length @ ..]) = read.first_chunk::<PREFIX_BYTES>() else {
         return Ok(None);
@@ -87,7 +88,7 @@ pub(crate) fn too_long() -> Status {
 /// Creates the response with this message.
 ///
 /// # Errors
-/// An error for the client if the length does not fit into the prefix.
+/// An error for the client if the message is too long for gRPC's four-byte length field.
 pub(crate) fn response(message: &[u8]) -> Result<Response<Body>, Status> {
     let length = u32::try_from(message.len()).map_err(|_| {
         Status::resource_exhausted("dui: a response has at most 4 GiB: read less at once")

@@ -110,8 +110,8 @@ async fn change_voters(world: Arc<World>) {
     let _ = timeout(CHANGE_MAX, leader.set_voters(&voters)).await;
 }
 
-/// Replaces the leader with the voter `other`. Either the leader hands over to `other`, or
-/// `other` assumes that the leader is dead and campaigns.
+/// Replaces the leader with the voter `other`. Either the leader hands over to `other`, or `other`
+/// assumes that the leader is dead and starts an election.
 async fn replace_leader(world: Arc<World>, other: Arc<Process>) {
     let Some(leader) = world.leader() else {
         return;

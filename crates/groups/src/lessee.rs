@@ -19,8 +19,8 @@ const TTL: Duration = Duration::from_secs(TTL_S);
 const RENEWALS: u64 = 3;
 /// The longest time between two checks of a lease, in ms.
 const LOOK_MS: u64 = 500;
-/// How much too early a lease is allowed to expire. An old leader might not know yet that it was
-/// replaced. If its clock is ahead, it reports the lease as expired too early.
+/// The longest time by which a lease is allowed to expire early. An old leader might not know yet
+/// that it was replaced. If its clock is ahead, it reports the lease as expired too early.
 const EARLY_MAX: Duration = Duration::from_millis(500);
 
 /// Takes one lease after another, until the trial is over. The lease ids start at

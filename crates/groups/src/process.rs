@@ -103,8 +103,8 @@ impl Process {
 
     // --- requests ---
 
-    /// Does a linearizable read. Returns the entries with all changes that were made before
-    /// this call. Returns `None` if the manager cannot confirm that its copy is up to date.
+    /// Does a linearizable read. The returned store contains all changes that were made before this
+    /// call. Returns `None` if the manager cannot confirm that its copy is up to date.
     pub(crate) async fn read(&self) -> Option<Store> {
         let confirming = self.life.within(self.group.confirm());
         let confirmed = timeout(ANSWER_MAX, confirming).await.ok()??;

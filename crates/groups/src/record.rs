@@ -121,7 +121,7 @@ impl Record {
         self.add(key, call, Some(self.events), action);
     }
 
-    /// Records an operation without an answer. It is unknown whether the operation was done.
+    /// Records an operation that got no answer. It is unknown whether the operation took effect.
     pub(crate) fn lose(&mut self, key: &'static str, call: Call, action: Action) {
         self.add(key, call, None, action);
     }

@@ -18,8 +18,8 @@ const SOON_MS: u64 = 150;
 const LATER_MS: u64 = 3_000;
 /// On average, one in this many processes gets a disk that will fail.
 const ONE_FAILS_OF: u64 = 4;
-/// A faulty disk fails after a random number of operations below this limit. The operations that a
-/// process needs to start are counted, too.
+/// The upper limit for the random number of operations after which a faulty disk fails. Operations
+/// during the start of the process count, too.
 const CALLS: u64 = 300;
 
 /// Runs the manager until the end of the simulation.

@@ -2,8 +2,8 @@
 //! this time.
 //!
 //! A follower sets its clock to the timestamp of each command that it applies. The leader does not
-//! do this. A timestamp is already old when its command is applied, so the leader's clock would
-//! lose time with each command.
+//! do this, because a timestamp is already old when its command is applied. Using these timestamps
+//! would set the leader's clock back with each command.
 
 use std::sync::{Mutex, MutexGuard};
 
@@ -11,7 +11,7 @@ use dui_kv::Clock;
 use dui_raft::state_machine::KvObserver;
 use tokio::time::Instant;
 
-/// Both clocks of one manager.
+/// The two clocks of one manager: one for use as a follower, and one for use as the leader.
 #[derive(Debug)]
 pub(crate) struct AgreedTime {
     started: Instant,

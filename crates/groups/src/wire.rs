@@ -1,5 +1,5 @@
-//! Wire: transports the requests of one process to other managers. Requests can
-//! be lost, delayed or repeated.
+//! Wire: transports the requests of one simulated manager to the other managers. Requests can be
+//! lost, delayed or repeated.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -186,7 +186,7 @@ impl World {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// Tells the clients to finish their last operation.
+    /// Tells the clients to stop after their current operation.
     pub(crate) fn end(&self) {
         self.is_over.store(true, Ordering::Relaxed);
     }

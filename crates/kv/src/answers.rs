@@ -32,7 +32,7 @@ const OVERHEAD_BYTES: usize = 160;
 /// store records only that the request was applied.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
-/// The last response of a series. Snapshots store it in this form.
+/// The response to the last request of a series (see `RequestId`). Snapshots store it in this form.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Answer {
     #[prost(message, required, tag = "1")]
@@ -48,7 +48,7 @@ pub(crate) struct Answer {
     pub(crate) body: Option<Vec<u8>>,
 }
 
-/// The last response of each series.
+/// The last response for each series of requests (see `RequestId`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Answers {
     /// The responses, sorted by the series of their request id. Each response is in an `Arc`, so a
@@ -69,7 +69,7 @@ impl Answer {
 impl Answers {
     // --- getters ---
 
-    /// All responses, sorted by series.
+    /// All responses, sorted by the field `series` of their request id.
     pub(crate) fn all(&self) -> &Sequence<Arc<Answer>> {
         &self.all
     }
@@ -77,8 +77,8 @@ impl Answers {
     /// The response to a request that was already applied. `None` if the request is new.
     ///
     /// # Errors
-    /// [`Error::DoneBefore`]: the response was too large to store, or a later request of the same
-    /// series has replaced it.
+    /// [`Error::DoneBefore`]: the response was too large to store, or was replaced by the response
+    /// to a later request with the same `id.series`.
     pub(crate) fn get(&self, id: RequestId) -> Option<Result<Response, Error>> {
         let answer = self.last_of(id.series)?;
         if answer.id.number < id.number {
@@ -128,7 +128,7 @@ impl Answers {
         }
     }
 
-    /// Adds a response, and removes the previous response of the same series.
+    /// Adds a response, and removes the previous response with the same `id.series`.
     pub(crate) fn insert(&mut self, answer: Answer) {
         let series = answer.id.series;
         self.remove(series);

@@ -1,9 +1,8 @@
 //! Check: finds invalid requests before they reach the log.
 //!
-//! The rules, and the order in which they are checked, are the same as in etcd. A
-//! transaction must not write a key twice, and must not write a key that another operation
-//! deletes. The two branches of a nested transaction may write the same key, because only
-//! one branch runs.
+//! The rules, and the order in which they are checked, are the same as in etcd. A transaction must
+//! not write a key twice, and must not write a key that another operation deletes. The two branches
+//! of a nested transaction are allowed to write the same key, because only one branch runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -1,9 +1,9 @@
 //! Clock: the time that all managers agree on. Lease expiry is based on this time.
 //!
 //! Each command in the Raft log contains a timestamp from the leader. The local clocks of the
-//! managers differ, so a new leader cannot use its local time as the timestamp. It takes the
-//! timestamp of the last command that it has applied, and adds the local time that has passed since
-//! then. This includes any time during which the machine was suspended.
+//! managers differ, so a new leader cannot use its local time as the timestamp. Instead, the leader
+//! takes the timestamp of the last applied command, and adds the local time that has passed since
+//! then. Time during which the machine was suspended counts, too.
 
 use std::time::Duration;
 
@@ -31,8 +31,8 @@ impl Clock {
     }
 
     /// Call this when this manager becomes the leader. The cluster had no leader between the local
-    /// times `lost` and `now`. The agreed time does not advance for this period, because clients
-    /// could not renew their leases.
+    /// times `lost` and `now`. This clock does not count that period, because clients could not
+    /// renew their leases.
     pub fn lead(&mut self, lost: Duration, now: Duration) {
         self.applied(self.now_ms(lost.min(now)), now);
     }
@@ -51,8 +51,8 @@ mod tests {
         clock.lead(second(9), second(12));
         assert_eq!(clock.now_ms(second(12)), 52_000);
         assert_eq!(clock.now_ms(second(13)), 53_000);
-        // The manager's local clock never goes back. But a thread may pass an earlier
-        // reading to `now_ms`. The agreed time must not go back in that case.
+        // The manager's local clock never goes back. But a thread might pass an earlier reading to
+        // `now_ms`. The result must not go back in that case.
         assert_eq!(clock.now_ms(second(11)), 52_000);
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! The error codes and messages are exactly the same as in etcd, because clients compare them.
 
-/// Why a request was refused. The request has changed no key, unless the error is
-/// `DoneBefore`.
+/// Why a request was refused. `DoneBefore` means that the request was applied earlier. After any
+/// other error, all keys are unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The request has no key.
@@ -58,7 +58,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The status code of gRPC.
+    /// The gRPC status code for this error.
     pub const fn code(self) -> i32 {
         match self {
             Error::EmptyKey

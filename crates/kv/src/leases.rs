@@ -24,10 +24,10 @@ pub(crate) struct Lease {
     /// The time to live, in seconds.
     #[prost(int64, tag = "2")]
     pub(crate) ttl: i64,
-    /// The agreed time at which the lease expires.
+    /// The time at which the lease expires, on the managers' common `Clock`.
     #[prost(uint64, tag = "3")]
     pub(crate) ends_ms: u64,
-    /// The agreed time at which the lease was granted.
+    /// The time at which the lease was granted, on the managers' common `Clock`.
     #[prost(uint64, tag = "4")]
     pub(crate) granted_ms: u64,
 }

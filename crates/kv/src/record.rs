@@ -38,9 +38,9 @@ pub struct Record(Arc<[u8]>);
 pub struct KeyValue<'a> {
     /// The key.
     pub key: &'a [u8],
-    /// The revision that created the key. 0 for a deletion.
+    /// The revision at which the key was created. 0 for a deletion.
     pub create_revision: i64,
-    /// The revision that made this version.
+    /// The revision at which this version was written.
     pub mod_revision: i64,
     /// The version number. It is 1 for a new key, and increases by 1 with each change. It
     /// is 0 for a deletion.
@@ -101,7 +101,7 @@ impl Record {
         read(&self.0).unwrap_or_default().1
     }
 
-    /// The revision that made this version.
+    /// The revision at which this version was written.
     pub fn mod_revision(&self) -> i64 {
         self.fields().mod_revision
     }

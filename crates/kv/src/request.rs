@@ -59,8 +59,8 @@ pub enum Change {
     /// Removes each listed lease if it has expired. See [`Store::due`](crate::Store::due).
     #[prost(message, tag = "9")]
     Expire(LeaseIds),
-    /// Frees the memory of compacted changes. The number is the maximum count of changes to
-    /// visit. See [`Store::due`](crate::Store::due).
+    /// Frees the memory of compacted changes. The value is the largest number of changes to visit.
+    /// See [`Store::due`](crate::Store::due).
     #[prost(uint64, tag = "10")]
     Sweep(u64),
     /// Changes the settings.
@@ -88,9 +88,9 @@ pub struct Once {
     pub change: Option<Change>,
 }
 
-/// The id of a request that a client may send again.
+/// A request id, which lets a client retry the request safely.
 ///
-/// As a string, it consists of the series (16 hexadecimal digits), a dash, and the number.
+/// As a string, the id consists of `series` (16 hexadecimal digits), a dash, and `number`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct RequestId {
     /// A random number that identifies a series of requests. A client has at most one
@@ -146,7 +146,7 @@ pub struct RangeRequest {
     /// The field to sort by.
     #[prost(enumeration = "SortTarget", tag = "6")]
     pub sort_target: i32,
-    /// Whether any manager may answer from its own copy of the store, which can be stale.
+    /// Whether any manager is allowed to answer from its own copy of the store, which can be stale.
     #[prost(bool, tag = "7")]
     pub serializable: bool,
     /// Whether the response has only the keys, without their values.
@@ -190,9 +190,9 @@ pub enum SortTarget {
     Key = 0,
     /// The version.
     Version = 1,
-    /// The revision that created the key.
+    /// The revision at which the key was created.
     Create = 2,
-    /// The revision that changed the key last.
+    /// The revision at which the key was last changed.
     Mod = 3,
     /// The value.
     Value = 4,
@@ -302,9 +302,9 @@ pub enum CompareResult {
 pub enum CompareTarget {
     /// The version.
     Version = 0,
-    /// The revision that created the key.
+    /// The revision at which the key was created.
     Create = 1,
-    /// The revision that changed the key last.
+    /// The revision at which the key was last changed.
     Mod = 2,
     /// The value. If the key does not exist, the condition does not hold.
     Value = 3,
@@ -312,16 +312,16 @@ pub enum CompareTarget {
     Lease = 4,
 }
 
-/// The value to compare a field with.
+/// The value with which a condition compares a field of a key.
 #[derive(Clone, PartialEq, Eq, Oneof)]
 pub enum Operand {
     /// A version.
     #[prost(int64, tag = "4")]
     Version(i64),
-    /// The revision that created a key.
+    /// The revision at which a key was created.
     #[prost(int64, tag = "5")]
     CreateRevision(i64),
-    /// The revision that changed a key last.
+    /// The revision at which a key was last changed.
     #[prost(int64, tag = "6")]
     ModRevision(i64),
     /// A value.
@@ -457,7 +457,7 @@ pub struct WatchCreateRequest {
     pub fragment: bool,
 }
 
-/// A kind of events that a client does not want.
+/// A kind of event that a client does not want.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum FilterType {

@@ -218,8 +218,8 @@ pub(crate) fn bytes_field(field: u8, bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
-/// Encodes a field that contains a number. A field with 0 is omitted. The field
-/// number must be below 16.
+/// Encodes a field that contains a number. Writes nothing if `number` is 0. The Protobuf field
+/// number `field` must be below 16.
 pub(crate) fn number_field(field: u8, number: u64, out: &mut Vec<u8>) {
     if number != 0 {
         out.push(field << 3);

@@ -26,7 +26,7 @@ fn main() -> ExitCode {
     report(&history)
 }
 
-/// Adds the operations in a file.
+/// Reads the operations from the file at `path`, and adds them to `history`.
 fn read(path: &str, history: &mut History) -> Result<(), String> {
     let file = File::open(path).map_err(|error| error.to_string())?;
     for (number, line) in BufReader::new(file).lines().enumerate() {

@@ -1,11 +1,11 @@
 //! Search: looks for a sequential order of the operations on one key. In this order, a single
 //! register must give the same answers that the clients received.
 //!
-//! The search builds the order one operation at a time. An operation cannot be next if another
-//! remaining operation was answered before this operation was called. If no operation fits, the
-//! search backtracks: it removes the last operation from the order, and tries another operation.
-//! The search remembers each state that it has tried, and never tries a state twice. A state is the
-//! set of operations in the order, together with the register's value.
+//! The search builds the order one operation at a time. If operation A was answered before
+//! operation B was called, A must come before B. If no operation fits, the search backtracks: it
+//! removes the last operation from the order, and tries another operation. The search remembers
+//! each state that it has tried, and never tries a state twice. A state is the set of operations in
+//! the order, together with the register's value.
 //!
 //! Source: Wing and Gong, "Testing and Verifying Concurrent Objects" (1993). The cache of states is
 //! from Lowe, "Testing for Linearizability" (2017).
@@ -137,12 +137,12 @@ impl Places {
 /// The sentinel that marks the beginning and the end of the circular list `Events`.
 const END: usize = 0;
 
-/// The event number of a call.
+/// The index in `Events` for the call of the operation with the index `place`.
 fn call(place: usize) -> usize {
     2 * place + 1
 }
 
-/// The event number of an answer.
+/// The index in `Events` for the answer to the operation with the index `place`.
 fn answer(place: usize) -> usize {
     2 * place + 2
 }
@@ -173,8 +173,8 @@ impl Events {
                 .written()
                 .is_some_and(|it| seen.contains(&it))
             {
-                // Skip this unanswered operation. No client has seen a value that it wrote,
-                // so no answer depends on whether it took effect.
+                // Skip this unanswered operation. It writes nothing, or writes a value that no
+                // client has seen. So no answer depends on whether the operation took effect.
                 continue;
             }
             all.push((operation.called, call(place)));

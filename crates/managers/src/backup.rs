@@ -59,7 +59,7 @@ pub enum BadBackup {
     /// A newer dui has written the file.
     #[error("this backup has format {found}, this dui reads up to {VERSION}: upgrade it")]
     Newer {
-        /// The format of the file.
+        /// The format version of the file.
         found: u32,
     },
     /// The length of the file differs from the length in its header.

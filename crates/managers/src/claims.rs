@@ -1,9 +1,9 @@
 //! Claims: how a node verifies leader news, which is the gossip that announces a leader.
 //!
-//! Any node with the cluster key can send leader news, so the news can be forged. If received news
-//! differs too much from the news that a node already has, the node first asks managers to confirm
-//! the received news ([`Request::News`](crate::rpc::Request::News)). Each manager answers with its
-//! own confirmed news.
+//! Any node with the cluster key can send leader news, so the news can be forged. A node compares
+//! incoming news with its current news. If the difference is implausibly large, the node first asks
+//! managers to confirm the incoming news ([`Request::News`](crate::rpc::Request::News)). Each
+//! manager answers with its own confirmed news.
 //!
 //! A *claim* is leader news that is not confirmed yet. A claim lists voters, but this list can be
 //! forged too. So for a claim about its own cluster, a node asks the voters that it already knows.
@@ -40,8 +40,8 @@ pub fn witnesses(
 }
 
 /// Whether `reported` confirms `claim`. `claim` is unconfirmed leader news, and `reported` is the
-/// news that a manager knows to be true. Both must be about the same cluster. In addition, `claim`
-/// must either be no newer than `reported`, or be a plausible successor (`LeaderNews::follows`).
+/// news that a manager knows to be true. Both must be about the same cluster. If `claim` is newer
+/// than `reported`, it must also be a plausible update of `reported` (`LeaderNews::follows`).
 pub fn confirms(reported: &LeaderNews, claim: &LeaderNews, me: NodeId) -> bool {
     let same = reported.cluster_id == claim.cluster_id;
     reported.is_decodable()

@@ -15,34 +15,33 @@
 //!
 //! But a manager can only measure its own disk. Suppose that two of three voters remain, and one of
 //! them has a slow disk. The vote of the slow voter always arrives too late for the fast voter.
-//! Each new campaign of the fast voter also restarts the timeout of the slow voter. So no manager
-//! would be elected. To prevent this, each voter includes its own election timeout in its answers.
-//! While there is no leader, [`TimeoutFloor`] raises a manager's timeout to the longest timeout
-//! that another voter has reported. If no voter has reported a longer timeout, the manager doubles
-//! its own timeout.
+//! Each time the fast voter starts a new election, the timer of the slow voter restarts too. So no
+//! manager would be elected. To prevent this, each voter includes its own election timeout in its
+//! answers. While there is no leader, [`TimeoutFloor`] raises a manager's timeout to the longest
+//! timeout that another voter has reported. If no voter has reported a longer timeout, the manager
+//! doubles its own timeout.
 //!
 //! A voter's election timeout starts when the voter votes. The new leader sends nothing until it
 //! has saved its leadership to disk. So the voter must wait for two more syncs. If the voter was
 //! also a candidate, it must wait for three. The timeout is long enough for four syncs, because the
 //! network adds a delay, and because some syncs are slower than the measured sync.
 //!
-//! A slow disk may become fast again. Suppose that another manager leads, and that this
-//! manager's disk has needed at most half of the timeout for five minutes. Then this
-//! manager resets the lower limit of the timeout (the *floor*), and restarts its Raft
-//! instance. If another voter's disk is still slow, the next election raises the floor
-//! again.
+//! A slow disk may become fast again. Suppose that, for five minutes, another manager leads and
+//! half of the timeout would be enough for this manager's disk. Then this manager resets the lower
+//! limit of the timeout (the *floor*), and restarts its Raft instance. If another voter's disk is
+//! still slow, the next election raises the floor again.
 
 use std::time::Duration;
 
 /// The shortest election timeout. Managers with fast disks use it.
 const MIN: Duration = Duration::from_millis(600);
-/// The longest election timeout. With this timeout, replacing an unresponsive leader takes about
-/// twice as long as the timeout. If a manager's disk needs a longer timeout, that manager is rarely
-/// elected.
+/// The longest election timeout. With this timeout, the managers need about 40 s to replace an
+/// unresponsive leader. If a manager's disk is too slow even for this timeout, that manager is
+/// rarely elected.
 const MAX: Duration = Duration::from_secs(20);
 /// If a disk is slow, the election timeout is this many times the duration of one disk sync.
 const SYNCS: u32 = 4;
-/// The smallest number of syncs that must fit into the timeout. With a shorter timeout, no
+/// The minimum number of disk syncs that must fit into the election timeout. If fewer syncs fit, no
 /// election can succeed.
 const SYNCS_MIN: u32 = 2;
 
@@ -62,7 +61,7 @@ impl ElectionTimeout {
         }
     }
 
-    /// This timeout, or `floor` if `floor` is longer.
+    /// The longer of this timeout and `floor`, but at most `MAX`.
     pub fn at_least(self, floor: Duration) -> Self {
         Self(self.0.max(floor.min(MAX)))
     }
@@ -98,7 +97,7 @@ impl ElectionTimeout {
 /// The election timeouts of a Raft group, as one of its managers sees them.
 #[derive(Clone, Copy, Debug)]
 pub struct Elections {
-    /// This manager's shortest election timeout.
+    /// This manager's election timeout. Raft adds a random delay to this value.
     pub timeout: Duration,
     /// The longest election timeout that another voter has reported.
     pub reported: Duration,
@@ -153,9 +152,9 @@ const EASED_AFTER: Duration = Duration::from_secs(300);
 pub struct TimeoutFloor {
     floor: Duration,
     leaderless: Option<Duration>,
-    /// The start of the current period in which the election timeout is longer than necessary. In
-    /// such a period, another manager leads, and this manager's disk needs at most half of the
-    /// timeout.
+    /// Since when the election timeout has been longer than necessary. The timeout is longer than
+    /// necessary if another manager leads, and half of the timeout would be enough for this
+    /// manager's disk.
     eased: Option<Duration>,
 }
 
@@ -291,8 +290,8 @@ mod tests {
             needed: MIN,
         };
         for now in 0..60 {
-            // In every third second, no majority is alive. So the group is never able to hold
-            // elections for long enough to raise the timeout.
+            // Every three seconds, the majority is missing for one second. This restarts the wait,
+            // so the timeout is never raised.
             let lead = [Lead::Other, Lead::Wanted, Lead::Wanted][now as usize % 3];
             assert!(!floor.update(secs(now), lead, running), "{now}");
         }
@@ -368,8 +367,8 @@ mod tests {
                 "{sync}: a faster disk does no harm"
             );
         }
-        // A sync that takes a little less than twice the measured time still fits into the
-        // timeout. So the group does not restart.
+        // The disk has become almost twice as slow, but the timeout is still long enough. So the
+        // group does not restart.
         assert!(!outgrown(2_000, 3_900));
         // The timeout already has its highest value, so a restart would change
         // nothing.

@@ -19,12 +19,12 @@ use dui_core::NodeId;
 
 use crate::rpc::ManagerStatus;
 
-/// Time between two requests to one manager, just after a change.
+/// Time between two requests to one manager, just after a change in the cluster.
 const WAIT_MIN: Duration = Duration::from_millis(10);
 /// Time between two requests to one manager, after a long time without a change.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The divisor for the polling interval. The interval is the time since the last change,
-/// divided by this number.
+/// The divisor for the polling interval. The interval is the time since the last change in the
+/// cluster, divided by this number.
 const PART: u32 = 4;
 /// How long a manager's answer is kept. The time starts at the last request to that manager.
 const KEPT: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ const KEPT: Duration = Duration::from_secs(60);
 /// The latest status requests that this manager has sent to other managers, and the answers.
 #[derive(Debug, Default)]
 pub struct Polling {
-    /// The time of the last change.
+    /// The time of the last change in the cluster.
     changed: Duration,
     asked: BTreeMap<NodeId, Asked>,
 }

@@ -96,9 +96,9 @@ pub struct FullCopy {
 /// The metrics of a log's store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreMetrics {
-    /// Log records (Raft entries) that this process has made durable.
+    /// The number of log records (Raft entries) that this process has made durable.
     pub records_appended: u64,
-    /// The number of bytes written to the log, for records and for all other changes.
+    /// The total number of bytes written to the log. This includes data other than records.
     pub appended_bytes: u64,
     /// How often the log was synced, and how long the syncs took.
     pub fsyncs: Histogram,

@@ -1,8 +1,8 @@
 //! Voters: decides which managers vote, as managers start, fail and leave.
 //!
-//! The number of voters is odd, and at most [`Rules::voters_max`]. All other
-//! managers are stand-bys, and cause no work for the leader. Before a manager
-//! votes, it gets all records as a learner.
+//! The leader aims for an odd number of voters, and for at most [`Rules::voters_max`]. The managers
+//! that do not vote are stand-bys, and cause no work for the leader. Before a manager votes, it
+//! gets all records as a learner.
 //!
 //! A voter is replaced if it is gone for too long. A voter without a data directory is
 //! replaced at once if its process has exited, because its id never comes back. One
@@ -77,7 +77,7 @@ pub struct Situation<'a> {
     pub voters: &'a BTreeSet<NodeId>,
     /// The learners.
     pub learners: &'a BTreeSet<NodeId>,
-    /// The index of the last record.
+    /// The index of the last record in the leader's log.
     pub last: u64,
     /// For each other manager, the highest log index that is replicated to that manager.
     pub matched: &'a BTreeMap<NodeId, u64>,
@@ -224,7 +224,8 @@ impl Situation<'_> {
             next.remove(&last);
         }
         // An even number of voters tolerates no more failures than the next lower odd number. So if
-        // the result is even, delay one promotion until a further manager can become a voter.
+        // the new number of voters would be even, leave out one new voter until another manager can
+        // become a voter too.
         let stay = next.len().saturating_sub(self.leaver());
         if stay.is_multiple_of(2) && next.len() > voters.len() {
             let new = promoted.iter().copied().next_back()?;
@@ -261,7 +262,7 @@ impl Situation<'_> {
     }
 }
 
-/// Whether a learner has enough records to become a voter. `matched` is the index of its
+/// Whether a learner has enough records to become a voter. `matched` is the index of the learner's
 /// last record, and `last` is the index of the leader's last record.
 pub(crate) fn has_caught_up(matched: Option<&u64>, last: u64) -> bool {
     matched.is_some_and(|matched| *matched > 0 && matched + CAUGHT_UP >= last)
@@ -480,8 +481,8 @@ mod tests {
 
     #[test]
     fn a_lost_voter_without_a_replacement_keeps_its_vote() {
-        // Removing the lost voter would not help. With two voters, both would always have
-        // to agree. With one voter, there would be only one copy of the data.
+        // Reducing the number of voters would not help. A group of two voters still needs two
+        // votes. A group of one voter has only one copy of the data.
         let mut group = Group::of(3, 3);
         group.gone(3, 3_600);
         assert_eq!(*group.settle(), ids([1, 2, 3]));

@@ -5,17 +5,17 @@
 //! *replaces* an old one: the node closes the connection that has waited longest for its client. A
 //! connection waits for its client if it is idle, if its request is incomplete, or if the client
 //! has not read an answer. A connection is never replaced while the node processes its request. So
-//! a slow or idle client cannot block the connections that other clients need.
+//! a slow or idle client cannot prevent other clients from connecting.
 //!
 //! A new connection from host A can replace a connection of host B only if B has more connections
 //! than A. So the host with the most connections replaces only its own connections.
 //!
 //! After a client has authenticated, its connections count towards a limit per client name instead
-//! of the limit per host. This limit depends on the number of free connections, as in
-//! [`shares`](crate::shares): a single client gets three quarters of the port's connections. A
-//! client above its limit can still replace idle connections of a client that has more connections.
-//! So the client that connected first has no advantage. A small reserve of connections is kept for
-//! new clients that still have to authenticate. An unauthenticated connection can replace an
+//! of the limit per host. The limit per name depends on the number of free connection slots (see
+//! [`shares`](crate::shares)). A single client can use three quarters of all slots. A client above
+//! its limit can still replace idle connections of a client that has more connections. So the
+//! client that connected first has no advantage. A small reserve of connections is kept for new
+//! clients that still have to authenticate. An unauthenticated connection can replace an
 //! authenticated one only to fill this reserve.
 
 use std::collections::{BTreeMap, HashMap};
@@ -28,9 +28,9 @@ use tokio::time::Instant;
 
 use crate::shares::{Consumer, may_take};
 
-/// The largest ratio of an authenticated client's connections to the port's free connections. With
-/// a ratio of 3, a single client gets three quarters of the port's connections. This leaves room
-/// for the client's event streams, which can use two thirds of the port's connections.
+/// The limit for one authenticated client, as a multiple of the port's free connection slots. With
+/// the factor 3, a single client can use three quarters of all slots. This is enough for the
+/// client's event streams, which can use at most two thirds of all slots.
 const SHARE: usize = 3;
 
 /// The value of `waits_since` while the node processes a request of the connection.

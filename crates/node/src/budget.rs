@@ -3,11 +3,11 @@
 //!
 //! All connections share one budget. It counts the requests of clients, the requests of other nodes
 //! (*calls*), and the answers. Each request or call has an account. The account takes bytes from
-//! the budget as data arrives or is produced. It returns the bytes after the answer was written.
-//! When the budget is used up, a client's request is refused, but a call waits.
+//! the budget as data arrives or is produced. The account releases the bytes after the answer has
+//! been sent. When the budget is used up, a client's request is refused, but a call waits.
 //!
-//! If only one account holds bytes, it may exceed the budget. So an otherwise idle node can serve
-//! any valid request, even a request that is larger than the budget.
+//! If only one account holds bytes, this account is allowed to exceed the budget. So an otherwise
+//! idle node can serve any valid request, even a request that is larger than the budget.
 //!
 //! Clients can use only a part of the budget, and a single client cannot use all of this
 //! part: see [`shares`](crate::shares).
@@ -48,7 +48,7 @@ struct Holding {
     held: AtomicUsize,
 }
 
-/// The reason why an account got no more bytes.
+/// The reason why an account cannot take more bytes from the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BudgetFull {
     /// All accounts together have used up the budget.
@@ -182,8 +182,8 @@ impl Account {
     /// Safe to cancel.
     pub async fn wait(&self, bytes: usize) {
         loop {
-            // Create the future before the attempt. Otherwise, this task would miss bytes that
-            // another thread frees between the attempt and the wait.
+            // Create `freed` before calling `take`. Otherwise, this task would miss the
+            // notification if another thread frees bytes just after `take` has failed.
             let freed = self.0.budget.freed.notified();
             if self.take(bytes).is_ok() {
                 return;

@@ -9,8 +9,8 @@ use std::io;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// The largest number of file descriptors that are reserved for the node itself. No node needs this
-/// many for its own files and sockets.
+/// The largest number of file descriptors that are reserved for the node itself. This is more than
+/// any node needs for its own files and sockets.
 const OWN_MAX: usize = 1_024;
 const PEERS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 256;

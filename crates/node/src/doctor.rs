@@ -2,10 +2,10 @@
 //!
 //! The crate `dui-core` tests the connections to other nodes, and explains the results. This module
 //! adds the facts that need I/O: ports, interfaces and DNS names. The examination needs a node. If
-//! no node runs on this host, this module starts an *examiner*: a node that joins nothing. If a
-//! peer refuses this node only because of the cluster name, a second examiner repeats the
-//! examination with the peer's cluster name. If no peer is known, this module scans the local
-//! network for peers.
+//! no node runs on this host, this module starts an *examiner*: a temporary node that does not join
+//! the cluster. If a peer refuses this node only because of the cluster name, a second examiner
+//! repeats the examination with the peer's cluster name. If no peer is known, this module scans the
+//! local network for peers.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
@@ -43,7 +43,7 @@ const LISTEN: Duration = Duration::from_millis(1_200);
 const NAMES: Duration = Duration::from_millis(4_500);
 /// How long to wait for a host to accept a connection at the peer port.
 const KNOCK: Duration = Duration::from_millis(400);
-/// The doctor scans a network for peers only if its prefix has at least this many bits. Such a
+/// The shortest network prefix, in bits, for which the doctor scans a network for peers. Such a
 /// network has at most 254 hosts.
 const PREFIX_MIN: u32 = 24;
 /// The largest number of other cluster names that the doctor tries. If peers use another cluster
@@ -106,8 +106,8 @@ pub async fn examine_here(options: Options, tcp: &[(&'static str, Port)]) -> Dia
         }
     }
     options.data_dir = None;
-    // Give the examiner the addresses that `locate` has found, so that it does not look them up
-    // again.
+    // Pass the addresses from `locate` to the temporary node, so that the node does not look them
+    // up again.
     options.bind = location.bind().into();
     options.advertise = Some(Place::Address(location.advertise()));
     let usual_port = options.peer_port.number;
@@ -182,8 +182,8 @@ fn note(local: &mut Local, what: &'static str, error: StartError) {
 }
 
 /// Sends one beacon, and then waits for answers and for DNS lookups. Other nodes answer the beacon
-/// with a *hello* message. Only one beacon is sent, because other nodes would not answer if there
-/// were more.
+/// with a *hello* message. More beacons would not help: the more beacons a node receives from
+/// unknown senders, the less likely it is to answer one.
 async fn listen(handle: &Handle) -> Result<(), HandleError> {
     handle.core.ask(|peer, now| peer.call_out(now)).await?;
     sleep(LISTEN).await;
@@ -293,8 +293,8 @@ fn merge(peers: &mut [PeerSeen], closer: Vec<PeerSeen>) {
                 state: peer.state,
                 expected: peer.expected,
                 refusal: peer.refusal.take(),
-                // Discard the address at which the peer saw the examiner. The examiner uses another
-                // port than this node, so that address would be wrong.
+                // Discard the source address that the peer saw. The second examination used a
+                // temporary node with a different port, so the address is not this node's address.
                 seen: None,
                 ..seen
             };

@@ -97,7 +97,7 @@ impl Driver {
         while shell.fatal.is_none() {
             // The core can allow the driver to stop reading the socket for a while. During such a
             // pause, the driver also delays the core's timers. Otherwise, a timeout could expire
-            // although the answer is already in the socket.
+            // although the expected packet is already waiting in the socket.
             if !home.udp.is_due() {
                 let next = home.udp.pause_end().or(shell.next_timer());
                 alarm.set(next.unwrap_or(Mono::MAX));
@@ -168,7 +168,7 @@ impl Driver {
                 Wake::Move => {
                     moving.go(&mut home, &mut shell, &mut buffer).await;
                 }
-                // A timer of the core is handled after this `match`.
+                // Nothing to do here: the code after this `match` handles the core's due timers.
                 Wake::Timer => {}
             }
             if !runs_timers {

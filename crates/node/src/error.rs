@@ -46,7 +46,7 @@ pub enum StartError {
          60 s is usual"
     )]
     ClockAheadMax(Duration),
-    /// The tags are not allowed.
+    /// The node's tags are invalid.
     #[error("{0}: fix the tags, or leave them out")]
     Tags(TagError),
     /// The node could not decide which address of this host to use.
@@ -92,13 +92,13 @@ pub enum StartError {
         /// The process that uses the port.
         by: Holder,
     },
-    /// All ports that the node may choose are in use.
+    /// All ports in the allowed range are in use.
     #[error(
         "ports {first} to {last} of {ip} are all taken: stop some of the programs that hold them, \
          or choose a port elsewhere"
     )]
     PortsExhausted {
-        /// The address with these ports.
+        /// The IP address on which the ports were tried.
         ip: IpAddr,
         /// The first port that was tried.
         first: u16,
@@ -125,7 +125,7 @@ pub enum StartError {
     Socket {
         /// The address of the socket.
         address: SocketAddr,
-        /// The error of the system.
+        /// The error from the operating system.
         source: io::Error,
     },
     /// The system cannot create a timer.
@@ -134,7 +134,7 @@ pub enum StartError {
         if is_out_of_files(source) { format!("; {FILES_REMEDY}") } else { String::new() }
     )]
     Timer {
-        /// The error of the system.
+        /// The error from the operating system.
         source: io::Error,
     },
     /// The system returns no random bytes.

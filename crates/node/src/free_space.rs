@@ -24,7 +24,7 @@ impl FreeSpace {
     /// The free bytes on the disk that contains `dir`.
     ///
     /// # Errors
-    /// The error of the system; [`io::ErrorKind::TimedOut`] if the disk does not
+    /// An error of the operating system, or [`io::ErrorKind::TimedOut`] if the disk does not
     /// answer.
     pub(crate) async fn at(&self, dir: &Path) -> io::Result<u64> {
         let (turns, dir) = (self.0.clone(), dir.to_owned());

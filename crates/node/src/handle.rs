@@ -91,7 +91,7 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// This node's own data.
+    /// Information about this node.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -132,7 +132,7 @@ impl Handle {
         self.core.ask(|peer, _| peer.discovery()).await
     }
 
-    /// The state of each chosen provider. [`Handle::discovery`] returns what the
+    /// The state of each enabled discovery provider. [`Handle::discovery`] returns what the
     /// providers have found.
     pub fn providers(&self) -> Vec<ProviderState> {
         self.providers.read()
@@ -293,9 +293,10 @@ impl Handle {
         forgotten.await.map_err(|_| HandleError::Stopped)?
     }
 
-    /// Decides which shared entries to keep after a partition that lasted longer than the lifetime
-    /// of tombstones. Returns how many entries this node has kept or discarded.
-    /// [`Peer::recover_shared`] explains which `choice` to use on each side of the partition.
+    /// Keeps or discards this node's shared entries, depending on `choice`. This is needed after a
+    /// network partition that lasted longer than the lifetime of tombstones. Returns how many
+    /// entries this node has kept or discarded. [`Peer::recover_shared`] explains which `choice` to
+    /// use on each side of the partition.
     ///
     /// # Errors
     /// [`HandleError::NotParted`], [`HandleError::NotKept`], [`HandleError::NotDurable`],
@@ -309,9 +310,9 @@ impl Handle {
     }
 
     /// Leaves the cluster. Returns when the node has left, or after
-    /// [`Options::leave_timeout`](crate::Options::leave_timeout). A node leaves
-    /// only once, so all callers get the same result. After that, the node runs in
-    /// the state `left` until it is stopped.
+    /// [`Options::leave_timeout`](crate::Options::leave_timeout). A node leaves only once, so all
+    /// callers get the same result. After leaving, the node keeps running in the state `left` until
+    /// it is stopped.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -350,7 +351,7 @@ impl Handle {
     /// directory.
     ///
     /// # Errors
-    /// The error of the system; [`io::ErrorKind::TimedOut`] if the disk does not
+    /// An error of the operating system, or [`io::ErrorKind::TimedOut`] if the disk does not
     /// answer.
     pub async fn free_bytes(&self) -> io::Result<Option<u64>> {
         match self.data_dir() {

@@ -56,11 +56,11 @@ pub enum NodeEvent {
 /// second.
 const EVENTS_MAX: usize = 16_384;
 
-/// The largest total size of the user events and entries that the history keeps, in bytes. A user
-/// event has up to 8 KiB, and an entry up to 1 MiB.
+/// The largest total size of the user events and entries that the history keeps, in bytes. For
+/// comparison, the size limit is 8 KiB for a user event and 1 MiB for an entry.
 const PAYLOAD_BYTES_MAX: usize = 8 << 20;
 
-/// Whether a reader needs an event.
+/// A filter that returns `true` for the events that a reader needs.
 type Wants = fn(&NodeEvent) -> bool;
 
 /// The events since the node started.
@@ -120,8 +120,8 @@ impl History {
         self.lock().newest
     }
 
-    /// Creates a reader for all events from now on. If `after` is set, the reader starts
-    /// with the event after this number.
+    /// Creates a reader for all events from now on. If `after` is set, the reader starts with the
+    /// first event whose sequence number is greater than `after`.
     pub(crate) fn subscribe(self: &Arc<Self>, after: Option<u64>) -> EventStream {
         let mut ring = self.lock();
         ring.readers += 1;
@@ -210,9 +210,9 @@ fn payload_bytes(event: &NodeEvent) -> usize {
 }
 
 /// An ordered stream of a node's events. See [`Handle::subscribe`](crate::Handle::subscribe). A
-/// slow reader gets [`NodeEvent::Reset`] in place of the events that it has missed. So a slow
-/// reader cannot make the node run out of memory. The stream ends after [`NodeEvent::Leaving`], or
-/// when the node stops.
+/// slow reader gets [`NodeEvent::Reset`] in place of the events that it has missed. The node keeps
+/// only a limited number of events, so a slow reader cannot exhaust its memory. The stream ends
+/// after [`NodeEvent::Leaving`], or when the node stops.
 #[derive(Debug)]
 pub struct EventStream {
     history: Arc<History>,

@@ -14,8 +14,8 @@ pub enum Holder {
     Ourselves,
     /// Another process, such as `python3 (pid 42)`.
     Process(String),
-    /// A process that this process cannot see. It belongs to another user, or runs in a
-    /// container.
+    /// An unknown process. It is not visible to this node, because it belongs to another user or
+    /// runs in a container.
     Unknown,
 }
 

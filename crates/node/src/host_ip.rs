@@ -3,9 +3,9 @@
 //! A link-local address such as `fe80::1` can exist on each interface of a host. So a socket with
 //! such an address also needs the index of the interface (the zone of RFC 4007). This index has no
 //! meaning on other hosts, so packets and member lists do not contain it. A node uses only one
-//! interface, and reaches all link-local peers through that interface. So the index of that
-//! interface is added when an address is passed to a socket, and removed when a socket returns an
-//! address.
+//! interface, and reaches all link-local peers through that interface. The node adds the index of
+//! that interface to each link-local address that it passes to a socket. It removes the index from
+//! each address that a socket returns.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};

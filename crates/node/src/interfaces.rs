@@ -35,7 +35,7 @@ impl Interface {
     /// Finds the interface that has `address` now.
     ///
     /// # Errors
-    /// If no interface has this address, or the system does not answer.
+    /// If no interface has this address, or the operating system cannot list the interfaces.
     pub(crate) fn of(address: HostIp) -> io::Result<Self> {
         let (address, interface) = (address.ip(), address.interface());
         for entry in getifaddrs()? {

@@ -1,4 +1,5 @@
-//! Leave: a node leaves its cluster once, and all callers get the same result.
+//! Leave: a node leaves its cluster only once. If several callers ask the node to leave, they all
+//! get the same result.
 
 use dui_core::Mono;
 use tokio::sync::oneshot;
@@ -6,7 +7,8 @@ use tokio::sync::oneshot;
 /// The result when a node leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaveOutcome {
-    /// How many peers have confirmed that the node left. 0 if the timeout expired first.
+    /// How many peers have confirmed that the node left. The value is 0 if the wait for
+    /// confirmations timed out.
     pub acked: usize,
     /// The number of peers that were asked to confirm that this node is leaving.
     pub wanted: usize,

@@ -36,7 +36,7 @@ impl Link {
 /// All interfaces of this network namespace.
 ///
 /// # Errors
-/// If the system does not answer.
+/// If the netlink request to the kernel fails.
 pub(crate) fn links() -> io::Result<Vec<Link>> {
     let netlink = socket(
         AddressFamily::Netlink,

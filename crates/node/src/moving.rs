@@ -1,9 +1,9 @@
 //! Moving: opens the peer sockets again at the node's new address.
 //!
 //! First, the new sockets are opened. Then all packets in the old sockets are read, and the old
-//! sockets are closed. Then the core gets the new address, and announces it to the other nodes.
-//! Packets can be lost until the move is complete. If another program uses the port at the new
-//! address, the node keeps its old sockets and tries again.
+//! sockets are closed. Finally, the node announces its new address to the other nodes. Packets can
+//! be lost until the move is complete. If another program uses the port at the new address, the
+//! node keeps its old sockets and tries again.
 
 use std::future::pending;
 use std::net::SocketAddr;

@@ -49,13 +49,13 @@ pub struct Node {
     driver: JoinHandle<Option<Fatal>>,
     /// The task of the manager. The data directory stays locked until this task has ended.
     managers: Option<JoinHandle<()>>,
-    /// The result of the driver task; `None` while the task is running.
+    /// The result of the node's main task; `None` while the task is running.
     outcome: Option<Option<Fatal>>,
 }
 
 impl Node {
-    /// Binds the sockets, loads the data directory, and starts the driver. The current tokio
-    /// runtime must have time and I/O enabled. When this function returns, the node's sockets
+    /// Binds the sockets, loads the data directory, and starts the node's main task. The current
+    /// tokio runtime must have time and I/O enabled. When this function returns, the node's sockets
     /// accept connections, but the node might not have found other nodes yet.
     ///
     /// # Errors
@@ -273,12 +273,12 @@ impl Node {
         &self.member
     }
 
-    /// A handle to this node. There may be any number of handles.
+    /// A handle to this node. A node can have any number of handles.
     pub fn handle(&self) -> Handle {
         self.handle.clone()
     }
 
-    /// The peer address to which the sockets are bound. UDP and TCP use the same
+    /// The local address of the sockets that communicate with other nodes. UDP and TCP use the same
     /// port number.
     pub fn peer_address(&self) -> SocketAddr {
         without_zone(*self.bound.borrow())
@@ -317,7 +317,7 @@ impl Node {
         } = self;
         drop(stop);
         if outcome.is_none() {
-            // The result of the driver is not needed any more.
+            // Wait until the node's main task has ended. Its result is no longer needed.
             let _ = driver.await;
         }
         if let Some(managers) = managers {

@@ -25,14 +25,14 @@ pub struct Port {
 /// parallel until the node stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Provider {
-    /// Sends beacons to the group 239.255.77.91. If the node has an IPv6 address, the group
-    /// is ff12::7791.
+    /// Sends beacons to the multicast group 239.255.77.91. If the node has an IPv6 address, the
+    /// group is ff12::7791.
     Multicast,
     /// Sends beacons to the IPv4 broadcast address. Not used on loopback, where
     /// multicast reaches all nodes.
     Broadcast,
-    /// Tries fixed addresses, at the start and then periodically. If a name is given, it is
-    /// looked up again each time.
+    /// Contacts a fixed list of addresses, at startup and then periodically. Host names are looked
+    /// up again for each attempt.
     Static(Vec<PeerPlace>),
     /// Uses all addresses that a DNS name resolves to. The name is looked up every second while the
     /// node knows no other nodes, and every ten seconds otherwise. The time to live of the answers
@@ -57,8 +57,8 @@ pub struct PeerPlace {
 pub enum Host {
     /// An IP address.
     Address(IpAddr),
-    /// A link-local address, and the local interface through which it is reached. This interface
-    /// must be the one that this node uses for its own address.
+    /// A link-local address, and the local interface through which it is reached. This node's own
+    /// address must be on the same interface.
     LinkLocal {
         /// The address, from fe80::/10.
         address: Ipv6Addr,
@@ -72,7 +72,7 @@ pub enum Host {
 
 /// The default peer port.
 const PEER_PORT: u16 = 7781;
-/// The longest allowed name (RFC 1035, section 2.3.4).
+/// The maximum length of a host name, in bytes (RFC 1035, section 2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
@@ -183,12 +183,12 @@ pub struct Options {
     /// The address of all sockets. Default 127.0.0.1. With an interface or `Auto`, the node
     /// switches to a new address when the host's addresses change. A fixed address never changes.
     pub bind: Place,
-    /// The address that is advertised to other nodes, instead of the bound address. As with `bind`,
-    /// the node switches to the new address if this address changes.
+    /// If set, this address is advertised to other nodes instead of the bound address. If the value
+    /// resolves to a different address later, the node advertises the new address.
     pub advertise: Option<Place>,
-    /// The address of this node according to an orchestrator. In Kubernetes, this is status.podIP.
-    /// The value is used only if `bind` and `advertise` specify no address. It is ignored if this
-    /// machine does not have the address.
+    /// The address that an orchestrator has assigned to this node. In Kubernetes, this is
+    /// status.podIP. The value is used only if `bind` and `advertise` specify no address. It is
+    /// ignored if this machine does not have the address.
     pub pod_ip: Option<IpAddr>,
     /// The peer port, for UDP and TCP. Default 7781.
     pub peer_port: Port,
@@ -203,8 +203,8 @@ pub struct Options {
     pub keys: Keyring,
     /// Allows the node to use a non-loopback address without a cluster key.
     pub insecure: bool,
-    /// The longest time for leaving the cluster. Default 8 s, because Docker kills
-    /// a container after 10 s.
+    /// The longest time for leaving the cluster. Default 8 s, because Docker kills a stopping
+    /// container after 10 s.
     pub leave_timeout: Duration,
     /// The memory limit for shared entries, in bytes. It includes overhead, and does not include
     /// tombstones. Default 256 MiB. A write that would exceed the limit is refused. Existing
@@ -219,8 +219,8 @@ pub struct Options {
     /// How long tombstones are kept. Default 30 days. If two nodes are separated for longer than
     /// this, they exchange no entries until an operator decides which entries to keep.
     pub tombstone_life: Duration,
-    /// The largest allowed time by which this node's clock is ahead of the median of its peers'
-    /// clocks. Above this limit, the node refuses to write shared entries and to publish events. A
+    /// How far this node's clock is allowed to be ahead of the median of its peers' clocks. If the
+    /// clock is further ahead, the node refuses to write shared entries and to publish events. A
     /// wrong clock can also make an entry expire too early, by up to this duration. Default 60 s,
     /// at least 1 s.
     pub clock_ahead_max: Duration,
@@ -241,12 +241,13 @@ pub struct Options {
     /// a voter. Default 5.
     pub voters_max: usize,
     /// The memory limit for the consistent entries with their history, in bytes. Default 2 GiB.
-    /// Above this limit, only deletions and compactions are accepted. For this option and the next
-    /// two options, only the values on the current leader take effect. So use the same values on
-    /// all managers.
+    /// Above this limit, only deletions and compactions are accepted. For `quota_bytes`,
+    /// `manual_alarm` and `compaction`, only the current leader's values take effect. So use the
+    /// same values on all managers.
     pub quota_bytes: u64,
-    /// Whether the alarm for an exceeded quota stays active until a client clears it. Default
-    /// `false`: the alarm is cleared when there is space again.
+    /// Whether a client must clear the quota alarm manually. This alarm is raised when the
+    /// consistent entries exceed `quota_bytes`. Default `false`: the alarm is cleared when there is
+    /// space again.
     pub manual_alarm: bool,
     /// Whether the leader removes old history of the consistent entries by itself.
     /// Default `true`.

@@ -19,7 +19,7 @@ const LIFE: Duration = Duration::from_secs(24 * 3_600);
 /// If the entry has expired while the machine was suspended, the node writes the entry again soon
 /// after the machine wakes up.
 const RENEW_BELOW: Duration = Duration::from_secs(16 * 3_600);
-/// Time between two checks whether the entry must be renewed.
+/// How often a node checks whether it must renew its own shared entry.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(60);
 /// The delay before a refused write is retried.
 const RETRY: Duration = Duration::from_secs(5);
@@ -49,7 +49,7 @@ pub(crate) struct Present {
 }
 
 impl Kind {
-    /// The key of this node's entry.
+    /// The key under which the node `id` publishes this kind of data.
     pub(crate) fn key_of(&self, id: NodeId) -> String {
         format!("{}{id}", self.prefix)
     }

@@ -1,9 +1,9 @@
 //! Own keys: replaces the cluster keys of a running node, and publishes their
 //! fingerprints.
 //!
-//! If every member has only one key, this key is the same on all members. So no fingerprints are
-//! published at first. As soon as one node has several keys or gets a new key, every node publishes
-//! the fingerprints of its keys.
+//! Members that have only one key can communicate only if they have the same key. In that case, no
+//! fingerprints are needed. As soon as one node has several keys or gets a new key, every node
+//! publishes the fingerprints of its keys.
 //!
 //! Each node writes its fingerprints to its [own entry](crate::own_entry) `dui/keys/ID`, as a JSON
 //! object such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is the one that encrypts. The
@@ -28,11 +28,11 @@ const KEYS: Kind = Kind {
     remedy: "\"dui keys\" shows no keys of this node until its shared entries can be written; it keeps trying",
 };
 
-/// The time between two checks whether this node must publish the fingerprints of its keys. A node
-/// publishes its fingerprints as soon as it sees that another node has published fingerprints.
+/// How often this node checks whether another node has published key fingerprints. If so, this node
+/// publishes the fingerprints of its own keys too.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// The value of the entry.
+/// The JSON value of the shared entry in which a node publishes the fingerprints of its keys.
 #[derive(Serialize, Deserialize)]
 struct Told {
     keys: Vec<String>,
@@ -45,10 +45,10 @@ impl Handle {
     }
 
     /// Replaces the cluster keys. The first key encrypts, and all keys decrypt. If a key is
-    /// removed, the streams that were opened with it are closed. Returns the live members that lose
-    /// contact with this node because of the change. A member is not returned if its keys are
-    /// unknown. Two nodes lose contact if one node does not have the key with which the other node
-    /// encrypts.
+    /// removed, the streams that were opened with it are closed. Returns the live members that can
+    /// no longer communicate with this node after the change. A member is not returned if its keys
+    /// are unknown. Two nodes can communicate only if each node has the key with which the other
+    /// node encrypts.
     ///
     /// # Errors
     /// [`HandleError::Keys`] if the change would turn encryption on or off. In that case, the keys
@@ -87,9 +87,9 @@ impl Handle {
     pub async fn member_keys(&self, ids: &[NodeId]) -> Result<Vec<MemberKeys>, HandleError> {
         let ours = self.security.keys().fingerprints();
         let me = self.this().await?.member.id;
-        // All members are known to have the same keys as this node in two cases. (1) This node has
-        // no key, so it can communicate only with other nodes without a key. (2) This node has one
-        // key, and no member has published the fingerprints of its keys.
+        // In two cases, this node can conclude that all members have the same keys. (1) This node
+        // has no key, so it can communicate only with other nodes without a key. (2) This node has
+        // one key, and no member has published the fingerprints of its keys.
         let all_alike = ours.is_empty() || ours.len() == 1 && !self.keys_are_told().await?;
         let entries = self.entries(ids.iter().map(|id| KEYS.key_of(*id)).collect());
         let told = ids.iter().zip(entries.await?).map(|(id, entry)| {
@@ -110,7 +110,8 @@ impl Handle {
     }
 }
 
-/// Keeps the entry with this node's keys up to date, until the node stops.
+/// Publishes the fingerprints of this node's cluster keys when they are needed, and keeps them up
+/// to date. Runs until the node stops.
 pub(crate) async fn keep(handle: Handle) {
     tokio::select! {
         () = handle.core.stopped() => {}
@@ -144,8 +145,8 @@ fn format(keys: &[KeyFingerprint]) -> Vec<u8> {
     serde_json::to_vec(&Told { keys }).expect("texts are JSON")
 }
 
-/// Reads the keys from the value of an entry. Returns `None` if the value is invalid. That
-/// can happen, because any client can write such an entry.
+/// Reads the key fingerprints from the value of a shared entry. Returns `None` if the value is
+/// invalid. That can happen, because any client can write such an entry.
 fn parse(value: &[u8]) -> Option<Vec<KeyFingerprint>> {
     let told: Told = serde_json::from_slice(value).ok()?;
     if !(1..=KEYS_MAX).contains(&told.keys.len()) {

@@ -1,8 +1,8 @@
 //! Own tags: publishes the tags of a node in a shared entry.
 //!
-//! Each node with tags has an [own entry](crate::own_entry) with the key `dui/tags/ID`. Its value
-//! is a JSON object with string values. Any client can change the tags by writing this entry. When
-//! the node restarts, it overwrites the entry with its configured tags.
+//! Each node with tags has an [own entry](crate::own_entry) with the key `dui/tags/ID`. The entry
+//! contains the tags as a JSON object with string values. Any client can change the tags by writing
+//! this entry. When the node restarts, it overwrites the entry with its configured tags.
 
 use dui_core::NodeId;
 use tokio::time::sleep;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The smallest number of bytes that must be transferred within an interval. Only the last interval
-/// of a transfer may have fewer bytes.
+/// The smallest number of bytes that must be transferred within an interval. The last interval of a
+/// transfer is an exception.
 const BYTES_MIN: usize = 1 << 20;
 
 /// Watches the speed of one transfer.

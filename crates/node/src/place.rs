@@ -8,7 +8,7 @@ use dui_core::diagnosis::Network;
 
 use crate::host_ip::HostIp;
 
-/// The longest allowed name (RFC 1035, section 2.3.4).
+/// The maximum length of a host name, in bytes (RFC 1035, section 2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 
 /// The maximum length of an interface name in bytes: `ALTIFNAMSIZ` from `linux/if.h` without the
@@ -86,8 +86,7 @@ pub(crate) fn link_local(text: &str) -> Option<(Ipv6Addr, String)> {
     (name && address.is_unicast_link_local()).then(|| (address, interface.into()))
 }
 
-/// Reads a network, such as `10.77.0.0/24`. Any address in the network can be
-/// given.
+/// Reads a network, such as `10.77.0.0/24`. The host bits of the address are ignored.
 fn subnet(text: &str) -> Option<Network> {
     let (address, prefix) = text.split_once('/')?;
     let address: IpAddr = address.parse().ok()?;

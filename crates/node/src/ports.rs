@@ -1,9 +1,9 @@
-//! Ports: opens the sockets of a node, and chooses another port if one is in use.
+//! Ports: opens the sockets of a node, and chooses another port if the default port is in use.
 //!
-//! The node changes a port only on loopback, and only if no operator has set the port. In that
-//! case, the node takes the next free port, so several nodes can run on one host without flags. In
-//! all other cases, a port that is in use is an error, because other nodes and clients expect the
-//! node at the configured port.
+//! The node chooses another port only on loopback, and only if no operator has set the port. In
+//! that case, the node takes the next free port, so several nodes can run on one host without
+//! flags. In all other cases, a port that is in use is an error, because other nodes and clients
+//! expect the node at the configured port.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};

@@ -1,8 +1,8 @@
 //! Readiness: waits until the node has to read its peer socket.
 //!
-//! Normally, each packet wakes the node. When many nodes start at once, the core allows
-//! [pauses](dui_core::Peer::pause). During a pause, packets do not wake the node. The node reads
-//! them together at the end of the pause.
+//! Normally, each packet wakes the node. When many nodes start at once, the node can
+//! [pause](dui_core::Peer::pause) its reading. During a pause, packets do not wake the node. The
+//! node reads them together at the end of the pause.
 
 use std::future::pending;
 use std::io;
@@ -38,7 +38,7 @@ enum Wakes {
 }
 
 impl Readiness {
-    /// Begins to wait for this socket.
+    /// Begins to watch `socket` for incoming packets.
     ///
     /// # Errors
     /// If there is no tokio runtime.

@@ -32,7 +32,7 @@ pub(crate) type Reply = Box<dyn Deliver>;
 pub(crate) trait Deliver: Send {
     /// The runtime of the task that waits.
     fn runtime(&self) -> Option<&Handle>;
-    /// Sends the result to the task.
+    /// Sends the result to the waiting task.
     fn deliver(self: Box<Self>);
 }
 
@@ -43,8 +43,8 @@ pub(crate) struct Replies {
 }
 
 impl<T: Send + 'static> ReplyTo<T> {
-    /// Creates a sender for the task that calls this function, and the receiver for the result.
-    /// Only the calling task may await the receiver.
+    /// Creates a sender for the task that calls this function, and the receiver for the result. No
+    /// other task is allowed to await the receiver.
     pub(crate) fn this_task() -> (Self, oneshot::Receiver<T>) {
         let (sender, received) = oneshot::channel();
         let slot = Slot {

@@ -1,9 +1,9 @@
 //! Shared: tracks pending writes of shared entries. Also splits the list of all entries into parts
 //! when a checkpoint is written.
 //!
-//! When the core accepts a write, it returns a ticket. The result comes later, when
-//! the write is durable on this node and on as many other members as requested. All
-//! writes of one request are answered together.
+//! When the core accepts a write, it returns a ticket (a number that identifies the write). The
+//! result comes later, when the write is durable on this node and on as many other members as
+//! requested. All writes of one request are answered together.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub enum SharedWrite {
     Put {
         /// The key.
         key: EntryKey,
-        /// Any data of up to 1 MiB.
+        /// The value: arbitrary bytes, at most 1 MiB.
         value: Vec<u8>,
         /// The content type, at most 254 bytes long. Readers get it back unchanged.
         content_type: Option<Vec<u8>>,
@@ -71,8 +71,8 @@ pub enum WriteFailure {
     /// reach the other members.
     #[error("too few members have stored the write durably in time, only {acked}")]
     Timeout {
-        /// How many members have stored the write, including this node. 0 if even
-        /// this node has not stored it yet.
+        /// How many members have stored the write, including this node. The value is 0 if no member
+        /// has stored it yet.
         acked: usize,
     },
 }
@@ -108,8 +108,8 @@ struct Waiting {
     writes: Vec<SharedWrite>,
     /// The result of each write. An element is `None` while its write has no result.
     results: Vec<Option<WriteResult>>,
-    /// The indices in `results` of the writes that the core has accepted. The tickets of these
-    /// writes are consecutive.
+    /// The indices in `results` of the writes that the core has accepted. The core has given these
+    /// writes consecutive ticket numbers.
     accepted: Vec<usize>,
     open: usize,
     reply: ReplyTo<Answer>,
@@ -117,8 +117,9 @@ struct Waiting {
 
 impl Writes {
     /// Passes the writes of several requests to the core in one call, and keeps their order. This
-    /// is almost as fast as passing a single request. Returns the replies to those requests in
-    /// which the core accepted no write. The other requests are answered later.
+    /// is almost as fast as passing a single request. If the core accepts none of the writes of a
+    /// request, the reply to that request is returned at once. The other requests are answered
+    /// later.
     pub(crate) fn begin(
         &mut self,
         peer: &mut Peer,
@@ -155,9 +156,9 @@ impl Writes {
             }
             if acks != Acks::Here {
                 // Free the writes now instead of keeping them until the reply. Acks from other
-                // members can take a minute, and the caller might give up earlier. The writes would
-                // then still use memory, but would no longer count towards the node's memory limit
-                // for requests.
+                // members can take a minute, and the caller might give up earlier. If the writes
+                // were kept after that, their memory would no longer count towards the node's
+                // memory limit for requests.
                 writes = Vec::new();
             }
             let waiting = Waiting {
@@ -216,7 +217,7 @@ impl Waiting {
 }
 
 /// The limits for one part of a checkpoint: the number of entries, and their total size in bytes.
-/// The driver can do other work between two parts.
+/// The node's main loop can do other work between two parts.
 const PART_ENTRIES_MAX: usize = 1_000;
 const PART_BYTES_MAX: usize = 1 << 20;
 

@@ -19,8 +19,8 @@ const SHARE: usize = 15;
 /// A client or a host whose use of a resource is limited separately.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Consumer {
-    /// A host whose clients have not authenticated. An IPv6 host can have any number of
-    /// addresses, so all addresses of a /64 network count as one host.
+    /// All unauthenticated clients of one host. An IPv6 host can have any number of addresses, so
+    /// all addresses of a /64 network count as one host.
     Host(IpAddr),
     /// A client that has authenticated with this name.
     Named(Arc<str>),

@@ -1,7 +1,7 @@
 //! Shell: passes inputs to the core, and carries out the outputs of the core.
 //!
-//! The order of the outputs matters. If the core asks to persist an urgent record, this record must
-//! be durable before any later output leaves the node.
+//! The order of the outputs matters. If the core asks to persist an urgent record, the shell must
+//! make this record durable before it sends any later packet or frame.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub(crate) struct DataDir {
     pub(crate) entries: entries::Writer,
 }
 
-/// The core, and everything that carries out its outputs.
+/// The core (the protocol logic), and the I/O resources that execute the actions that it requests.
 #[derive(Debug)]
 pub(crate) struct Shell {
     /// The core. It is boxed because its size is 7 KiB. Without the box, each move of the shell
@@ -69,9 +69,9 @@ pub(crate) struct Shell {
     /// Streams that ended while `carry_out` was processing the core's outputs. `carry_out` reports
     /// these streams to the core after it has processed all outputs.
     ended: Vec<(StreamId, EndOfStream)>,
-    /// The sequence number of the latest batch of entries, until `carry_out` has reported this
-    /// batch to the core as stored. The field is used only without a data directory, where each
-    /// batch is treated as stored at once.
+    /// The sequence number of a batch of entries that `carry_out` must still report to the core as
+    /// stored. The field is used only if there is no data directory. In that case, each batch
+    /// counts as stored at once.
     stored: Option<u64>,
     /// The destination addresses of packets that this host's firewall has blocked. `carry_out`
     /// reports these addresses to the core after it has processed all outputs.
@@ -114,7 +114,7 @@ impl Shell {
         self.known.subscribe()
     }
 
-    /// Stores the last addresses of peers.
+    /// Stores the most recently known addresses of peers.
     pub(crate) fn know(&self, peers: &[Known]) {
         let latest = peers.iter().take(KNOWN_MAX);
         self.known
@@ -133,9 +133,9 @@ impl Shell {
         self.wake_at.into_iter().chain(give_up_at).min()
     }
 
-    /// Asks the core whether the node may pause. Call this after all packets were read from the
-    /// peer socket. Returns the time until which packets and timers may be delayed, or `None` if
-    /// there is no pause.
+    /// Asks the core whether the node can delay the handling of packets and timers. Call this after
+    /// all packets were read from the peer socket. Returns the time at which this pause ends, or
+    /// `None` if there is no pause.
     pub(crate) fn pause(&mut self) -> Option<Mono> {
         let now = clock::mono();
         self.peer.pause(now).map(|pause| now + pause)
@@ -208,8 +208,8 @@ impl Shell {
 
     /// Decides which shared entries are kept after a long partition. The decision is durable when
     /// this function returns `Ok`. The function first tests the disk with a write. If this test
-    /// fails, nothing changes. If only the write of the decision fails, the decision stays in
-    /// effect, and that write is retried later.
+    /// fails, nothing changes. If the test succeeds but the decision cannot be written, the
+    /// decision still takes effect, and the write is retried later.
     async fn recover_shared(&mut self, choice: SharedChoice) -> Result<usize, HandleError> {
         if let Some(dir) = &mut self.data_dir {
             let written = dir.state.write(self.peer.to_keep(true)).await;
@@ -217,7 +217,8 @@ impl Shell {
         }
         let recovered = self.peer.recover_shared(clock::now(), choice)?;
         self.carry_out().await;
-        // `carry_out` ignores a failed write. So write the decision again, and check the result.
+        // `carry_out` ignores a failed write. So write the state, which now includes `choice`, once
+        // more and check the result.
         if let Some(dir) = &mut self.data_dir {
             let written = dir.state.write(self.peer.to_keep(true)).await;
             written.map_err(|reason| HandleError::NotDurable { reason })?;
@@ -344,7 +345,7 @@ impl Shell {
                     // The write below may wait for a sync. So first send the replies that are
                     // ready.
                     self.replies.send();
-                    // Ignore errors. The writer logs and retries a failed write.
+                    // Ignore errors. If the write fails, the writer logs the error and tries again.
                     let _ = dir.state.write(record).await;
                 }
             }
@@ -406,8 +407,8 @@ impl Shell {
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        // The driver has ended, perhaps because of a panic. There will be no more events,
-        // so end the streams of all readers.
+        // The node's main task has ended, perhaps because of a panic. There will be no more events,
+        // so end the event streams of all readers.
         self.history.close();
     }
 }

@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 /// The tags of a node, by their keys.
 pub type Tags = BTreeMap<String, String>;
 
-/// The highest number of tags of a node.
+/// The maximum number of tags that a node can have.
 pub const TAGS_MAX: usize = 64;
 const KEY_BYTES_MAX: usize = 128;
 const VALUE_BYTES_MAX: usize = 1_024;
 
-/// Why tags are not allowed.
+/// Why a set of tags is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TagError {
     /// There are too many tags.
     #[error("a node can have at most {TAGS_MAX} tags")]
     TooMany,
-    /// The key is not allowed.
+    /// The key of a tag is invalid.
     #[error("the key of a tag must have 1 to {KEY_BYTES_MAX} bytes and no control characters")]
     Key,
-    /// The value is not allowed.
+    /// The value of a tag is invalid.
     #[error(
         "the value of a tag must have at most {VALUE_BYTES_MAX} bytes and no control characters"
     )]

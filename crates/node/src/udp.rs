@@ -23,11 +23,12 @@ use tokio::io::unix::AsyncFd;
 
 use crate::host_ip::{HostIp, without_zone};
 
-/// The largest size of a packet that is read, in bytes. Nodes never send larger packets.
+/// The size limit for a received packet, in bytes. Nodes never send larger packets.
 pub(crate) const PACKET_BYTES_MAX: usize = 1_500;
 
-/// An ICMP error contains a copy of the packet that caused it. At most this many bytes of the copy
-/// are read. Only the packet's header is needed, and the header has at most 24 bytes.
+/// An ICMP error contains a copy of the packet that caused the error. This is the maximum number of
+/// bytes that are read from the copy. Only the packet's header is needed, and the header has at
+/// most 24 bytes.
 const QUOTED_BYTES_MAX: usize = 64;
 
 /// The maximum number of attempts to send a packet. Several attempts can be needed, because a send
@@ -121,9 +122,9 @@ impl PeerSocket {
             match error.kind() {
                 io::ErrorKind::WouldBlock | io::ErrorKind::InvalidInput => return true,
                 io::ErrorKind::PermissionDenied => return false,
-                // Most likely, an earlier packet has caused this error. That packet might have been
-                // for another peer. So try again. Errors of several earlier packets may arrive, and
-                // each of them can make one attempt fail.
+                // Most likely, this error belongs to an earlier packet, possibly for another peer.
+                // So try again to send the current packet. Errors of several earlier packets may
+                // arrive, and each of them can make one attempt fail.
                 _ => {}
             }
         }
@@ -131,8 +132,8 @@ impl PeerSocket {
     }
 
     /// The length and the sender of the next packet. Returns `Useless` for a packet that is too
-    /// long. Also returns `Useless` for an error, because a receive error only reports a problem
-    /// with a packet that was sent earlier.
+    /// long. Also returns `Useless` if the receive call fails. Such an error is about a packet that
+    /// this node sent earlier, and does not mean that the socket is broken.
     pub(crate) fn receive(&self, buffer: &mut [u8]) -> Look<(usize, SocketAddr)> {
         match self.socket.recv_from(buffer) {
             Ok((length, from)) if length <= PACKET_BYTES_MAX => {
@@ -144,7 +145,7 @@ impl PeerSocket {
     }
 
     /// Returns the next ICMP *port unreachable* report. Returns `Useless` if the next error report
-    /// is no evidence of a closed port.
+    /// does not show that a port is closed.
     pub(crate) fn refusal(&self) -> Look<PortUnreachable> {
         match self.next_error() {
             Ok(Some(refusal)) => Look::Found(refusal),

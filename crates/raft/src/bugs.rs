@@ -14,7 +14,7 @@ thread_local! {
     static MADE: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
-/// A mistake, named after its effect.
+/// A deliberate bug that a simulation can switch on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(feature = "simulation"), allow(unreachable_pub))]
 pub enum Bug {

@@ -72,7 +72,7 @@ pub(crate) mod proto {
         pub(crate) membership: Option<Membership>,
     }
 
-    /// The concatenated ids, 16 bytes each.
+    /// A list of node ids. The ids are concatenated, 16 bytes each.
     #[derive(Clone, PartialEq, Message)]
     pub(crate) struct Ids {
         #[prost(bytes = "vec", tag = "1")]

@@ -2,9 +2,9 @@
 //!
 //! After a cluster is lost, a single manager creates a new cluster from its own copy of the agreed
 //! state, or from a backup. The state is written as a snapshot, and the log begins after the
-//! snapshot. Later members get the snapshot in the usual way. The manager first syncs the snapshot
-//! and the log. Then it records that it belongs to the new cluster. The new files are not used
-//! before this last step.
+//! snapshot. The manager syncs both to disk, and then saves its membership in the new cluster. The
+//! snapshot and the log are used only after this last step. Managers that join later receive the
+//! snapshot in the usual way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

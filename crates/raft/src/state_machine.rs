@@ -102,8 +102,8 @@ impl Agreed {
     }
 }
 
-/// An observer that is notified after each batch of records that affects the consistent entries.
-/// The node provides the observer.
+/// An observer of the consistent entries. If a batch of records affects these entries, the observer
+/// is notified after the batch is applied. The node provides the observer.
 pub trait KvObserver: Debug + Send + Sync + 'static {
     /// Reports that all commands up to the time `agreed_ms` are applied. `is_visible` is
     /// `false` if these commands have only renewed leases.
@@ -129,8 +129,8 @@ impl Effect {
     }
 }
 
-/// The snapshot data that is passed to openraft. It is `None` if openraft needs only the
-/// metadata of the snapshot, such as its last record.
+/// The snapshot data that is passed to openraft. It is `None` if openraft needs only the metadata
+/// of the snapshot, such as the id of its last record.
 pub(crate) type SnapshotData = Option<Agreed>;
 /// A snapshot with its metadata.
 pub(crate) type Snapshot = SnapshotOf<Types, SnapshotData>;
@@ -167,16 +167,16 @@ impl Loaded {
 pub struct StateMachine {
     pub(crate) agreed: Arc<watch::Sender<Agreed>>,
     pub(crate) loaded: Loaded,
-    /// The metadata (last record and voters) of the snapshot that was on disk when the group
-    /// started.
+    /// The metadata (id of the last record, and voters) of the snapshot that was on disk when the
+    /// group started.
     saved: Option<SnapshotMeta>,
     snapshots: Snapshots,
     /// The observer of the consistent entries. `Group::observe` sets it.
     pub(crate) observer: Arc<OnceLock<Arc<dyn KvObserver>>>,
 }
 
-/// Reads the state of a manager after its start. First it reads the snapshot. Then it
-/// applies the later records that are known to be committed.
+/// Loads the agreed state when a manager starts. First it reads the snapshot. Then it applies the
+/// later records that are known to be committed.
 pub(crate) struct Loading {
     saved: Agreed,
     pieces: Option<Pieces>,
@@ -356,9 +356,8 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     /// Returns the snapshot that openraft asks for. While the state is still being loaded, openraft
-    /// needs only the last record and the voters of the snapshot on disk. After loading, openraft
-    /// needs a snapshot that it can send to another manager, so this method returns the newest
-    /// state.
+    /// needs only the metadata of the snapshot on disk. After loading, openraft needs a snapshot
+    /// that it can send to another manager, so this method returns the newest state.
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         if !self.loaded.is_over() {
             let saved = self.saved.clone();
@@ -413,8 +412,7 @@ fn meta_of(agreed: &Agreed) -> SnapshotMeta {
     }
 }
 
-/// Does the work on another thread. So other tasks continue if the disk is slow or the
-/// state is large.
+/// Runs `work` on another thread, so that a slow disk or a large state does not block other tasks.
 async fn off_the_runtime<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -17,7 +17,7 @@ const LAZY_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const SYNC: Duration = Duration::from_millis(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The data directory of one host. A host can also have no data directory.
+/// The data directory of one host. If `kept` is `false`, the host has no data directory.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
     /// Whether there is a data directory.

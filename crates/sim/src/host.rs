@@ -1,8 +1,8 @@
 //! Host: one simulated machine. It has an address, clocks, a disk, and at most one process.
 //!
 //! While a process is stopped or busy, incoming packets wait in its sockets. If the sockets are
-//! full, further packets are dropped. A process alternates between reading a batch of input and
-//! checking its timer, and it reads first. A real node works in the same order.
+//! full, further packets are dropped. A process first reads a batch of input, then checks its
+//! timer, and then repeats both steps. A real node works in the same order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

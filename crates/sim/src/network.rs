@@ -31,7 +31,7 @@ pub enum Latency {
         /// The longest delay.
         max: Duration,
     },
-    /// Half of the packets are faster than the median. A few are much slower.
+    /// A log-normal distribution: most delays are near the median, and a few are much longer.
     LogNormal {
         /// The median of the delays.
         median: Duration,
@@ -68,9 +68,9 @@ impl Latency {
 /// Settings of one direction between two hosts.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Link {
-    /// No packet and no frame passes.
+    /// No UDP packet and no stream frame passes.
     pub cut: bool,
-    /// No packet passes. Streams still work.
+    /// No UDP packet passes. Streams still work.
     pub udp_cut: bool,
     /// Additional packet loss, per million.
     pub loss_ppm: u32,
@@ -93,9 +93,9 @@ pub struct Nic {
     pub loss_out_ppm: u32,
     /// Additional delay for each packet to or from this host.
     pub delay: Duration,
-    /// No packet arrives. Streams still work.
+    /// No UDP packet arrives. Streams still work.
     pub udp_in_cut: bool,
-    /// No packet leaves. Streams still work.
+    /// No UDP packet leaves. Streams still work.
     pub udp_out_cut: bool,
 }
 

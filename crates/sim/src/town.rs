@@ -195,7 +195,7 @@ impl Town {
         self
     }
 
-    /// Drops packets from `from` to `to`. Streams still work.
+    /// Drops UDP packets from `from` to `to`. Streams still work.
     pub fn block_udp(&mut self, from: &str, to: &str) -> &mut Self {
         let (from, to) = (self.place(from), self.place(to));
         self.world.network.link_mut(from, to).udp_cut = true;
@@ -348,7 +348,7 @@ impl Town {
             .unwrap_or_default()
     }
 
-    /// Number of packets that all nodes have sent.
+    /// The total number of packets that the nodes have sent.
     pub fn sent(&self) -> u64 {
         self.world.traffic().packets
     }
@@ -360,7 +360,7 @@ impl Town {
         self.world.now()
     }
 
-    /// Runs the town for this time.
+    /// Runs the simulation for the duration `span`.
     pub fn run(&mut self, span: Duration) -> &mut Self {
         self.world.run(span);
         self.listen();

@@ -29,7 +29,7 @@ pub enum Trial {
     Loss,
 }
 
-/// Events that nodes reported in a minute.
+/// Counts of the events that the nodes reported in one minute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Minute {
     /// Number of suspicions.
@@ -48,10 +48,10 @@ pub struct Minute {
 pub struct Outcome {
     /// Time from the start until all nodes saw all others.
     pub joined_after: Duration,
-    /// Time from the beginning of the fault until the last member was reported
-    /// as failed. `None` if no member was reported.
+    /// Time from the beginning of the fault until the last report of a failed member. `None` if
+    /// there was no such report.
     pub settled_after: Option<Duration>,
-    /// The events of each minute of the trial.
+    /// The event counts for each minute of the trial.
     pub minutes: Vec<Minute>,
     /// A histogram of how many live members the nodes listed at the end of the fault. The key is a
     /// number of live members. The value is the number of nodes that listed this many.

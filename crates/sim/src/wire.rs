@@ -48,7 +48,7 @@ pub(crate) struct End {
     pub(crate) address: SocketAddr,
     /// Whether the process has closed this side, or has exited.
     pub(crate) gone: bool,
-    /// Whether a frame from this side has arrived.
+    /// Whether the other side has received anything from this side.
     pub(crate) spoke: bool,
     /// Segments that must be sent again.
     pub(crate) backlog: VecDeque<Segment>,

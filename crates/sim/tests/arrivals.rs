@@ -51,7 +51,8 @@ fn all_see(world: &World, members: usize) -> bool {
 }
 
 /// Each new node needs a fixed number of packets for its first contacts with other nodes. In a
-/// small cluster, these packets are a larger fraction of all packets.
+/// small cluster, these packets are a larger fraction of all packets. So the limit is higher here
+/// than in the test with 400 nodes.
 #[test]
 fn fifty_nodes_that_start_within_a_tenth_of_a_second_need_few_packets() {
     let runs = (1..=8).map(|seed| arrive(World::new(seed), 50, ms(2), QUICK));

@@ -11,8 +11,7 @@ use std::sync::{Arc, Mutex};
 use dui_sim::Trace;
 use dui_sim::chaos::{Case, Stage};
 
-/// The number of tests among which the seeds are divided, so that the seeds run in
-/// parallel.
+/// The number of tests that run in parallel. Each test runs a part of the seeds.
 const SHARES: u64 = 4;
 const SEEDS: std::ops::Range<u64> = 0..48;
 

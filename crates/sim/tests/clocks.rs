@@ -37,7 +37,7 @@ fn clear(packet: &Packet) -> Vec<u8> {
     bytes
 }
 
-/// Sends an unencrypted packet from any address. If the node requires a cookie,
+/// Sends an unencrypted packet with the source address `from`. If the receiver requires a cookie,
 /// adds the cookie to the packet.
 fn say(town: &mut Town, to: &str, from: SocketAddr, packet: &Packet) {
     let mut packet = packet.clone();
@@ -108,11 +108,11 @@ fn named_by(town: &Town, on: &str, whom: NodeId) -> usize {
     .count()
 }
 
-// --- which clocks count ---
+// --- which clocks a node trusts ---
 
-/// Unknown nodes send a wrong time to the members. These nodes have never answered a probe. They
-/// send the time in three ways: in an otherwise empty packet, in an ack, and with an `Alive` rumor.
-/// They also send the time with the forged ids of real members.
+/// Unknown nodes, which have never answered a probe, send a wrong time to the members. The unknown
+/// nodes send the time in three ways: in an otherwise empty packet, in an ack, and with an `Alive`
+/// rumor. They also send the time with the forged ids of real members.
 #[test]
 fn the_clocks_of_strangers_do_not_count() {
     for (seed, told_ms) in [

@@ -9,7 +9,7 @@ use dui_sim::{Town, key, ms, secs};
 
 const NAMES: [&str; 10] = ["n0", "n1", "n2", "n3", "n4", "n5", "n6", "n7", "n8", "n9"];
 
-/// Drops all packets to and from `name`.
+/// Drops all UDP packets to and from `name`.
 fn block(town: &mut Town, name: &str) {
     for other in NAMES.iter().filter(|other| **other != name) {
         town.block_udp(name, other).block_udp(other, name);

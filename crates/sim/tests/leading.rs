@@ -48,7 +48,7 @@ fn names(town: &Town) -> Vec<String> {
     hosts.map(|host| host.name.clone()).collect()
 }
 
-/// Number of reconciliations that all nodes have begun.
+/// The total number of reconciliations that the nodes have begun.
 fn reconciliations(town: &Town) -> u64 {
     let peers = town.world.hosts().iter().filter_map(|host| host.peer());
     peers.map(|peer| peer.counters().reconciliations).sum()

@@ -268,7 +268,8 @@ fn a_rumor_in_anothers_name_with_a_counter_out_of_reach_silences_nobody() {
     town.run(ms(100));
     town.with("n1", |peer, now| peer.publish(now, "still", b"here"))
         .unwrap();
-    // The event must arrive as a rumor. A reconciliation would deliver it only seconds later.
+    // Wait only briefly, to check that the event arrives as a rumor. A reconciliation would need
+    // several seconds to deliver the event.
     town.run(ms(100));
     for name in names(&town) {
         let events = town.peer(&name).events();

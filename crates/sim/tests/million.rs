@@ -65,8 +65,7 @@ fn two_stores_of_a_million_that_differ_in_ten_exchange_some_kilobytes() {
     println!("equal after {took:?} and {spent} bytes");
     assert!(spent <= 64 << 10, "{spent} bytes");
 
-    // The probes show that both nodes have the same entries. So the nodes must
-    // send nothing but probes.
+    // The probes show that both nodes have the same entries. So the nodes must send only probes.
     town.run(secs(5));
     let (before, probes) = (bytes(&town), town.sent());
     town.run(secs(20));

@@ -255,7 +255,7 @@ fn who_leaves_while_it_moves_has_left() {
     }
 }
 
-/// How often `name` reported that its peers see it at another address.
+/// The number of times that `name` reported that its peers see it at another address.
 fn mismatches(town: &Town, name: &str) -> usize {
     let mismatch = |(_, event): &&(_, Event)| matches!(event, Event::AddressMismatch { .. });
     town.events(name).iter().filter(mismatch).count()

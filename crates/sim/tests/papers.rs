@@ -55,8 +55,8 @@ fn told(
 
 // --- SWIM ---
 
-/// Section 2: "strong completeness: crash-failure of any group member is
-/// detected by all non-faulty members".
+/// SWIM, section 2: "strong completeness: crash-failure of any group member is detected by all
+/// non-faulty members".
 #[test]
 fn swim_every_crash_is_known_to_every_member_that_lives() {
     for seed in 0..5 {
@@ -80,8 +80,8 @@ fn swim_every_crash_is_known_to_every_member_that_lives() {
     }
 }
 
-/// Section 3.1: a node sends indirect probes "via K members". If one of these members reaches the
-/// target, this member forwards the target's ack. So the node does not suspect the target.
+/// SWIM, section 3.1: a node sends indirect probes "via K members". If one of these members reaches
+/// the target, this member forwards the target's ack. So the node does not suspect the target.
 #[test]
 fn swim_who_answers_others_is_not_doubted_by_one() {
     let mut town = silent_town(3, 6);
@@ -99,10 +99,10 @@ fn swim_who_answers_others_is_not_doubted_by_one() {
     }
 }
 
-/// Section 4.2: "Alive overrides Suspect of a lower incarnation, Suspect overrides Alive of its own
-/// or a lower one, Confirm overrides both". Each row of `table` has the stored state of a member,
-/// the state in a rumor, and the expected result. SWIM's Confirm is `Failed` in dui, and applies to
-/// only one incarnation. So a failed member can return with a higher incarnation.
+/// SWIM, section 4.2: "Alive overrides Suspect of a lower incarnation, Suspect overrides Alive of
+/// its own or a lower one, Confirm overrides both". Each row of `table` has the stored state of a
+/// member, the state in a rumor, and the expected result. SWIM's Confirm is `Failed` in dui, and
+/// applies to only one incarnation. So a failed member can return with a higher incarnation.
 #[test]
 fn swim_incarnations_decide_which_news_win() {
     use MemberState::{Alive, Failed, Left, Suspect};
@@ -195,7 +195,7 @@ fn rumor_of(
     packet
 }
 
-/// Section 4.2: a member learns that it is suspected, and refutes the suspicion with a higher
+/// SWIM, section 4.2: a member learns that it is suspected, and refutes the suspicion with a higher
 /// incarnation. Only the suspect is allowed to raise its incarnation. All members then cancel the
 /// suspicion.
 #[test]
@@ -247,8 +247,8 @@ fn accuse(town: &mut Town, accuser: NodeId, whom: &str, from: &str, to: &str) {
     town.inject(to, address, &clear(&packet));
 }
 
-/// Section 4.3: with round-robin targets, "the worst-case delay between
-/// successive selections of the same target is 2N - 1 protocol periods".
+/// SWIM, section 4.3: with round-robin targets, "the worst-case delay between successive selections
+/// of the same target is 2N - 1 protocol periods".
 #[test]
 fn swim_nobody_is_left_unprobed_by_anybody_for_2n_minus_1_periods() {
     const MEMBERS: usize = 9;
@@ -275,9 +275,9 @@ fn swim_nobody_is_left_unprobed_by_anybody_for_2n_minus_1_periods() {
     assert!(open <= PERIOD * (2 * MEMBERS as u32 - 1), "{open:?}");
 }
 
-/// Sections 3.2 and 5: the time until the first node detects a crash does not depend on the
-/// size of the group. SWIM expects e/(e-1) periods. If the probes are evenly distributed,
-/// the expected time is one period.
+/// SWIM, sections 3.2 and 5: the time until the first node detects a crash does not depend on the
+/// size of the group. SWIM expects e/(e-1) periods. If the probes are evenly distributed, the
+/// expected time is one period.
 #[test]
 fn swim_the_first_detection_takes_as_long_in_a_large_group_as_in_a_small_one() {
     for members in [5, 20, 60] {
@@ -301,9 +301,9 @@ fn swim_the_first_detection_takes_as_long_in_a_large_group_as_in_a_small_one() {
 
 // --- Lifeguard ---
 
-/// Section IV-A, LHA-Probe: if a node misses acks and nacks, it assumes that it is unhealthy. The
-/// node then raises its awareness score, and uses longer timeouts. Each answer lowers the score
-/// again.
+/// Lifeguard, section IV-A, LHA-Probe: if a node misses acks and nacks, it assumes that it is
+/// unhealthy. The node then raises its awareness score, and uses longer timeouts. Each answer
+/// lowers the score again.
 #[test]
 fn lifeguard_who_hears_nobody_doubts_itself_and_gives_others_more_time() {
     let mut town = silent_town(1, 8);
@@ -328,7 +328,8 @@ fn lifeguard_who_hears_nobody_doubts_itself_and_gives_others_more_time() {
     }
 }
 
-/// Section IV-A: if a node has the awareness score s, it multiplies its probe timeout by 1 + s.
+/// Lifeguard, section IV-A: if a node has the awareness score s, it multiplies its probe timeout by
+/// 1 + s.
 #[test]
 fn lifeguard_a_sick_observer_accuses_later_than_a_well_one() {
     let verdict = |sick: bool| -> Duration {
@@ -360,9 +361,9 @@ fn lifeguard_a_sick_observer_accuses_later_than_a_well_one() {
     assert_eq!(sick, well * 4);
 }
 
-/// Section IV-B, LHA-Suspicion: "the timeout starts at its maximum and falls,
-/// logarithmically, with each independent suspicion". Three additional suspicions reduce
-/// the timeout to its minimum.
+/// Lifeguard, section IV-B, LHA-Suspicion: "the timeout starts at its maximum and falls,
+/// logarithmically, with each independent suspicion". Three additional suspicions reduce the
+/// timeout to its minimum.
 #[test]
 fn lifeguard_each_independent_accuser_shortens_a_suspicion() {
     let waits: Vec<Duration> = (1..=5).map(wait_with_accusers).collect();
@@ -406,8 +407,8 @@ fn wait_with_accusers(accusers: u128) -> Duration {
     town.now() - doubted
 }
 
-/// Section IV-C, buddy system: a ping to a suspect informs the suspect of the suspicion. So
-/// the suspect can refute even if it missed every rumor.
+/// Lifeguard, section IV-C, buddy system: a ping to a suspect informs the suspect of the suspicion.
+/// So the suspect can refute even if it missed every rumor.
 #[test]
 fn lifeguard_a_suspect_learns_of_it_from_the_next_ping() {
     for seed in 0..5 {

@@ -344,8 +344,8 @@ fn no_acknowledged_write_is_lost(
     Ok(())
 }
 
-/// The versions that a node reports for a key must never decrease, unless the node restarts. So a
-/// deleted entry never returns.
+/// The versions that a node reports for a key must never decrease, unless the node restarts. For
+/// example, an old value must not come back after a delete.
 fn versions_never_go_back(told: &[(Mono, Event)]) -> Result<(), String> {
     let mut newest: BTreeMap<&str, Version> = BTreeMap::new();
     for (at, event) in told {

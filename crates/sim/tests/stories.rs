@@ -276,8 +276,8 @@ fn a_node_stopped_for_three_seconds_fails_nobody_and_is_not_failed() {
     }
 }
 
-/// While a node gets no CPU time, its suspicion timers must pause. A refutation might still be
-/// waiting in the node's socket.
+/// While a node gets no CPU time, its suspicion timers must pause, because a refutation might still
+/// be waiting in the node's socket.
 #[test]
 fn a_starved_node_gives_its_suspects_the_time_that_it_missed() {
     let mut town = Town::of(5, ["ann", "bo"]);

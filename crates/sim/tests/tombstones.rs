@@ -77,7 +77,7 @@ fn put_for(town: &mut Town, on: &str, name: &EntryKey, secs_left: u64) -> Result
     done
 }
 
-/// How often a node reported that its tombstone memory is full.
+/// The number of times that a node reported that its tombstone memory is full.
 fn told_full(town: &Town, on: &str) -> usize {
     let events = town.events(on).iter();
     events

@@ -19,8 +19,8 @@ use crate::liar::{Id, Info, Liar, Part, Place};
 pub(crate) const OWN: NodeId = NodeId(0x4f57_4e00_0000_0000_0000_0000_0000_0000);
 pub(crate) const WALL_MS: u64 = 1_700_000_000_000;
 
-/// The largest number of outputs that the node may produce in one step. The limit is high, because
-/// a frame of 64 KiB can cause many outputs.
+/// The largest number of outputs that the node is allowed to produce in one step. The limit is
+/// high, because a frame of 64 KiB can cause many outputs.
 const OUTPUTS_MAX: usize = 8_192;
 /// The largest number of wake-ups in one second of the node's time.
 const WAKES_MAX: usize = 5_000;

@@ -1,5 +1,5 @@
-//! Failures: counts requests with a wrong token and connections with a wrong
-//! certificate, by reason.
+//! Failures: counts requests with a wrong token, and connections with a wrong certificate. Each
+//! failure reason has its own counter.
 //!
 //! If an attacker tries many tokens, there are thousands of failures. All of them
 //! are counted, but only some of them are logged.

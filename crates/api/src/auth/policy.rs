@@ -15,9 +15,9 @@ pub(crate) enum Policy {
     OwnHost,
     /// Clients on any host. They need no token. `--api-insecure` selects this policy.
     Everybody,
-    /// No clients. A token file is configured, but the node has not read a valid one yet.
+    /// No clients. A token file is configured, but the file is still missing or invalid.
     Nobody,
-    /// Clients on any host that have one of these tokens.
+    /// Clients on any host. They need one of these tokens.
     Tokens(Arc<Tokens>),
 }
 

@@ -6,9 +6,8 @@
 //! 256 random bits, so nobody can guess it. Therefore the hash needs no salt, and a
 //! fast hash function is safe.
 //!
-//! A line such as `read:grafana:cert` gives access to clients whose certificate has the
-//! name `grafana`. So one file controls the access of all clients, and changes to the
-//! file take effect at once.
+//! A line such as `read:grafana:cert` gives access to clients whose certificate has the name
+//! `grafana`. So the same file controls access by token and access by certificate.
 
 use std::fmt;
 use std::str::FromStr;
@@ -19,8 +18,8 @@ use ring::digest::{SHA256, digest};
 
 use super::role::{Role, UnknownRole};
 
-/// The maximum number of tokens on a node. The token of each request is compared with
-/// all stored tokens.
+/// The maximum number of tokens on a node. The limit keeps requests fast, because the token of each
+/// request is compared with all stored tokens.
 const TOKENS_MAX: usize = 1_000;
 const NAME_BYTES_MAX: usize = 64;
 

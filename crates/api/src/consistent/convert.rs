@@ -21,7 +21,7 @@ pub(crate) fn entry(kv: KeyValue) -> ConsistentEntry {
     }
 }
 
-/// The approximate size of the entry as JSON.
+/// The approximate size of the entry as JSON, in bytes.
 pub(crate) fn json_bytes(kv: &KeyValue) -> usize {
     REST + value_bytes(&kv.key) + value_bytes(&kv.value)
 }
@@ -58,7 +58,7 @@ pub(super) fn lease_id(id: i64) -> String {
     format!("{id:016x}")
 }
 
-/// Reads the id of a lease.
+/// Parses the hexadecimal id of a lease.
 pub(super) fn lease(id: &str) -> Result<i64, Refusal> {
     let number = u64::from_str_radix(id, 16).ok().filter(|id| *id != 0);
     number.map(u64::cast_signed).ok_or_else(|| {

@@ -1,5 +1,5 @@
-//! Elections: only one candidate leads at a time, and it announces a value to all
-//! others.
+//! Elections: the routes with which clients elect a leader among themselves. Only one candidate
+//! leads at a time. The leader announces a value that other clients can read.
 //!
 //! `etcdctl elect` and other etcd clients can take part in the same elections.
 

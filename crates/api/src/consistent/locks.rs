@@ -1,4 +1,4 @@
-//! Locks: the routes for distributed locks. Only one client at a time holds a lock.
+//! Locks: the routes for distributed locks. By default, only one client at a time can hold a lock.
 //!
 //! `etcdctl lock` and other etcd clients use the same locks as this API. So a client of this API
 //! also waits for a lock that an etcd client holds, and vice versa.

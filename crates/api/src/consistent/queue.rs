@@ -30,7 +30,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// needed because the wait restarts each time the managers elect a new leader. This value must
 /// exceed 5 s, because a node needs 5 s to report that there is no leader.
 const GRACE: Duration = Duration::from_secs(6);
-/// The highest number of bytes in the name of a lock or election.
+/// The maximum length of the name of a lock or election, in bytes.
 const NAME_BYTES_MAX: usize = 1_000;
 /// The maximum number of waiting clients that a response lists for one queue.
 const WAITING_MAX: usize = 100;

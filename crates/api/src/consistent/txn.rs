@@ -1,5 +1,5 @@
-//! Transactions: several operations in one revision. This module also removes old
-//! history (compaction).
+//! Transactions: runs several operations atomically. All their changes get the same revision. This
+//! module also removes old history (compaction).
 
 use axum::extract::State;
 use dui_client::{
@@ -32,7 +32,7 @@ use crate::target;
 /// The maximum body size of a transaction in bytes. The managers have a lower limit,
 /// but that limit applies to the protobuf encoding, which is smaller than JSON.
 pub(crate) const TXN_BYTES_MAX: usize = 4 << 20;
-/// The highest number of items in each list of a transaction.
+/// The maximum number of items in each list of a transaction.
 const OPERATIONS_MAX: usize = 128;
 /// The maximum number of entries that one `get` operation of a transaction returns.
 const ENTRIES_MAX: i64 = 1_000;
@@ -95,7 +95,7 @@ pub(crate) async fn txn(
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct CompactQuery {
-    /// The first revision that can still be read after the compaction.
+    /// The oldest revision that can still be read after the compaction.
     #[param(value_type = u64)]
     rev: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Answer: the body of a response from etcd's API. It may be a stream.
+//! Answer: the body of a response from etcd's API. The body can be a stream.
 //!
 //! Each message is charged to the node's memory budget until the client has received it. A stream
 //! is closed when the server stops, or when the client's token is removed. The client then
@@ -58,10 +58,10 @@ pub(super) struct Client {
     pub(super) connection: Option<Connection>,
 }
 
-/// The slots that a response occupies in the node's limits until it is finished.
+/// Counts a response towards the node's limits until the response is finished.
 #[derive(Default)]
 pub(super) struct Slots {
-    /// The slot in the node's limit for open streams.
+    /// Counts the response towards the limit for open streams.
     pub(super) stream: Option<StreamSlot>,
     /// Counts the request towards the limit for open requests to etcd's JSON gateway.
     pub(super) request: Option<OwnedSemaphorePermit>,

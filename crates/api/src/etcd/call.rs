@@ -26,8 +26,8 @@ pub(crate) struct Call {
 /// The protocol of a client of etcd's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
-    /// gRPC, which needs HTTP/2. The node checks the host name of a request only to block web
-    /// pages. A web page cannot send gRPC requests, so the node skips this check for gRPC.
+    /// gRPC, which needs HTTP/2. A gRPC request can use any host name. The node checks host names
+    /// only to block web pages, and a web page cannot send gRPC requests.
     ///
     /// Without TLS, browsers do not use HTTP/2. With TLS, a browser needs the node's permission for
     /// the gRPC content type (CORS), and the node never gives this permission.
@@ -72,8 +72,7 @@ impl Call {
         matches!(self.access, Access::Anyone | Access::Read)
     }
 
-    /// Converts a refusal to the form that clients of etcd know. Returns all other
-    /// responses unchanged.
+    /// Converts a refusal to etcd's error format. Returns all other responses unchanged.
     pub(crate) fn translate(&self, mut response: Response) -> Response {
         let Some(refusal) = response.extensions_mut().remove::<Refusal>() else {
             return response;
@@ -99,7 +98,7 @@ pub(crate) fn token(headers: &HeaderMap) -> Option<&str> {
     token?.to_str().ok()
 }
 
-/// Whether the content type is `application/grpc`. The name of a codec may follow.
+/// Whether the content type is `application/grpc`. A suffix such as `+proto` is allowed.
 fn is_grpc(headers: &HeaderMap) -> bool {
     let content_type = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
     let rest = content_type.and_then(|text| text.strip_prefix(b"application/grpc"));

@@ -111,16 +111,15 @@ pub(crate) async fn handle(
     }))
 }
 
-/// Lowers the required role to `read` if this particular request changes nothing. To
-/// find that out, this function must read the request body. It reads the body only if
-/// the client's role is too low for the method.
+/// Lowers the required role to `read` if this particular request changes nothing. This check needs
+/// the request body. The body is read only if the client's role is too low for the method.
 async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
     let Some(needs) = needs(call.access) else {
         return Ok(request);
     };
     let is_allowed = client(request.extensions())?.role() >= needs.role();
-    // First test an empty body. If even an empty request counts as a write, every request for this
-    // method counts as a write. In that case, do not read the real body.
+    // Some methods count as a write with any body, even with an empty one. For such a method, there
+    // is no need to read the real body.
     if is_allowed || !Etcd::only_reads(request.uri().path(), &Bytes::new()) {
         return Ok(request);
     }

@@ -1,9 +1,9 @@
 //! Received: the body of a request for etcd's API.
 //!
-//! This body has the same limits as all other bodies. Each message is charged to the
-//! node's memory budget, and must arrive at a minimum speed. Between two messages of a
-//! stream, the client may be silent for any length of time. If the method accepts only
-//! one message, the timeout applies until the client has closed the body.
+//! This body has the same limits as all other bodies. Each message is charged to the node's memory
+//! budget, and must arrive at a minimum speed. Between two messages of a stream, the client may be
+//! silent for any length of time. If the method accepts only one message, the minimum speed applies
+//! until the body has ended.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

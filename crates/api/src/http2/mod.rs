@@ -1,13 +1,13 @@
-//! HTTP/2: serves connections with many requests at the same time.
+//! HTTP/2: serves connections that can each carry many requests at the same time.
 //!
 //! These connections have the same limits as HTTP/1.1 connections. In addition, hyper
 //! (the HTTP library) limits how often a client can reset its requests, and how many
 //! small frames it can send.
 //!
-//! An idle connection stays open. Closing it would not help, because the client would reconnect at
-//! once. But the node sends pings, and closes the connection if the client does not answer in time.
-//! The pings detect a client that has disappeared, or that stalls in the middle of a request's
-//! headers.
+//! An idle connection stays open. Closing it would save no resources, because the client would
+//! reconnect at once. But the node sends pings, and closes the connection if the client does not
+//! answer in time. The pings detect a client that has disappeared, or that stalls in the middle of
+//! a request's headers.
 
 mod socket;
 mod strangers;
@@ -36,8 +36,8 @@ use socket::Socket;
 use strangers::Strangers;
 use streams::{Answer, Streams};
 
-/// The flow-control windows: the largest number of bytes that a client has sent and the node has
-/// not read yet. `STREAM_WINDOW` applies to one request, and `CONNECTION_WINDOW` applies to all
+/// The flow-control windows: how many bytes a client can send before it must wait for the node to
+/// read them. `STREAM_WINDOW` applies to one request, and `CONNECTION_WINDOW` applies to all
 /// requests of a connection together.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;

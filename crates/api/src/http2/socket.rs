@@ -22,8 +22,8 @@ use crate::tls::Stream;
 /// The length of the preface that each client sends first (RFC 9113, section 3.4).
 const PREFACE_BYTES: usize = 24;
 
-/// The socket pauses each time it has read this many bytes from an unauthenticated client. Without
-/// pauses, hyper would buffer all received requests before the guard sees the first request. One
+/// How many bytes the socket reads from an unauthenticated client before it pauses. Without pauses,
+/// hyper would buffer all received requests before the first request reaches the access check. One
 /// megabyte can contain 80,000 requests.
 const STRANGER_READ_BYTES: usize = 16 << 10;
 const STRANGER_PAUSE: Duration = Duration::from_millis(1);
@@ -39,15 +39,16 @@ pub(super) struct Socket {
     patience: Patience,
     /// Whether hyper has written data since its last complete flush.
     has_written: bool,
-    /// How many bytes an unauthenticated client has sent since the last pause.
+    /// How many bytes an unauthenticated client has sent since the socket last paused its reads:
+    /// see `STRANGER_READ_BYTES`.
     stranger_bytes: usize,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Socket {
-    /// Waits until the client has sent the whole HTTP/2 preface. The caller can put a
-    /// timeout on this wait, but hyper would wait forever. `begun` has the bytes that
-    /// were already read.
+    /// Waits until the client has sent the whole HTTP/2 preface. The preface is read here so that
+    /// the caller can set a timeout, because hyper has no timeout for the preface. `begun` has the
+    /// bytes that were already read.
     pub(super) async fn open(
         mut stream: Stream,
         begun: Bytes,
@@ -99,7 +100,7 @@ impl Socket {
         let has_written = std::mem::take(&mut self.has_written);
         if self.streams.strangers.has_unsent() {
             match has_written {
-                // Wake the task to get another flush: hyper flushes each time it is polled.
+                // Wake the task, so that hyper is polled again. hyper flushes on every poll.
                 true => context.waker().wake_by_ref(),
                 false => self.streams.strangers.sent(),
             }

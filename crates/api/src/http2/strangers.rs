@@ -81,8 +81,8 @@ impl Strangers {
         })
     }
 
-    /// Keeps the slot of an answered request until [`Self::sent`] is called. Normally
-    /// the response body holds the slot, but some responses have no body.
+    /// Keeps `slot` until [`Self::sent`] is called, so that an answered request still counts as
+    /// open. Normally the response body keeps the slot, but some responses have no body.
     pub(super) fn answered(&self, slot: Arc<Slot>) {
         let mut unsent = self.unsent();
         unsent.push(slot);

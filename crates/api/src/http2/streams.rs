@@ -32,8 +32,8 @@ use crate::socket::UNREAD_INTERVAL;
 /// waiting, the client must read all of them within that time.
 const READ_BYTES_MIN: usize = 1 << 20;
 
-/// The largest number of unsent responses without a body on one connection. Responses stay unsent
-/// while the client does not read.
+/// The largest number of unsent header-only responses that one connection can have. Responses stay
+/// unsent while the client does not read.
 const UNSENT_HEADS_MAX: usize = 1_024;
 /// The minimum size of a response's HEADERS frame (RFC 9113, section 4.1).
 const HEAD_BYTES_MIN: usize = 10;
@@ -42,18 +42,17 @@ const HEAD_BYTES_MIN: usize = 10;
 #[derive(Debug)]
 pub(super) struct Streams {
     place: Arc<Admitted>,
-    /// The number of open requests that have passed the access check. A thread keeps this mutex
-    /// locked while it marks the connection as busy or idle in `place`. So these updates stay in
-    /// order even if requests run on two threads. That can happen after the connection has moved to
-    /// another thread.
+    /// The number of open requests that have passed the access check. After a connection has moved
+    /// to another thread, its requests can run on two threads. So lock this mutex while you mark
+    /// `place` as busy or idle, to keep the updates in order.
     open: Mutex<usize>,
     /// Whether any request on this connection has passed the access check.
     is_known: AtomicBool,
     pub(super) strangers: Strangers,
     /// Whether a write waits because the client does not read from the socket.
     is_blocked: AtomicBool,
-    /// The estimated number of responses that have no body and wait to be sent, because the client
-    /// does not read from the socket.
+    /// The estimated number of unsent responses that have no body. Responses stay unsent while the
+    /// client does not read from the socket.
     unsent_heads: AtomicUsize,
     /// The number of response chunks that the client has not read yet.
     unread: AtomicUsize,
@@ -98,8 +97,8 @@ impl Streams {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether an earlier request still needs memory. This is true if such a request is still open,
-    /// or if the client has not read its response yet.
+    /// Whether the connection has an open request that passed the access check, or a response that
+    /// the client has not read yet.
     pub(super) fn is_busy(&self) -> bool {
         self.has_open() || self.unread.load(Relaxed) > 0 || self.is_blocked.load(Relaxed)
     }
@@ -246,8 +245,8 @@ impl HttpBody for Answer {
 struct Unread {
     bytes: Bytes,
     streams: Arc<Streams>,
-    /// Keeps an unauthenticated or refused request counted as open while these bytes exist. hyper
-    /// can keep the bytes after the task of the request has finished.
+    /// If the request is unauthenticated or was refused, it counts as open until this chunk is
+    /// dropped. hyper can keep the chunk after the task of the request has finished.
     _stranger: Option<Arc<Slot>>,
 }
 

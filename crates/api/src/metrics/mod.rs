@@ -30,7 +30,8 @@ pub(crate) struct Scraped {
     pub(crate) leadership: LeaderStatus,
     /// The Raft group of the managers, if this node takes part in it.
     pub(crate) group: Option<GroupInfo>,
-    /// How long syncs of the shared entries took. `None` without a data directory.
+    /// How long it took to flush the shared entries to disk (`fsync`). `None` without a data
+    /// directory.
     pub(crate) shared_syncs: Option<Histogram>,
     /// The number of the newest view.
     pub(crate) view: Option<u64>,

@@ -97,7 +97,7 @@ pub(crate) async fn query(
     Ok(Json(result(answers, &members)))
 }
 
-/// Fetch the next query with this name that this node has received.
+/// Fetch the next incoming query with this name.
 ///
 /// Send your answer with `POST /v1/answers/{id}`. Request the next query soon, even while your
 /// program still works on an answer. If no program requests queries with this name for 30 s, the
@@ -200,7 +200,7 @@ fn name_of(id: NodeId, members: &[Member]) -> String {
     member.map_or_else(String::new, |member| member.name.to_string())
 }
 
-/// Returns a refusal if programs cannot use this name for queries.
+/// Returns a refusal if this query name is invalid or reserved.
 fn check(name: &str) -> Result<(), Refusal> {
     let fits = (1..=128).contains(&name.len()) && !name.contains(char::is_control);
     if fits && !name.starts_with("dui/") {

@@ -18,8 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::refusal::Refusal;
 
-/// How long the node keeps queuing the queries with a given name after a program last requested
-/// such a query.
+/// How long the queue for a query name is kept after the last request to fetch a query from it.
 const KEPT: Duration = Duration::from_secs(30);
 /// The maximum number of query names for which queries are kept at the same time.
 const NAMES_MAX: usize = 1_024;

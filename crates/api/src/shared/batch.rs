@@ -23,7 +23,7 @@ use crate::target::key;
 
 /// The largest body of a batch in bytes.
 pub(crate) const BATCH_BYTES_MAX: usize = 8 << 20;
-/// The highest number of operations in a batch.
+/// The maximum number of operations in a batch.
 const OPERATIONS_MAX: usize = 1_000;
 /// The maximum total size of the values that a batch reads, in bytes.
 const READ_BYTES_MAX: usize = 16 << 20;

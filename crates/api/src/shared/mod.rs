@@ -165,8 +165,8 @@ enum PageOrEntry {
 
 /// A page of shared entries, sorted by key, or a single entry if you set `key`.
 ///
-/// If an entry is written while you read the pages, it may be missing. All entries
-/// that do not change appear exactly once.
+/// If an entry is written while you read the pages, that entry might not appear on any page. All
+/// entries that do not change appear exactly once.
 #[utoipa::path(
     get, path = "/v1/shared", operation_id = "listShared", tag = "shared", params(ListQuery),
     responses(

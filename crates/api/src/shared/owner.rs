@@ -5,8 +5,9 @@
 //! these entries are restricted.
 //!
 //! A client with the role `write` can change only the tags of the node that receives its request.
-//! Only the node itself and admins can change fingerprints. This stricter rule is needed because
-//! operators rely on the fingerprints when they remove a cluster key.
+//! The fingerprints of a node can be changed only by that node, or by a client with the role
+//! `admin`. This stricter rule is needed because operators rely on the fingerprints when they
+//! remove a cluster key.
 
 use dui_client::Code;
 use dui_node::core::EntryKey;

@@ -16,7 +16,7 @@ use crate::in_flight::InFlight;
 use crate::listing::{self, PAGE_BYTES};
 use crate::refusal::Refusal;
 
-/// The parameters of a list.
+/// The parameters of a request that lists entries.
 #[derive(Debug, Default)]
 pub(crate) struct Wanted {
     pub(crate) prefix: String,
@@ -56,7 +56,7 @@ pub(crate) async fn page(
         None => None,
         Some(text) => Some(place(&text, &cluster, &prefix)?),
     };
-    // Read one more entry, to find out whether there is another page.
+    // Read one entry more than `limit`, to find out whether there is another page.
     let page = ask(app.handle().page(prefix.clone(), after, limit + 1)).await?;
     let mut bytes = 0;
     let fits = page.entries.iter().take(limit).take_while(|entry| {

@@ -117,8 +117,8 @@ pub(crate) async fn write(
     ask_within(timeout + MARGIN, app.handle().write(writes, acks, timeout)).await
 }
 
-/// Returns a refusal if the request has conditions. Shared entries do not support
-/// conditions, and ignoring a condition could do harm.
+/// Returns a refusal if the request has a condition, such as `If-Match`. Shared entries do not
+/// support conditions, and ignoring a condition could do harm.
 fn refuse_conditions(headers: &HeaderMap) -> Result<(), Refusal> {
     let conditions = [IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE];
     match conditions.iter().find(|name| headers.contains_key(*name)) {

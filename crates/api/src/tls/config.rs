@@ -41,7 +41,7 @@ pub enum BadTls {
     /// The file with the certificate of the node.
     #[error("{0}")]
     Certificate(String),
-    /// The file with the key of the node.
+    /// The file with the private key of the node.
     #[error("{0}")]
     Key(String),
     /// The file with the authorities that sign the certificates of clients.
@@ -58,8 +58,7 @@ impl Tls {
     ///   present a certificate instead of a token.
     ///
     /// # Errors
-    /// [`BadTls`], for the first file that cannot be used. This is also the case if
-    /// the certificate has expired.
+    /// [`BadTls`], for the first file that cannot be used. An expired certificate is an error too.
     #[expect(
         deprecated,
         reason = "other providers are large, and ring is here anyway"

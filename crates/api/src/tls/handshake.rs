@@ -68,10 +68,9 @@ async fn begin(tls: &Tls, stream: TcpStream) -> io::Result<Begun> {
     })
 }
 
-/// Closes a connection after the client's certificate was refused. First reads and
-/// discards the remaining input, because the client may already have sent its request.
-/// If the connection were closed immediately, the client would not receive the reason
-/// for the refusal.
+/// Closes a connection after the client's certificate was refused. Before closing, this function
+/// reads and discards the remaining input, because the client may already have sent its request. If
+/// the connection were closed immediately, the client would not receive the reason for the refusal.
 async fn end(mut stream: TcpStream) -> io::Result<()> {
     stream.shutdown().await?;
     let mut rest = [0; 1024];

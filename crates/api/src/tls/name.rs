@@ -7,7 +7,7 @@
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
 
-/// Types of values in ASN.1.
+/// The tags that identify the type of an ASN.1 value.
 const OBJECT_ID: u8 = 0x06;
 const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
@@ -18,7 +18,7 @@ const TEXTS: [u8; 3] = [0x0c, 0x13, 0x16];
 /// The id of the common name: `id-at-commonName`, 2.5.4.3.
 const COMMON_NAME: [u8; 3] = [0x55, 0x04, 0x03];
 
-/// The name in a certificate. `None` if it has no name, or cannot be read.
+/// The name in a certificate. `None` if the certificate has no name, or cannot be parsed.
 pub(super) fn name(certificate: &CertificateDer<'_>) -> Option<String> {
     let certificate = EndEntityCert::try_from(certificate).ok()?;
     let common = common_name(certificate.subject()).filter(|name| !name.is_empty());
@@ -55,7 +55,7 @@ fn value<'a>(der: &mut &'a [u8], tags: &[u8]) -> Option<&'a [u8]> {
             let (length, rest) = rest.split_first_chunk()?;
             (usize::from(u16::from_be_bytes(*length)), rest)
         }
-        // Longer length encodings are not supported, because a name never has 64 KiB or more.
+        // Longer length encodings are not supported, because a name is always shorter than 64 KiB.
         _ => return None,
     };
     let (content, rest) = rest.split_at_checked(length)?;

@@ -66,7 +66,7 @@ impl Stream {
         Ok(())
     }
 
-    /// Whether the client has closed its side. This reads no data.
+    /// Whether the client has closed its side of the connection. This check consumes no data.
     pub(crate) fn poll_closed(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
         match self {
             Self::Plain(stream) => {

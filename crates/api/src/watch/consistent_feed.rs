@@ -186,8 +186,8 @@ impl ConsistentFeed {
             return;
         }
         let through = header.revision;
-        // Never move the position backwards. The client may have resumed from another
-        // node, and this node might not have caught up with that node yet.
+        // Never move the position backwards. The client's position might come from another node
+        // that is ahead of this node.
         let end = match through < self.place.revision {
             true => self.place,
             false => Place {

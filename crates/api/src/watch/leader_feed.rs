@@ -19,12 +19,12 @@ use crate::convert;
 /// The time between two checks for a leader change, if no event triggers a check earlier.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Sends the leader to one client after each change.
+/// Reports each change of the leader to one client.
 #[derive(Debug)]
 pub(super) struct LeaderFeed {
-    /// A hash of the last sent leader, its term and its cluster id. Each event id contains this
-    /// hash. So when a client resumes, the feed can check whether the client already knows the
-    /// current leader.
+    /// A hash of the leader, the term and the cluster id that were last sent to the client. Each
+    /// event id contains this hash. So when a client resumes, the feed can check whether the client
+    /// already knows the current leader.
     pub(super) fingerprint: Option<u64>,
     /// Whether the leader may have changed since the last check.
     pub(super) due: bool,
@@ -65,8 +65,8 @@ impl LeaderFeed {
         self.due = true;
     }
 
-    /// Returns the current leader if it differs from the last sent leader. Returns `Some(None)` if
-    /// there is no change, and `None` if the node does not answer.
+    /// Returns the current leader if it differs from the leader that was last sent to the client.
+    /// Returns `Some(None)` if there is no change, and `None` if the node does not answer.
     pub(super) async fn next(&mut self, app: &App) -> Option<Option<Leader>> {
         if !std::mem::take(&mut self.due) {
             return Some(None);

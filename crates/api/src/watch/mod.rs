@@ -49,9 +49,9 @@ use consistent_feed::{ConsistentFeed, News, Place, change};
 use leader_feed::LeaderFeed;
 use present::Present;
 
-/// The longest time that a stream stays silent. After this time, the node sends an SSE
-/// comment. So both sides notice a broken connection, and no proxy closes an idle
-/// connection.
+/// The longest time that a stream stays silent. After this time, the node sends an SSE comment.
+/// This traffic lets both sides detect a broken connection, and stops proxies from closing the
+/// connection as idle.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// The approximate JSON size of one member in a `reset` event, in bytes.
@@ -266,8 +266,8 @@ impl Filter {
         })
     }
 
-    /// Whether the client watches anything other than consistent entries. Such events have sequence
-    /// numbers that are valid only on this node.
+    /// Whether the client watches anything other than consistent entries. All other events have
+    /// sequence numbers that are valid only on this node.
     fn wants_node(&self) -> bool {
         self.members || self.leader || self.events || self.shared.is_some()
     }
@@ -291,7 +291,7 @@ enum Start {
     /// restarted since then.
     After {
         sequence: u64,
-        /// The fingerprint of the leader that the client knows.
+        /// A hash that identifies the last leader that the client has received.
         leader: Option<u64>,
     },
     /// The client's last event comes from another node, or from before this node's restart.
@@ -322,9 +322,9 @@ impl Start {
     /// Returns the sequence number after which the stream begins, or `None` if the client wants
     /// only new events.
     ///
-    /// A `reset` event sends the current state. A new client that wants this state needs a `reset`,
-    /// and a client that cannot resume also needs one. To force the `reset`, this function returns
-    /// a number that is never in the node's event history.
+    /// A client needs a `reset` event if it is new and wants the current state, or if it cannot
+    /// resume. To force the `reset`, this function returns a number that is never in the node's
+    /// event history.
     fn after(&self, filter: &Filter) -> Option<u64> {
         const NEVER_KEPT: u64 = u64::MAX;
         match self {
@@ -343,13 +343,14 @@ struct Feed {
     events: EventStream,
     /// The existing entries that must still be sent after a `reset`.
     present: Option<Present>,
-    /// Sends the leader. `None` if the leader is not watched.
+    /// Reports changes of the leader. `None` if the leader is not watched.
     leader: Option<LeaderFeed>,
-    /// Sends consistent entries. `None` if they are not watched.
+    /// Reports changes of consistent entries. `None` if the client does not watch consistent
+    /// entries.
     consistent: Option<ConsistentFeed>,
     connection: Option<Connection>,
     filter: Filter,
-    /// The client whose limits apply.
+    /// The client, as identified for per-client limits. `None` if no such limits apply.
     consumer: Option<Consumer>,
     /// The memory that is reserved for the most recent message. Small messages need no
     /// reservation, so this is `None` for them.
@@ -635,7 +636,7 @@ fn shared_changed(change: ChangeKind, entry: &Entry, at_ms: u64) -> Option<Messa
     message("shared_changed", &SharedChange { change, entry })
 }
 
-/// The member that the event is about; `None` if it is not about a member.
+/// The member that the event is about; `None` if the event is not about a member.
 fn member_of(event: &Event) -> Option<&Member> {
     match event {
         Event::MemberAlive(member)

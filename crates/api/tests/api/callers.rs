@@ -57,7 +57,7 @@ async fn all_streams_of_a_client_have_one_share_of_the_watches_at_every_node() {
         .await;
         nodes.push(http2);
     }
-    // Each watch takes a little more than 2 MiB of the 128 MiB limit.
+    // The memory limit for all watches is 128 MiB. Each watch takes a little more than 2 MiB.
     let mut streams = Vec::new();
     while let Some(stream) = watch(&nodes[streams.len() % 2], "read", 1 << 20).await {
         streams.push(stream);

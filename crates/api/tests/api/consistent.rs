@@ -122,8 +122,8 @@ async fn all_pages_show_one_revision() {
         let page = page.await.unwrap();
         assert_eq!(*revision.get_or_insert(page.revision), page.revision);
         keys.extend(page.entries.into_iter().map(|entry| entry.key));
-        // Delete an entry between two pages. It must still be listed, because all pages
-        // show the revision of the first page.
+        // Delete an entry before the next page is read. The entry must still be listed, because all
+        // pages show the revision of the first page.
         client.delete_consistent("list/4", &options).await.unwrap();
         cursor = page.cursor;
         if cursor.is_none() {

@@ -331,7 +331,7 @@ async fn a_client_that_names_the_port_with_its_scheme_is_served() {
             head.extend(text.as_bytes());
         }
     }
-    // A HEADERS frame for stream 1, which ends the headers and the stream.
+    // A HEADERS frame for stream 1, with the flags `END_HEADERS` and `END_STREAM`.
     let length = u8::try_from(head.len()).unwrap();
     let frame = [0, 0, length, 1, 5, 0, 0, 0, 1];
     let request = [BEGINNING, &frame, &head].concat();

@@ -17,7 +17,7 @@ const LEADER: WatchFilter = WatchFilter {
     revision: None,
 };
 
-/// Waits until this node knows a leader, and returns it.
+/// Waits until this node knows a leader. Returns the leader.
 async fn led(node: &TestNode) -> Leader {
     eventually("somebody leads", async || {
         node.client.leader().await.unwrap().is_led()

@@ -1,4 +1,4 @@
-//! Limits: how much one client can use, and how much remains for the others.
+//! Limits: tests the per-client limits for open streams and for the request rate.
 
 use std::num::NonZeroU32;
 

@@ -1,5 +1,5 @@
-//! Metrics: tests that `/metrics` has all metrics that the documentation, the dashboard
-//! and the alerts use, and that their values are updated.
+//! Metrics: tests that `/metrics` has every metric that appears in the documentation, the dashboard
+//! or the alerts. Also tests that the values are updated.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +19,8 @@ const USERS: [(&str, &str); 2] = [
     ),
 ];
 
-/// Starts a manager with a data directory, and waits until it leads and has a view.
-/// Such a node has all metrics.
+/// Starts a manager with a data directory, and waits until it leads and has a view (an agreed
+/// member list). Such a node reports all metrics.
 async fn leader(dir: &tempfile::TempDir) -> TestNode {
     let ann = TestNode::start_with("ann", &[], |options| {
         options.data_dir = Some(dir.path().into());

@@ -6,7 +6,8 @@ use dui_client::{Client, Code, QueryOptions};
 
 use crate::nodes::{DEADLINE, TestNode};
 
-/// Starts a program that answers the queries of this name with this text.
+/// Starts a task that answers all queries named `name`. Each answer is `text`, followed by the
+/// payload of the query.
 fn answers(client: &Client, name: &'static str, text: &'static str) {
     let client = client.clone();
     tokio::spawn(async move {

@@ -1,5 +1,4 @@
-//! Shared entries over HTTP: unchanged values, lists, batches, conditions and
-//! limits.
+//! Shared entries over HTTP: tests reads and writes, lists, batches, conditions and limits.
 
 use axum::body::Body;
 use axum::http::Request;

@@ -1,4 +1,4 @@
-//! TLS: which nodes and clients are trusted, and which errors the others get.
+//! TLS: tests which certificates of nodes and clients are trusted, and which errors are reported.
 
 use std::net::SocketAddr;
 
@@ -112,8 +112,8 @@ async fn a_client_that_is_wrong_about_tls_is_told_so() {
     let refused = client("localhost", plain_port, &authority).this().await;
     assert!(why(refused.unwrap_err()).contains("http://"));
 
-    // If the node's client address is not a loopback address, the node also accepts
-    // plain HTTP from its own host.
+    // If the address of the client port is not a loopback address, the node also accepts plain HTTP
+    // from its own host.
     let settings = Settings {
         client_address: SocketAddr::from(([10, 0, 0, 7], 7777)),
         ..ann.settings

@@ -5,7 +5,8 @@
 
 use clap::error::{ContextKind, ContextValue};
 
-/// Commands of other programs, and a tip for each group of them.
+/// Commands that users know from similar programs. Each group of commands has a tip on what to use
+/// in dui.
 const COMMANDS: &[(&[&str], &str)] = &[
     (&["agent", "server", "start"], "\"dui run\" starts a node"),
     (

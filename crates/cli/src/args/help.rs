@@ -1,4 +1,4 @@
-//! Help: groups the commands, and adds examples, variables and exit codes.
+//! Help: groups the commands, and adds examples, environment variables and exit codes.
 //!
 //! The manual pages have the same content.
 
@@ -183,7 +183,7 @@ const EXIT_STATUS: &[(&str, &str)] = &[
     ("78", "The configuration is wrong"),
 ];
 
-/// Adds the groups, examples, variables and exit codes to the definition of the
+/// Adds the command groups, examples, environment variables and exit codes to the definition of the
 /// command line.
 pub(super) fn explained(command: Command) -> Command {
     let styles = command.get_styles();

@@ -1,4 +1,4 @@
-//! Members: which members `dui members` lists, and in which form.
+//! Members: which members `dui members` lists, and in which format.
 
 use clap::{Args, ValueEnum};
 use dui_client::{MemberState, Role};
@@ -63,7 +63,7 @@ pub(crate) enum Format {
 }
 
 impl MembersArgs {
-    /// The form of the output that the flags select.
+    /// Returns the output format that the flags select.
     pub(crate) fn format(&self) -> Format {
         if self.json { Format::Json } else { self.output }
     }

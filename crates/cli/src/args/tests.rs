@@ -248,8 +248,8 @@ fn a_cluster_name_is_checked_before_any_node_is_started() {
 
 #[test]
 fn a_flag_without_its_value_is_refused_and_not_taken_for_no_flag() {
-    // A script may pass "$DIR" while this variable is not set. If the empty value counted as no
-    // flag, the node would have no data directory and would store nothing.
+    // A script may pass "$DIR" while this variable is not set. If the parser ignored a flag with an
+    // empty value, the node would have no data directory and would store nothing.
     for given in ["--data-dir", "--key-file", "--name", "--advertise"] {
         let error = Cli::try_parse_from(["dui", "run", given, ""]).unwrap_err();
         assert!(error.to_string().contains("omit the flag"), "{error}");

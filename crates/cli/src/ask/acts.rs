@@ -35,7 +35,7 @@ async fn left(client: &Client) -> Result<LeaveOutcome, Error> {
     }
 }
 
-/// Waits until the node says that it is leaving.
+/// Waits until the node reports that it is leaving.
 async fn begun(client: &Client) {
     loop {
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -40,7 +40,7 @@ pub(super) fn typed(payload: &str) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Lists the stored events. With `--watch`, it also shows new ones.
+/// Lists the stored events. With `--watch`, also shows new events.
 pub(crate) async fn events(args: EventsArgs) -> Result<(), Failure> {
     let client = client(&args.ask)?;
     let screen = Screen::stdout();

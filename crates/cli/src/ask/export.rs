@@ -123,8 +123,8 @@ fn parse(line: &[u8]) -> Result<Operation, String> {
     })
 }
 
-/// Rejects an entry that every node would refuse. The import must stop at an invalid entry. But a
-/// node would refuse only that entry, and would still write the later entries of the same request.
+/// Checks an entry before it is sent, so that the import stops at the first invalid entry. A node
+/// would also refuse an invalid entry, but would still write the later entries of the same request.
 fn check(entry: &Exported) -> Result<(), String> {
     EntryKey::new(&entry.key).map_err(|problem| problem.to_string())?;
     if entry.value.as_bytes().len() > VALUE_BYTES_MAX {
@@ -142,7 +142,7 @@ fn check(entry: &Exported) -> Result<(), String> {
     Ok(())
 }
 
-/// Writes that will be sent in one request.
+/// The queued writes, which will be sent in one request.
 struct Batch {
     client: Client,
     options: WriteOptions,
@@ -172,7 +172,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Sends all writes that were added.
+    /// Sends all queued writes.
     async fn write(&mut self) -> Result<(), Failure> {
         self.bytes = 0;
         let (lines, writes): (Vec<u64>, Vec<Operation>) = self.writes.drain(..).unzip();

@@ -112,8 +112,8 @@ impl Following {
             Some((_, number)) => self.client.views(Some(*number)).await?.views,
             None => Vec::new(),
         };
-        // Do not add steps that can fail below this line. The code below marks events in `memory`
-        // as reported. After an early return, the marked events would never reach the user.
+        // Below this line, no step is allowed to fail. The code below marks events in `memory` as
+        // reported. After an early return, the marked events would never reach the user.
         let mut missed: Vec<WatchEvent> = Vec::new();
         if self.begun {
             missed.extend(self.memory.changes(&list));
@@ -126,8 +126,8 @@ impl Following {
         let shared = self.wanted.shared.is_some();
         let state = self.wanted.members || self.wanted.leader;
         let reset = WatchEvent::Reset(list);
-        // If shared entries are watched, the node sends all entries again after a `Reset`. So
-        // `known_entries` must get every `Reset`.
+        // If shared entries are watched, the node sends all entries again after a `Reset`. The
+        // caller must know that these entries are repeated, so forward every `Reset`.
         if shared || state && !self.begun {
             self.ready.push_back(Told {
                 id,
@@ -159,7 +159,7 @@ impl Following {
             // The watched node is leaving. Do not report this event, because the watch continues on
             // another node.
             WatchEvent::Leaving => false,
-            // Any other event is wanted, because the node sends it only if it matches the filter.
+            // The node has already filtered all other kinds of events.
             _ => true,
         }
     }

@@ -22,7 +22,7 @@ use crate::text::Text;
 
 /// The maximum number of events that are queued for the command of `--exec`.
 const QUEUE_MAX: usize = 64;
-/// The maximum number of events that one run of the command gets with `--window`.
+/// The maximum number of events that `--window` collects for one run of the user's command.
 const TOGETHER_MAX: usize = 10_000;
 
 /// Runs the command for each event, until there are no more events or this process must exit.

@@ -1,5 +1,5 @@
-//! Held locks: `dui lock` and `dui elect` run a command while this process holds a lock or leads an
-//! election.
+//! Held locks: `dui lock` and `dui elect` run a command while this process holds a lock or is the
+//! elected leader.
 
 use std::fs::read_to_string;
 use std::time::Duration;

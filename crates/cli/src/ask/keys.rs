@@ -1,4 +1,4 @@
-//! Keys: `dui keys` shows which cluster keys the members have, and which step is
+//! Keys: `dui keys` shows which cluster keys the members have, and which step of a key rotation is
 //! safe now.
 //!
 //! Key rotation takes three steps: add the new key on all nodes, make it the first key on
@@ -17,7 +17,7 @@ use crate::text::Text;
 /// The maximum number of member names that one sentence of advice lists.
 const NAMES_MAX: usize = 5;
 
-/// Shows the keys of all members by their fingerprints.
+/// Shows the fingerprints of the cluster keys that each member has.
 pub(crate) async fn keys(ask: &Ask, json: bool) -> Result<(), Failure> {
     let list = client(ask)?.keys().await?;
     let screen = Screen::stdout();
@@ -113,7 +113,7 @@ fn about(list: &KeyList, of: &KeyUse) -> String {
 }
 
 /// Advice about a member that has failed or left. Returns `None` if the member can rejoin with its
-/// current keys, even after the next step of the key rotation.
+/// current keys, both now and after the next step of the key rotation.
 fn missed(list: &KeyList, member: &MemberKeys) -> Option<String> {
     if is_live(member) || list.keys.is_empty() {
         return None;

@@ -16,9 +16,9 @@ use tokio::time::Instant;
 
 use super::told::Told;
 
-/// How long the watch waits, after it has reconnected, for the node to send the known entries
-/// again. The timer restarts whenever one of these entries arrives. When the timer expires, the
-/// remaining entries are reported as deleted.
+/// How long a reconnected watch waits for the node to send the previously reported entries again.
+/// The timer restarts whenever one of these entries arrives. When the timer expires, the entries
+/// that have not arrived are reported as deleted.
 const MISSING_MAX: Duration = Duration::from_secs(3);
 
 /// The entries that were reported, by key. Their values are not stored.
@@ -28,8 +28,8 @@ pub(super) struct KnownEntries {
     /// The entries that were reported earlier, but that the node has not sent again since the watch
     /// reconnected.
     missing: BTreeMap<String, Entry>,
-    /// The time when the watch began to wait for the next entry in `missing`. `None` while the node
-    /// is still sending its current entries.
+    /// The start time of the timer that limits the wait for the entries in `missing`. `None` while
+    /// the node is still sending its current entries.
     waits_since: Option<Instant>,
     /// Whether the `Complete` event was already reported. It is reported only once.
     was_complete: bool,

@@ -12,7 +12,7 @@ use crate::screen::Screen;
 use crate::text::Text;
 use crate::time;
 
-/// The delay before the next attempt to renew a lease if no node answers.
+/// How long to wait before retrying a lease renewal that failed with a temporary error.
 const RETRY: Duration = Duration::from_millis(500);
 
 /// Grants, renews, revokes or lists leases.

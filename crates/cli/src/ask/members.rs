@@ -83,7 +83,7 @@ pub(crate) struct Marks {
     /// The id of the node that sent the member list. The table shows `*` after the name of this
     /// node.
     pub(crate) asked: Option<String>,
-    /// The id of the leader. The table shows its role as `leader`.
+    /// The id of the leader. The table shows `leader` as the role of this member.
     pub(crate) leader: Option<String>,
     /// Whether to show ids, versions and all tags.
     pub(crate) wide: bool,

@@ -37,7 +37,7 @@ pub(super) async fn get(client: &Client, prefix: &str, as_json: bool) -> Result<
     Ok(screen.print(&record.render(screen.layout()))?)
 }
 
-/// Deletes all entries with this prefix that exist when the command starts.
+/// Lists the entries whose keys begin with `prefix`, and deletes them.
 pub(super) async fn delete(
     client: &Client,
     prefix: &str,
@@ -73,7 +73,7 @@ pub(super) async fn delete(
                     let text = format!("only {deleted} of the entries were deleted: {why}");
                     return Err(Failure::failed(text));
                 }
-                // This cannot happen: a node always returns either `written` or `problem`.
+                // This case cannot occur: a node always returns either `written` or `problem`.
                 (None, None) => {}
             }
         }

@@ -1,4 +1,4 @@
-//! Query: `dui query` asks many members at the same time, and shows their answers.
+//! Query: `dui query` sends a query to many members at the same time, and shows their answers.
 
 use dui_client::{QueryOptions, QueryResult, SilentMember};
 
@@ -10,7 +10,7 @@ use crate::screen::Screen;
 use crate::table::{Cell, Layout, Table};
 use crate::text::Text;
 
-/// Asks the members. The exit code is 1 if none of them answers.
+/// Sends a query to the members. The exit code is 1 if no member answers.
 pub(crate) async fn query(args: QueryArgs) -> Result<u8, Failure> {
     let payload = events::typed(&args.payload)?;
     let mut options = QueryOptions::default().timeout(args.timeout);

@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 pub(super) struct Told {
     pub(super) id: Option<String>,
     pub(super) event: WatchEvent,
-    /// Whether the event happened while no node was watched, or before the watch began.
+    /// Whether the event happened before the watch began, or while the watch was disconnected.
     pub(super) replayed: bool,
 }
 
 impl Told {
-    /// The kind of the event, as the same string that nodes use in the API.
+    /// The name of the event's kind. Nodes use the same names in the API.
     pub(super) fn kind(&self) -> &'static str {
         match &self.event {
             WatchEvent::Reset(_) => "reset",
@@ -31,7 +31,7 @@ impl Told {
             WatchEvent::Compacted(_) => "compacted",
             WatchEvent::Complete => "complete",
             WatchEvent::Leaving => "leaving",
-            // This does not happen, because the client library skips events that it does not know.
+            // This arm is never reached, because the client library skips events of unknown kinds.
             _ => "unknown",
         }
     }

@@ -37,8 +37,8 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Records the member names that an event contains. They are needed later, because a view has only
-/// the ids of the members that failed or left.
+/// Records the member names that an event contains. The names are needed later, because a view
+/// identifies failed and departed members by id, without their names.
 fn learn(names: &mut Names, event: &WatchEvent) {
     match event {
         WatchEvent::Reset(list) => list

@@ -2,8 +2,9 @@
 //! are changed.
 //!
 //! The entries are created before the measurement. So a get finds a value and a put replaces a
-//! value, unless the benchmark has deleted the entry. All runs use the same keys. New keys for each
-//! run would take more and more memory, because nodes remember deleted keys for 30 days.
+//! value, unless the benchmark has deleted the entry. All benchmark runs use the same keys. New
+//! keys for each run would take more and more memory, because nodes remember deleted keys for 30
+//! days.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,14 +16,14 @@ use crate::bar::Bar;
 /// The prefix of all keys of the benchmark. Each key is this prefix followed by a number.
 pub(super) const PREFIX: &str = "bench/key-";
 
-/// The maximum number of operations, and the maximum bytes of values, in one batch of shared
-/// entries. Such a batch stays below a node's limit of 8 MiB per request.
+/// The limits for one batch of shared entries: the number of operations, and the total size of the
+/// values in bytes. Such a batch stays below a node's limit of 8 MiB per request.
 const BATCH_MAX: (usize, usize) = (1_000, 4 << 20);
-/// The maximum number of operations, and the maximum bytes of values, in one transaction. Such a
-/// transaction stays below a node's limit of 1.5 MiB.
+/// The limits for one transaction: the number of operations, and the total size of the values in
+/// bytes. Such a transaction stays below a node's limit of 1.5 MiB.
 const TXN_MAX: (usize, usize) = (128, 1 << 20);
-/// The maximum number of attempts to write or delete a batch of keys. The keys are deleted right
-/// after the measurement, when the node might still be overloaded.
+/// The maximum number of attempts to write or delete a batch of keys. Retries are needed because
+/// the node might still be overloaded right after the measurement.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -40,7 +41,7 @@ impl Keys<'_> {
         self.write("put", Some(value), is_stopped).await
     }
 
-    /// Deletes every key that has a value.
+    /// Deletes all keys of the benchmark.
     pub(super) async fn delete(&self) -> Result<(), Error> {
         self.write("delete", None, || false).await
     }

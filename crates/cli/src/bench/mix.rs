@@ -31,7 +31,7 @@ impl Kind {
 /// requests is a put.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mix {
-    /// The weight of each kind, in the order of [`Kind::ALL`].
+    /// The weight of each kind of request, in the order of [`Kind::ALL`].
     weights: [u16; Kind::ALL.len()],
 }
 
@@ -41,8 +41,8 @@ impl Mix {
         self.weights.iter().copied().map(u32::from).sum()
     }
 
-    /// Selects a kind of request for `part`, which must be less than [`Self::total`]. A kind with
-    /// the weight `n` is selected for `n` different values of `part`.
+    /// Maps the number `part` to a kind of request. `part` must be less than [`Self::total`]. A
+    /// kind with the weight `n` is selected for `n` different values of `part`.
     pub(super) fn kind(&self, part: u32) -> Kind {
         let mut end = 0;
         let mut kinds = Kind::ALL.into_iter().zip(&self.weights);

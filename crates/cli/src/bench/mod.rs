@@ -2,8 +2,8 @@
 //! fast it answers.
 //!
 //! [`plan`] decides which request is sent next, and when. [`load`] sends the requests. [`recorder`]
-//! counts the results. [`report`] and [`svg`] show them. All requests use the entries in [`keys`],
-//! which are deleted at the end.
+//! counts the results. [`report`] and [`svg`] show them. [`keys`] creates the entries that the
+//! requests use, and deletes these entries at the end.
 
 mod args;
 mod keys;

@@ -38,8 +38,8 @@ pub(super) enum Length {
 pub(super) struct Pace {
     /// Requests per second.
     pub(super) rate: u32,
-    /// How many requests are due at the same time. A thread cannot sleep for less than
-    /// a few microseconds, so a high rate needs batches.
+    /// How many requests are due at the same time. At a high rate, a thread cannot sleep briefly
+    /// enough to wake up for each single request.
     pub(super) batch: u32,
 }
 
@@ -74,8 +74,8 @@ pub(super) struct Next {
     pub(super) at: Option<Duration>,
 }
 
-/// Generates the requests of a plan, one after another. The sequence is the same in
-/// each run. All times are measured from the start of the run.
+/// Generates the requests of a plan, one after another. The same plan always gives the same
+/// sequence. All times are measured from the start of the benchmark run.
 #[derive(Debug)]
 pub(super) struct Course {
     plan: Plan,
@@ -86,7 +86,7 @@ pub(super) struct Course {
     measured: u64,
 }
 
-/// The time after the end of the run during which overdue requests are still sent. Without this
+/// How long the clients continue to send overdue requests after the run has ended. Without this
 /// limit, a large backlog could extend the run for a very long time.
 const LATE_MAX: Duration = Duration::from_millis(100);
 
@@ -117,9 +117,8 @@ impl Course {
         (in_time && self.is_planned(due)).then(|| self.next(due))
     }
 
-    /// Returns the next request that was due but not sent, because all clients were
-    /// busy. Call this after the run. These requests must be counted, too. Otherwise,
-    /// the longest waits would be missing from the results.
+    /// Returns the next overdue request that no client was free to send. Call this after the run.
+    /// The results must include these requests. Otherwise, the longest waits would be missing.
     pub(super) fn take_unsent(&mut self) -> Option<Next> {
         let due = self.plan.pace?.due(self.taken);
         // A run without an end time ends only after all its requests are sent. So such a run has no
@@ -208,8 +207,8 @@ mod tests {
         assert_eq!(fast.due(200), Duration::from_micros(200));
         // At a million requests per second, this request is due after exactly one day.
         assert_eq!(fast.due(86_400_000_000), SECOND * 86_400);
-        // At this rate, requests are due in pairs. The last request of the first second forms a
-        // pair with the first request of the next second.
+        // At 5,001 requests per second, requests are due in pairs. The rate is odd, so one pair
+        // (requests 5,000 and 5,001) crosses the boundary between two seconds.
         let odd = Pace::new(5_001);
         assert_eq!(odd.due(5_001), odd.due(5_000));
         assert!(odd.due(5_002) > SECOND);

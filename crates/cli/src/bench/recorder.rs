@@ -17,7 +17,7 @@ use super::timeline::Timeline;
 /// The results of all requests that are measured.
 #[derive(Debug)]
 pub(super) struct Recorder {
-    /// The counts of each kind, in the order of [`Kind::ALL`].
+    /// The counters for each kind of request, in the order of [`Kind::ALL`].
     kinds: [Counts; Kind::ALL.len()],
     pub(super) timeline: Timeline,
     /// The failures, by the code of the error.
@@ -98,12 +98,12 @@ impl Recorder {
         self.timeline.record(at, waited);
     }
 
-    /// The counts of one kind.
+    /// The counters for one kind of request.
     pub(super) fn of(&self, kind: Kind) -> &Counts {
         &self.kinds[kind as usize]
     }
 
-    /// The counts of all kinds together.
+    /// The counters for all kinds of requests together.
     pub(super) fn all(&self) -> Counts {
         let mut all = Counts::new();
         for counts in &self.kinds {

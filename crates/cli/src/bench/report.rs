@@ -99,7 +99,8 @@ impl Report<'_> {
     }
 
     fn per_second(&self, counts: &Counts) -> f64 {
-        // If the run was stopped at once, the time is 0. Avoid a division by zero.
+        // If the run was stopped before the measurement began, the time is 0. Avoid a division by
+        // zero.
         counts.done as f64 / self.time.as_secs_f64().max(0.001)
     }
 

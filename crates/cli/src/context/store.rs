@@ -21,7 +21,7 @@ const BYTES_MAX: u64 = 1 << 20;
 /// The addresses of a cluster, and the files for its token and for TLS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Context {
-    /// The addresses of client ports.
+    /// The addresses at which the nodes of the cluster accept client requests.
     pub(crate) addr: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) token_file: Option<PathBuf>,
@@ -65,7 +65,7 @@ pub(super) fn unknown(name: &str) -> Failure {
     ))
 }
 
-/// The path of the file. `None` if the user has no home directory.
+/// The path of the contexts file. `None` if the user has no home directory.
 pub(super) fn place() -> Option<PathBuf> {
     let directory = |name| std::env::var_os(name).filter(|path| !path.is_empty());
     let config = directory("XDG_CONFIG_HOME").map(PathBuf::from);

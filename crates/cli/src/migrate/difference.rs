@@ -2,8 +2,8 @@
 //! source.
 //!
 //! The source and the destination both list their entries, sorted by key. So one pass over both
-//! lists finds all changes. An entry that is equal in both lists needs no write. So an interrupted
-//! copy resumes quickly.
+//! lists finds all changes. An interrupted copy resumes quickly, because an entry that is equal in
+//! both lists is not written again.
 
 use std::collections::VecDeque;
 
@@ -25,7 +25,7 @@ const PAGE_BYTES: usize = 3 << 20;
 /// The gRPC code `RESOURCE_EXHAUSTED`: the answer would be too large.
 const TOO_LARGE: i32 = 8;
 
-/// Reads the entries of one side, sorted by key.
+/// Reads the entries of the source or of the destination, sorted by key.
 struct Entries<'a> {
     side: &'a Side,
     /// The revision at which the entries are read. 0 means the newest one.
@@ -35,7 +35,7 @@ struct Entries<'a> {
     limit: usize,
 }
 
-/// Compares the entries of two sides.
+/// Compares the entries of the source with the entries of the destination.
 pub(super) struct Difference<'a> {
     from: Entries<'a>,
     to: Entries<'a>,
@@ -80,14 +80,14 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// Whether a side has entries.
+/// Whether the store `side` has any entries.
 pub(super) async fn has_entries(side: &Side) -> Result<bool, Error> {
     let mut entries = Entries::new(side, 0);
     Ok(entries.peek().await?.is_some())
 }
 
 impl<'a> Difference<'a> {
-    /// Compares the entries of two sides. Each side is read at the given revision,
+    /// Starts to compare the source with the destination. Each store is read at the given revision,
     /// where 0 means the newest revision.
     pub(super) fn new((from, at): (&'a Side, i64), (to, then): (&'a Side, i64)) -> Self {
         Self {

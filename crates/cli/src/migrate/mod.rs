@@ -121,8 +121,9 @@ impl Migration {
         };
         let cluster = from.header().await?.cluster_id;
         if to.header().await?.cluster_id == cluster {
-            // Source and destination are the same cluster. Each write of the progress marker would
-            // be a new change to copy, so the migration would loop forever.
+            // Source and destination are the same cluster. The migration records its progress in an
+            // entry at the destination. Each write of that entry would be a new change to copy, so
+            // the migration would loop forever.
             return Err(Failure::usage(
                 "both addresses lead to the same cluster: pass the address of etcd as URL, and the \
                  address of a dui node with --addr",
@@ -153,8 +154,8 @@ impl Migration {
             revision,
         };
         // Write the progress marker before any entries. The new marker makes the writes of earlier
-        // migrations fail. If this migration is interrupted, the marker also shows the next run
-        // where the entries in the destination came from.
+        // migrations fail. The marker also identifies the source cluster. If this migration is
+        // interrupted, the next run uses the marker to check that it has the same source.
         let mut noted = None;
         to.write(&Batch::default(), Some(&note), &mut noted).await?;
         Ok(Self {
@@ -203,8 +204,8 @@ impl Migration {
         }
         bar.clear();
         let keys = difference.count;
-        // Write the progress marker with the new revision together with the last batch. Update
-        // `self.note` only after that batch is written.
+        // Write the last batch and the updated progress marker in one transaction. Update
+        // `self.note` only after that transaction has succeeded.
         let note = Note {
             revision,
             ..self.note.clone()
@@ -218,9 +219,9 @@ impl Migration {
         })
     }
 
-    /// Copies the changes that were made since the full copy, until the destination is at most
-    /// [`STEPS_MAX`] revisions behind. Returns `true` if the source has compacted changes that were
-    /// not copied yet.
+    /// Copies the source's changes that are newer than the full copy. Stops when the destination is
+    /// at most [`STEPS_MAX`] revisions behind. Returns `true` if the source has compacted changes
+    /// that were not copied yet.
     async fn catch_up(&mut self) -> Result<bool, Error> {
         loop {
             let last = self.from.header().await?.revision;
@@ -307,8 +308,8 @@ impl Migration {
     /// each transaction.
     async fn write(&mut self, steps: Vec<Step>) -> Result<(), Error> {
         let mut batch = Batch::default();
-        // Work on a copy of the progress marker. `self.note` must change only after the entries are
-        // written, because this future may be dropped before the write.
+        // Work on a copy of the progress marker. This future may be cancelled before the entries
+        // are written. In that case, `self.note` must remain unchanged.
         let mut note = self.note.clone();
         for Step { revision, changes } in steps {
             let new = changes.iter();
@@ -337,7 +338,7 @@ impl Migration {
     }
 
     /// Finishes the migration after all changes are copied: removes the progress marker, and then
-    /// compares both sides.
+    /// compares the source with the destination.
     async fn end(&mut self) -> Result<(), Failure> {
         let nothing = Batch::default();
         self.to.write(&nothing, None, &mut self.noted).await?;
@@ -417,8 +418,8 @@ fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
             }),
         }
     }
-    // If revision `last` changed only keys that the migration ignores, add an empty step, so that
-    // the progress marker still advances to this revision.
+    // Revision `last` might have changed only keys that the migration ignores. In that case, add an
+    // empty step, so that the recorded progress still advances to `last`.
     if last > steps.last().map_or(0, |step| step.revision) {
         steps.push(Step {
             revision: last,
@@ -497,8 +498,8 @@ mod tests {
         String::from_utf8(body).unwrap()
     }
 
-    /// Checks the pause before a watch is opened again. Without this pause, a store that closes
-    /// each watch at once would get thousands of requests a second.
+    /// Checks that the migration pauses before it reopens a watch. Without this pause, a store that
+    /// closes each watch at once would get thousands of requests a second.
     #[tokio::test]
     async fn a_watch_that_ends_before_the_last_change_is_opened_again_after_a_pause() {
         let change = r#"{"result":{"events":[{"kv":{"key":"YQ==","mod_revision":"2"}}]}}"#;

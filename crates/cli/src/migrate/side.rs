@@ -137,10 +137,10 @@ pub(super) struct Watch {
     incomplete: Vec<Event>,
 }
 
-/// A report of a watch.
+/// The content of one message that a watch has received.
 pub(super) enum Told {
     /// The changes of the migrated keys, and a revision. All changes up to that revision have
-    /// arrived. The revision is 0 if this message completes no revision.
+    /// arrived. The revision is 0 if this message does not contain the last change of any revision.
     Changes(Vec<Changed>, i64),
     /// The store has compacted the revisions that the watch needs next.
     Compacted,
@@ -159,7 +159,7 @@ struct Events {
     /// an older revision.
     #[serde(default, deserialize_with = "number")]
     compact_revision: i64,
-    /// Whether this message is a fragment that the next message continues.
+    /// Whether this message is incomplete. If so, the next message contains more of its changes.
     #[serde(default)]
     fragment: bool,
     #[serde(default)]
@@ -345,7 +345,8 @@ impl Side {
         }
     }
 
-    /// The exclusive end of the migrated key range, which has all keys that begin with `prefix`.
+    /// The exclusive end of the migrated key range. This range contains all keys that begin with
+    /// `prefix`.
     fn end(&self) -> Vec<u8> {
         let mut end = self.prefix.as_bytes().to_vec();
         match end.last_mut() {
@@ -448,7 +449,7 @@ fn encoded(bytes: impl AsRef<[u8]>) -> String {
     STANDARD.encode(bytes)
 }
 
-/// Reads a 64-bit integer. The gateway encodes such integers as strings.
+/// Reads a 64-bit integer. etcd's JSON gateway encodes such integers as strings.
 fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
     let text = String::deserialize(from)?;
     text.parse().map_err(serde::de::Error::custom)

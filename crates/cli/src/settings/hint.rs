@@ -8,10 +8,10 @@ use super::source::Source;
 use super::table::{Setting, Settings, TABLE};
 use super::value::Shape;
 
-/// Returns a hint that shows the flags in `problem` as environment variables for `docker run`.
-/// Returns `None` if `problem` mentions no flag. Also returns `None` outside a container. dui's
-/// container image sets `DUI_BIND`. So if the bind address comes from that variable, the process is
-/// assumed to run in a container.
+/// Returns a hint for users of `docker run`. The hint shows the environment variable for each flag
+/// that the message `problem` mentions. Returns `None` if `problem` mentions no flag, or if this
+/// process is not in a container. The process is assumed to be in a container if the bind address
+/// comes from `DUI_BIND`, because dui's container image sets that variable.
 pub(crate) fn as_variables(settings: &Settings, problem: &str) -> Option<String> {
     if !matches!(settings.bind.source, Source::Environment(_)) {
         return None;

@@ -5,8 +5,8 @@
 //! an empty string.
 //!
 //! The source is stored together with the value, and `--print-config` shows both. The source also
-//! matters for ports. If a default port is in use, the node may choose another port. The node never
-//! replaces a port that the user has set.
+//! matters for ports. If a default port is in use, the node is allowed to choose another port. If
+//! the user has set the port, the node never chooses another one.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -27,7 +27,7 @@ pub(crate) struct Flags(BTreeMap<&'static str, String>);
 
 impl Flags {
     /// Adds the flags of the settings to `command`, but only the flags that appear in `typed`.
-    /// `typed` has the command-line arguments of the user.
+    /// `typed` contains the command-line arguments of the user.
     pub(crate) fn augment_with_typed(command: clap::Command, typed: &[OsString]) -> clap::Command {
         let typed = typed
             .iter()
@@ -147,7 +147,7 @@ pub(crate) fn load_for(
 /// Reads all settings.
 ///
 /// # Errors
-/// All errors. Each message says what is wrong, where it is, and what would be
+/// One message for each problem. The message says what is wrong, where it is, and what would be
 /// right.
 pub(crate) fn load(
     flags: &Flags,

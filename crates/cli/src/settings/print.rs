@@ -125,7 +125,7 @@ mod tests {
     use super::*;
     use crate::settings::{Flags, load};
 
-    /// To write the page again, run `DUI_BLESS=1 cargo test -p dui-cli docs`.
+    /// To regenerate `docs/config.md`, run `DUI_BLESS=1 cargo test -p dui-cli docs`.
     #[test]
     fn docs_config_is_what_the_table_says() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/config.md");

@@ -17,7 +17,7 @@ pub(crate) struct Sourced<T> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Flag,
-    /// A variable with this name.
+    /// An environment variable with this name.
     Environment(String),
     File {
         path: PathBuf,

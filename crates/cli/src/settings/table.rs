@@ -17,7 +17,7 @@ use super::value::{
 pub(crate) struct Setting {
     /// The name of the flag, without the leading dashes. It is also the key in the settings file.
     pub(crate) name: &'static str,
-    /// The name for the value in the help text.
+    /// The word that stands for the value in the help text, such as `DURATION`.
     pub(super) placeholder: &'static str,
     /// The default, as a user would write it. Empty if there is none.
     pub(super) default: &'static str,

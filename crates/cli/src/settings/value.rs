@@ -91,8 +91,8 @@ impl Value for Duration {
     }
 }
 
-/// The value of `--clock-ahead-max`: how much the clocks of nodes may differ. The value must not be
-/// 0, because the node would then refuse the timestamps of all peers.
+/// The value of `--clock-ahead-max`: the largest allowed difference between the clocks of nodes.
+/// The value must not be 0, because the node would then refuse the timestamps of all peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ahead(pub(crate) Duration);
 
@@ -195,7 +195,7 @@ impl Value for NonZeroU32 {
     }
 }
 
-/// The highest number of voters.
+/// The value of `--voters-max`: the maximum number of managers that vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Voters(pub(crate) usize);
 
@@ -294,18 +294,18 @@ one_of!(
 /// `--quota-bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AlarmClears {
-    /// The alarm is cleared automatically when there is free space again.
+    /// The NOSPACE alarm is cleared automatically when there is free space again.
     Auto,
-    /// The alarm stays active until a client clears it.
+    /// The NOSPACE alarm stays active until a client clears it.
     Manual,
 }
 
 one_of!(AlarmClears: "auto" => AlarmClears::Auto, or "manual" => AlarmClears::Manual);
 
-/// Whether the leader removes old history.
+/// Whether the leader automatically removes old revisions of the consistent entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compaction {
-    /// The leader removes old history automatically.
+    /// The leader automatically removes old revisions of the consistent entries.
     Auto,
     /// Old revisions of the consistent entries are removed only when a client requests a
     /// compaction.
@@ -406,8 +406,8 @@ impl Value for Discovery {
                 Some(("file", path)) if !path.is_empty() => Provider::File(path.into()),
                 Some(("static", first)) => Provider::Static(vec![peer(first)?]),
                 _ => match found.last_mut() {
-                    // An item after a `static:` provider is a further address of that provider. For
-                    // example, `static:A,B` is one provider with two addresses.
+                    // If the previous provider is `static:`, this list item is another address for
+                    // that provider. For example, `static:A,B` is one provider with two addresses.
                     Some(Provider::Static(peers)) => {
                         peers.push(peer(item)?);
                         continue;

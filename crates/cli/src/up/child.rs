@@ -25,7 +25,7 @@ pub(super) enum Event {
     Exited { index: usize, status: Option<i32> },
 }
 
-/// A child that is ready.
+/// The name and the API address of a node that has finished starting.
 pub(super) struct Ready {
     pub(super) name: String,
     /// The base URL of the node's API.
@@ -44,7 +44,7 @@ pub(super) struct Child {
     pub(super) status: Option<Option<i32>>,
 }
 
-/// The fields of a log line that `dui up` needs.
+/// A node's log line, with only the fields that `dui up` needs.
 #[derive(Deserialize)]
 struct Line {
     level: String,
@@ -104,19 +104,19 @@ impl Child {
         self.status.is_some()
     }
 
-    /// The members that this node sees. `None` if the node does not answer.
+    /// Requests the member list from this node. `None` if the node does not answer.
     pub(super) async fn members(&self) -> Option<Vec<Member>> {
         let api = self.ready.as_ref()?.api.as_ref()?;
         api.members(&[]).await.ok()
     }
 
-    /// The leader that this node knows. `None` if the node does not answer.
+    /// Requests the current leader from this node. `None` if the node does not answer.
     pub(super) async fn leader(&self) -> Option<Leader> {
         let api = self.ready.as_ref()?.api.as_ref()?;
         api.leader().await.ok()
     }
 
-    /// Tells the node to leave.
+    /// Sends SIGTERM to the node, so that it leaves the cluster.
     pub(super) fn terminate(&self) {
         if let (false, Ok(pid)) = (self.gone(), i32::try_from(self.pid)) {
             // An error means that the process has already ended.
@@ -160,7 +160,7 @@ async fn listen(index: usize, stderr: ChildStderr, report: &mpsc::Sender<Event>)
     }
 }
 
-/// Reports each change that a node sees, until the node stops.
+/// Reports each change of the node's member list or leader, until the node stops.
 async fn follow(client: Client, report: mpsc::Sender<Event>) {
     let filter = WatchFilter {
         members: true,

@@ -30,8 +30,8 @@ const LEAVE_MAX: Duration = Duration::from_secs(12);
 /// The longest time that `dui up` waits for its final output line to be written.
 const LAST_LINE_MAX: Duration = Duration::from_secs(1);
 
-/// Runs the nodes until a signal arrives, nobody reads the output, or no node is
-/// left.
+/// Runs the nodes. Stops when a signal arrives, when the reader of stdout closes the pipe, or when
+/// all nodes have exited.
 pub(crate) async fn up(args: UpArgs) -> Result<u8, Failure> {
     let mut signals = Signals::install(Children::Own)?;
     stderr::start().map_err(|error| Failure::failed(format!("cannot write errors: {error}")))?;
@@ -88,7 +88,7 @@ struct Summary {
 }
 
 impl Cluster {
-    /// Shows all changes, until no node is left or the output fails.
+    /// Shows all changes, until all nodes have exited or a write to stdout fails.
     async fn live(&mut self, events: &mut mpsc::Receiver<Event>) -> Failure {
         let mut tick = tokio::time::interval(Duration::from_secs(1));
         loop {
@@ -178,8 +178,9 @@ impl Cluster {
 
     /// Suggests commands that the user can try in another terminal.
     fn suggestions(&self) -> Text {
-        // In the suggestions, use the path with which the user started this binary. The plain
-        // command `dui` might not be in the PATH, for example if `make run` started this binary.
+        // In the suggested commands, use the path with which the user started this binary. The
+        // plain command `dui` might not be in the PATH, for example if `make run` started this
+        // binary.
         let typed = std::env::args_os().next().unwrap_or_else(|| "dui".into());
         let dui = typed.to_string_lossy();
         let mut lines = Text::line("");

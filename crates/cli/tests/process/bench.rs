@@ -15,7 +15,7 @@ fn figures(bench: &Output) -> Value {
     serde_json::from_slice(&bench.stdout).unwrap()
 }
 
-/// The entries whose keys begin with `bench/`, one in each line.
+/// The entries whose keys begin with `bench/`, one per line.
 fn entries(node: &Node) -> String {
     stdout(&node.ask(&["list", "bench/", "--json"]))
 }

@@ -10,8 +10,8 @@ use crate::cluster::{Cluster, dui, output, stderr, stdout};
 
 /// Runs `dui doctor` with these settings while no node runs.
 fn alone(arguments: &[&str]) -> Output {
-    // A node of another test may use the default address. So pass an address at which no node
-    // listens.
+    // A node of another test might be listening at the default address. So pass an address at which
+    // no node listens.
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = nobody.local_addr().unwrap().to_string();
     drop(nobody);

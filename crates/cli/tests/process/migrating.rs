@@ -39,7 +39,7 @@ fn entries(node: &Node) -> Vec<(String, String)> {
 /// A running `dui migrate`. It is killed when the test ends.
 struct Migration {
     child: Child,
-    /// The output. `None` if nobody reads it any more.
+    /// The stdout of `dui migrate`. `None` after the test has closed this pipe.
     lines: Option<Lines<BufReader<ChildStdout>>>,
 }
 
@@ -79,7 +79,7 @@ impl Migration {
         eventually("it ends", || self.child.try_wait().unwrap()).code()
     }
 
-    /// Stops the command, which then copies the last changes. Returns the last
+    /// Sends SIGTERM, so that `dui migrate` copies the last changes and exits. Returns the last
     /// report.
     fn end(mut self) -> Value {
         self.signal(Signal::SIGTERM);

@@ -93,7 +93,7 @@ struct Clients {
     _watch: Running,
     changes: Lines<BufReader<ChildStdout>>,
     lease: String,
-    /// The revision of the last change.
+    /// The revision of the last change that the watch has reported.
     revision: u64,
 }
 
@@ -126,7 +126,7 @@ impl Clients {
         clients
     }
 
-    /// The next line of the watch.
+    /// Reads the next line that `dui watch` prints.
     fn told(&mut self) -> Value {
         let line = self.changes.next().unwrap();
         serde_json::from_str(&line.unwrap()).unwrap()

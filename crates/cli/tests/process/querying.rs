@@ -1,4 +1,5 @@
-//! Querying: tests that `dui query` asks all nodes, and that their `--handler` commands answer.
+//! Querying: tests that `dui query` sends a query to all nodes, and that their `--handler` commands
+//! answer.
 
 use std::time::{Duration, Instant};
 

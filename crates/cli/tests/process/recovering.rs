@@ -52,7 +52,7 @@ fn two_of_three_managers_are_lost_for_good() {
         (members.matches("failed").count() == 2).then_some(())
     });
 
-    // There is no terminal, so the command cannot ask the user.
+    // There is no terminal, so the command cannot ask the user for confirmation.
     let unsure = cy.ask(&["recover", "--quorum"]);
     assert_eq!(unsure.status.code(), Some(2));
     assert!(stderr(&unsure).contains("--yes"), "{}", stderr(&unsure));

@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 
 use crate::cluster::{Cluster, Node, PATIENCE};
 
-/// The next message of the node.
+/// Receives the next notification that the node sends to its supervisor.
 fn told(socket: &UnixDatagram) -> String {
     let mut state = [0; 64];
     let length = socket.recv(&mut state).unwrap();

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, Node, dui, eventually, output, stderr, stdout};
 
-/// The files of `dui tls self-signed`.
+/// A directory with the files that `dui tls self-signed` creates.
 struct Files(PathBuf);
 
 impl Files {
@@ -50,8 +50,8 @@ impl Files {
     }
 }
 
-/// Runs `dui members`. The command trusts the certificate authority in `believed`.
-/// `client` has the flags for the client's own files, as pairs of a flag and a path.
+/// Runs `dui members`. The command trusts the certificate authority in `believed`. `client`
+/// contains pairs of a flag and a path, for the client's own certificate and key.
 fn members(node: &Node, believed: &Files, client: &[(&str, String)]) -> Output {
     let address = node.field("client");
     let (_, port) = address.rsplit_once(':').unwrap();

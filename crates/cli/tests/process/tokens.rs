@@ -24,7 +24,7 @@ impl Tokens {
         self.directory.path().join(name)
     }
 
-    /// The file that the node reads.
+    /// The path of the node's token file.
     fn list(&self) -> String {
         self.path("tokens").to_str().unwrap().to_owned()
     }

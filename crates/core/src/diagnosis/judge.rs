@@ -67,7 +67,8 @@ pub fn diagnose(seen: &Examination, local: &Local) -> Diagnosis {
     judge.verdict(seen)
 }
 
-/// A finding without its subjects. Equal points are merged into one finding.
+/// A finding without its subjects (the peers or ports that it is about). If several subjects have
+/// the same `Point`, they are reported in one finding.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Clone)]
 struct Point {
     code: Code,
@@ -75,7 +76,7 @@ struct Point {
     remedy: String,
 }
 
-/// Findings, each with all subjects that it applies to.
+/// A list of findings. Each finding has a list of its subjects, such as peers or ports.
 type Points = Vec<(Point, Vec<String>)>;
 
 #[derive(Debug, Default)]
@@ -217,8 +218,8 @@ impl Judge {
     fn strangers(&mut self, seen: &Examination) {
         let mut told = Vec::new();
         for refusal in &seen.refusals {
-            // If a refusal has no address, its cause is a wrong clock. The clock check handles that
-            // problem.
+            // The sender's address is missing only if a timestamp was refused because it was too
+            // far ahead. The clock check reports that problem.
             let Some(from) = refusal.from() else {
                 continue;
             };
@@ -433,8 +434,8 @@ impl Judge {
     }
 }
 
-/// Adds `subject` to the finding `point`. Equal findings are merged, so the report shows each
-/// finding once, with all of its subjects.
+/// Adds `subject` (such as a peer or a port) to the finding `point`. Equal findings are merged, so
+/// the report shows each finding once, with all of its subjects.
 fn add(points: &mut Points, point: Point, subject: String) {
     match points.iter_mut().find(|(known, _)| *known == point) {
         Some((_, subjects)) if subjects.contains(&subject) => {}

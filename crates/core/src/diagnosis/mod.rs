@@ -1,9 +1,9 @@
 //! Diagnosis: turns the results of an examination into findings and remedies.
 //!
-//! An examination ([`crate::peer`]) tests the connection to each known peer with streams, beacons,
-//! and packets of several lengths. It also asks each peer to test the opposite direction. This
-//! module evaluates the results. It needs no clock and no network, so a test can check each rule
-//! separately.
+//! An examination ([`crate::peer`]) uses streams, beacons, and packets of several lengths to test
+//! the connection to each known peer. The examination also asks each peer to test the opposite
+//! direction. This module evaluates the results. It needs no clock and no network, so a test can
+//! check each rule separately.
 
 mod judge;
 mod peers;
@@ -20,13 +20,14 @@ pub use judge::diagnose;
 use crate::types::{Cause, MemberState, Refusal};
 use crate::wire::{Way, Ways};
 
-/// The results of an examination.
+/// The results of an examination: a test of the connections between this node and its peers.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Examination {
     /// Our own peer address, as advertised.
     pub own: SocketAddr,
     /// `true` if a running node made the examination, and `false` if a separate diagnostic process
-    /// made it. A running node is expected to have every answering peer in its member list.
+    /// made it. Only a running node has a member list. If a peer answers, the peer should be in
+    /// that list.
     pub member: bool,
     /// The examined peers.
     pub peers: Vec<PeerSeen>,
@@ -45,8 +46,8 @@ impl Examination {
     ///
     /// Three conditions must hold: (1) The peer's cluster has a different name. (2) The peer is in
     /// no member list, and no discovery provider has found the peer. (3) Another node of our own
-    /// cluster answers. The third condition is needed because the wrong name or key could be on
-    /// this node.
+    /// cluster answers. If no node of our cluster answers, this node itself might have a wrong
+    /// cluster name or key.
     pub fn is_foreign(&self, peer: &PeerSeen) -> bool {
         let other_name = match &peer.refusal {
             Some(Refusal::OtherCluster { .. }) => true,
@@ -58,9 +59,9 @@ impl Examination {
         other_name && !peer.expected && self.has_friends()
     }
 
-    /// Whether a node with a different key first appeared while the examination was running. Such a
-    /// node must also be examined, to find out whether its cluster is intentionally separate from
-    /// ours.
+    /// Whether a node with a different cluster key first appeared while the examination was
+    /// running. Such a node must also be examined, to find out whether its cluster is intentionally
+    /// separate from ours.
     pub fn has_late_stranger(&self) -> bool {
         let mut examined = vec![self.own.ip()];
         examined.extend(self.peers.iter().map(|peer| peer.address.ip()));
@@ -69,10 +70,10 @@ impl Examination {
         self.left_out == 0 && senders.any(|from| !examined.contains(&from.ip()))
     }
 
-    /// Removes the expected refusals: messages that were refused because they use the key of an
-    /// intentionally separate cluster. An examination cannot find all nodes of that cluster,
-    /// because only some of them send beacons at a time. So this method identifies these messages
-    /// by their key.
+    /// Removes an item from `refusals` if the refused message used the key of an intentionally
+    /// separate cluster. Such refusals are not a problem. This method compares keys and not
+    /// addresses, because an examination cannot find all nodes of the other cluster: only some of
+    /// those nodes send beacons at any one time.
     pub fn drop_explained(&mut self) {
         let foreign = self.peers.iter().filter(|peer| self.is_foreign(peer));
         let refusals = foreign.filter_map(|peer| peer.refusal.as_ref());
@@ -130,7 +131,7 @@ pub struct PeerSeen {
     pub turned_away: Option<TurnedAway>,
 }
 
-/// The answer of a peer that refused us because it has another key.
+/// The answer with which a peer has refused this node because the cluster keys differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TurnedAway {
     /// The transports over which this answer came: [`Way::Packet`], [`Way::Stream`].
@@ -146,7 +147,7 @@ pub enum StreamSeen {
     Untried,
     /// The stream was connected, and the peer answered.
     Answered,
-    /// The stream was connected, but the handshake or the answer is missing.
+    /// The stream was connected, but the peer did not complete the handshake, or did not answer.
     Silent,
     /// The connection attempt received a TCP reset. Either no process listens on the port, or a
     /// firewall rejects connections.
@@ -172,10 +173,10 @@ pub struct Local {
     pub skipped: Vec<(&'static str, String)>,
 }
 
-/// The shell's report about one provider.
+/// The status of one discovery provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Provider {
-    /// `multicast`, `static` and so on.
+    /// The name of the provider, such as `multicast` or `static`.
     pub name: String,
     /// The names, addresses or file that the provider uses.
     pub detail: String,
@@ -186,9 +187,9 @@ pub struct Provider {
 /// A port that another program uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Taken {
-    /// `peer`, `client`, `health` or `discovery`.
+    /// The purpose of the port: `peer`, `client`, `health` or `discovery`.
     pub what: &'static str,
-    /// The address on which we would listen.
+    /// The address on which a new node would try to listen.
     pub address: SocketAddr,
     /// The program that uses the port, in the form `python3 (pid 42)`.
     pub holder: Option<String>,
@@ -197,7 +198,7 @@ pub struct Taken {
 /// An IP network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// Any address of the network.
+    /// An IP address in the network. It does not matter which one.
     pub address: IpAddr,
     /// Number of leading bits that all addresses of the network share.
     pub prefix: u32,
@@ -246,7 +247,7 @@ pub struct Finding {
 /// One check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
-    /// `sockets`, `names`, `udp` and so on.
+    /// The name of the check, such as `sockets`, `names` or `udp`.
     pub name: &'static str,
     /// The peers or things that this check was about.
     pub subject: String,

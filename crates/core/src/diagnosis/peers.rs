@@ -30,9 +30,9 @@ impl Judge {
         }
         if peer.answered() {
             self.pass("answers", label.clone());
-            // The peer has answered, so the checks of its cluster name, key and version pass. (A
-            // peer of another cluster also answers if our request contains the name of that
-            // cluster.)
+            // The peer has answered, so record the checks of its cluster name, key and version as
+            // passed. A peer of another cluster can also answer. In that case, the finding that
+            // `refused` has added above overrides the passed check.
             for check in ["cluster", "key", "version"] {
                 self.pass(check, label.clone());
             }

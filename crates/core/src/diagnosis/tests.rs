@@ -176,8 +176,8 @@ fn who_turns_us_away_shows_by_which_ways_we_reached_it() {
     assert_eq!(found(no_packets), ["other_key", "udp_blocked"]);
     let no_streams = vec![outsider(2, &both[..1]), well(3)];
     assert_eq!(found(no_streams), ["other_key", "tcp_blocked"]);
-    // A peer without a key does no handshake on streams, so it cannot send a refusal over TCP. In
-    // this case, a missing refusal does not mean that TCP is blocked.
+    // A peer without a cluster key reports the key mismatch only over UDP. So the lack of a report
+    // over TCP does not mean that TCP is blocked.
     let mut open = outsider(2, &both[..1]);
     open.refusal = Some(Refusal::NotSealed {
         ours: "07070707".into(),
@@ -260,9 +260,9 @@ fn a_foreign_cluster_beside_ours_is_a_note_and_nothing_wrong() {
     );
     assert!(diagnosis.notes[1].detail.contains("'blue'"));
 
-    // Our own cluster name might be wrong in two cases: a provider has found the peer, or no node
-    // of our cluster answers. In both cases, the different cluster name is reported as a problem,
-    // and not only as a note.
+    // The peer has a different cluster name. This is a problem, and not only a note, in two cases:
+    // a discovery provider has found the peer, or no node of our cluster answers. In these cases,
+    // our own cluster name might be wrong.
     same_key.expected = true;
     let named = diagnose(&seen(vec![well(2), same_key.clone()]), &here());
     assert!(codes(&named).contains(&"other_cluster"), "{named:?}");

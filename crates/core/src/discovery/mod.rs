@@ -56,11 +56,11 @@ pub(crate) const WINDOW: Duration = Duration::from_secs(1);
 const LATEST: usize = 8;
 /// Maximum number of addresses from one provider.
 const NAMED_MAX: usize = 1_024;
-/// Rate limits for the greetings and comparisons that this node starts in response to received
-/// packets. The first limit is per address, and the second is for all addresses together. The
-/// limits are needed because anybody can trigger greetings by replaying a recorded beacon. Without
-/// a cluster key, forged beacons trigger greetings, too. The limits are high enough for a normal
-/// start: a newcomer sends three beacons, and thousands of nodes can start at once.
+/// Rate limits for two reactions to a received packet: sending a greeting, and starting a
+/// comparison of member lists. The first limit is per address, and the second is for all addresses
+/// together. The limits are needed because anybody can trigger greetings by replaying a recorded
+/// beacon. Without a cluster key, forged beacons trigger greetings, too. The limits are high enough
+/// for a normal start: a newcomer sends three beacons, and thousands of nodes can start at once.
 const CAUSED: [Rate; 2] = [
     Rate {
         per_second: 2,
@@ -79,7 +79,7 @@ pub(crate) struct Sighting {
     pub(crate) address: SocketAddr,
     /// Whether the sender is a live member.
     pub(crate) known: bool,
-    /// Whether the sender's view is equal to ours.
+    /// Whether the sender's member list is equal to ours.
     pub(crate) same_view: bool,
 }
 
@@ -88,11 +88,11 @@ pub(crate) struct Sighting {
 pub(crate) enum Call {
     /// Send a beacon.
     Beacon,
-    /// Send a hello to this address.
+    /// Send a greeting (a first message) to this address.
     Greet(SocketAddr),
     /// Send a greeting over a stream, because the greetings in UDP packets got no answer.
     GreetByStream(SocketAddr),
-    /// Compare views with this member.
+    /// Compare our member list with the list of this member.
     Compare(NodeId),
 }
 
@@ -119,7 +119,7 @@ struct Catch {
     answered: bool,
 }
 
-/// The discovery of one node.
+/// The state that this node uses to discover other nodes.
 #[derive(Debug)]
 pub(crate) struct Discovery {
     me: SocketAddr,
@@ -280,7 +280,8 @@ impl Discovery {
 
     /// Whether the rate limits allow a greeting to `address`. If so, this call uses up a part of
     /// the limits. The limits apply only to greetings that another node's packet triggers. They do
-    /// not apply to earlier peers, or to addresses from an operator.
+    /// not apply when this node greets a remembered peer, or an address that an operator has
+    /// configured.
     pub(crate) fn may_greet(&mut self, now: Mono, address: SocketAddr) -> bool {
         self.caused.admit(now, address)
     }
@@ -343,9 +344,9 @@ impl Discovery {
         }
         self.known.push_back(peer);
         self.known_changed = true;
-        // Adding a live peer does not change `seen_lost`, the cached addresses of known peers that
-        // are not alive. But if an older peer was replaced or dropped, this cache must be computed
-        // again.
+        // `seen_lost` caches the addresses of known peers that are not alive. A new live peer does
+        // not affect this cache. But if an item of `known` was replaced or dropped, the cache must
+        // be computed again.
         if again || full {
             self.seen_lost = None;
         }
@@ -408,8 +409,8 @@ impl Discovery {
                 }
                 Plan::Candidate { wait } => {
                     calls.push(Call::Greet(address));
-                    // The retries end when `wait` reaches `RETRY_MAX`. After that,
-                    // `try_lost` keeps trying this address.
+                    // When `wait` reaches `RETRY_MAX`, schedule no further retry here. From then
+                    // on, `try_lost` greets this address from time to time.
                     if wait == RETRY_MAX {
                         calls.push(Call::GreetByStream(address));
                     } else if wait < RETRY_MAX {
@@ -421,9 +422,10 @@ impl Discovery {
             }
         }
         if now >= self.lost_at {
-            // Keep this node's random offset within the interval, even if the call is late. A
-            // beacon can trigger this call on many nodes at once. Without their offsets, all these
-            // nodes would then greet lost peers at the same time.
+            // Each node calls `try_lost` at its own random offset within `LOST_INTERVAL`. Keep this
+            // offset even if the current call is late. Otherwise one beacon that wakes up many
+            // nodes could synchronize their timers, and they would all send their greetings at
+            // once.
             let late = (now - self.lost_at).as_nanos() % LOST_INTERVAL.as_nanos();
             self.lost_at = now + LOST_INTERVAL - Duration::from_nanos(late as u64);
             calls.extend(self.try_lost(departures, alive, lives, rng));
@@ -446,8 +448,8 @@ impl Discovery {
     ) -> Vec<Call> {
         let seen = self.seen_lost.take().filter(|(of, _)| *of == departures);
         let lost = match seen {
-            // No member has left or failed since the cached list was computed. So there are no new
-            // lost addresses to add.
+            // No member has left or failed since the cached list was computed. So no address has to
+            // be added to the list.
             Some((_, mut lost)) => {
                 lost.retain(|address| !lives(*address));
                 lost

@@ -82,8 +82,8 @@ impl Trickle {
         self.heard += 1;
     }
 
-    /// Records that this node has met a member. The node then skips the rest of the
-    /// startup burst.
+    /// Records that this node has met a member. The node then stops the quick series of beacons
+    /// that it sends at startup (`BURST`).
     pub(crate) fn met(&mut self) {
         self.met = true;
     }
@@ -115,8 +115,8 @@ impl Trickle {
         true
     }
 
-    /// Whether this node has already sent its beacon in this interval, or has received
-    /// enough beacons to skip it. If so, the node does not wake up again in this
+    /// Whether this node has already sent its beacon in this interval, or has received so many
+    /// beacons that it skips its own. In both cases, the node does not wake up again in this
     /// interval.
     fn is_over(&self) -> bool {
         self.spoken || (self.in_burst().is_none() && self.heard >= ENOUGH)

@@ -1,8 +1,8 @@
 //! Answer: sends entries of this node to a peer.
 //!
 //! An answer has a limited size, and this node keeps no state about the answer. The answer ends
-//! with [`Given`], which says where the next answer continues. If an entry does not fit, the answer
-//! contains only the entry's name (its hash), or a range that includes this name.
+//! with [`Given`], which says where the next answer continues. If an entry does not fit, this node
+//! sends the entry's name (its hash) instead, or a range of names that includes this name.
 
 use std::collections::BTreeSet;
 

@@ -2,8 +2,9 @@
 //!
 //! Timestamps from the hybrid logical clock define the order of writes and events. A node refuses a
 //! timestamp that is too far ahead of its own clock and of its peers' clocks. Otherwise a write
-//! with this timestamp would win against all other writes until the clocks reach the timestamp. For
-//! irreversible decisions, the node uses the median of all clocks.
+//! with this timestamp would win against all other writes until the clocks reach the timestamp.
+//! Some decisions cannot be undone, such as dropping an old tombstone. For these decisions, the
+//! node does not use a time that is far ahead of the median of all clocks.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ const ASK_TIME_MAX: usize = 3;
 #[derive(Debug)]
 pub(crate) struct ClockGate {
     me: NodeId,
-    /// The largest allowed amount by which a clock is ahead of the median of all clocks.
+    /// The limit for how far a clock can be ahead of the median of all clocks.
     ahead_max: Duration,
     clock: HybridClock,
     clocks: Clocks,
@@ -78,7 +79,7 @@ impl ClockGate {
         self.clocks.median_ms(now)
     }
 
-    /// The largest allowed amount by which a clock is ahead of the median of all clocks.
+    /// The limit for how far a clock can be ahead of the median of all clocks.
     pub(crate) fn ahead_max(&self) -> Duration {
         self.ahead_max
     }
@@ -268,8 +269,7 @@ impl ClockGate {
     }
 
     /// The largest clock change, in ms, that does not count as a jump. The limit is half of
-    /// `ahead_max`. So the distance between the largest undetected backward change and the largest
-    /// undetected forward change is at most `ahead_max`.
+    /// `ahead_max` in each direction, so the whole tolerated range is `ahead_max` wide.
     fn jump_ms(&self) -> u64 {
         self.ahead_max_ms() / 2
     }

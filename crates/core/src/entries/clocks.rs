@@ -1,10 +1,10 @@
 //! Clocks: tracks the wall clocks of other nodes, to find out which clock is wrong.
 //!
 //! The version of a write contains the time of its writer's clock. If this clock is an hour ahead,
-//! the write would win against all other writes for an hour. So each node uses the median of all
-//! clocks, including its own. One wrong clock does not change the median. If there are only two
-//! clocks and they differ, the node cannot know which clock is right. The node then uses the
-//! earlier time, because a slow clock does less harm than a fast clock.
+//! the write wins against all other writes for an hour. To detect such a clock, each node computes
+//! the median of all clocks, including its own. One wrong clock does not change the median. If
+//! there are only two clocks and they differ, the node cannot know which clock is right. The node
+//! then uses the earlier time, because a slow clock does less harm than a fast clock.
 //!
 //! The peers' clocks are stored as offsets from our monotonic clock. So a change of our wall clock
 //! does not affect these offsets.
@@ -32,7 +32,7 @@ const AGE_MAX: Duration = Duration::from_secs(600);
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     told: BTreeMap<NodeId, Told>,
-    /// All offsets, in ascending order.
+    /// The offsets of the peers' wall clocks from our monotonic clock, in ms, in ascending order.
     sorted: Vec<i64>,
     /// When the oldest clock reading expires.
     ages_at: Option<Mono>,

@@ -10,9 +10,9 @@
 //! nodes.
 //!
 //! An operator can make this node drop its entries and join the other side of a long partition. The
-//! nodes of the former side still hold the dropped entries, and would send them back. So this node
-//! treats those nodes as lost. Such a node stays lost until it also drops its entries, or until it
-//! holds the same entries as this node.
+//! nodes that were on this node's side of the partition still hold the dropped entries, and would
+//! send them back. So this node treats those nodes as lost. Such a node stays lost until it also
+//! drops its entries, or until it holds the same entries as this node.
 
 use std::collections::BTreeMap;
 
@@ -27,15 +27,16 @@ const CONTACTS_MAX: usize = 4_096;
 /// has had no contact for a long time.
 const LOST_MAX: usize = 16;
 
-/// A special contact time that marks the nodes of our former side of a long partition. It is set
-/// when an operator makes this node drop its entries and join the other side.
+/// A special value for the time of the last contact. After a long partition, an operator can make
+/// this node drop its entries. All nodes that were on our side of the partition then get this
+/// value, so this node stops exchanging entries with them.
 const RENOUNCED_MS: u64 = 0;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Contacts {
-    /// The time of the last contact with each node. The item with this node's own id is
-    /// special: it holds the time at which an operator last chose which entries to keep.
+    /// The time of the last contact with each node. The item with this node's own id is special: it
+    /// holds the time at which an operator last chose which entries to keep after a long partition.
     at_ms: BTreeMap<NodeId, u64>,
     life_ms: u64,
     me: NodeId,
@@ -57,14 +58,14 @@ impl Contacts {
         last.is_some_and(|last| now_ms.saturating_sub(*last) >= self.life_ms)
     }
 
-    /// Whether node `id` was on our side of a long partition, after which this node dropped its
-    /// entries.
+    /// Whether this node has dropped its entries after a long partition, and node `id` was on our
+    /// side of that partition.
     pub(crate) fn has_renounced(&self, id: NodeId) -> bool {
         self.at_ms.get(&id) == Some(&RENOUNCED_MS)
     }
 
-    /// Records that this node is exchanging entries with node `id` now. Returns `true` if
-    /// the contacts must be persisted.
+    /// Records that this node is exchanging entries with node `id` now. Returns `true` if the
+    /// stored contact times have changed and must be persisted.
     pub(crate) fn touch(&mut self, now_ms: u64, id: NodeId) -> bool {
         let last = self.at_ms.get(&id).copied();
         if last.is_some_and(|last| now_ms.saturating_sub(last) < self.life_ms / 128) {
@@ -82,7 +83,7 @@ impl Contacts {
 
     /// Handles a report from the peer `by`. The report says that at `at_ms`, an operator chose
     /// which entries to keep after a long partition. If `at_ms` is later than our last contact with
-    /// `by`, this node no longer treats `by` as lost.
+    /// `by`, this node is allowed to exchange entries with `by` again.
     pub(crate) fn decided(&mut self, now_ms: u64, by: NodeId, at_ms: u64) {
         if self.at_ms.get(&by).is_some_and(|last| *last < at_ms) {
             self.at_ms.insert(by, now_ms);
@@ -97,9 +98,9 @@ impl Contacts {
         }
     }
 
-    /// Returns the contacts to send to our peers. The result lists the nodes that have been out of
-    /// contact for a long time. It also contains the time at which an operator last chose, on this
-    /// node, which entries to keep.
+    /// Returns a report for our peers. The report lists the nodes that have been out of contact for
+    /// a long time. If an operator has recently chosen on this node which entries to keep after a
+    /// partition, the report also contains the time of that choice.
     pub(crate) fn lost(&self, now_ms: u64) -> Vec<Contact> {
         let lost = self.at_ms.iter().map(|(id, at_ms)| Contact {
             id: *id,
@@ -107,21 +108,21 @@ impl Contacts {
         });
         let long_ago = |at_ms| now_ms.saturating_sub(at_ms) >= self.life_ms / 2;
         // The item with our own id holds the time at which an operator last chose which entries to
-        // keep. Send that item only while it is recent. Each other item holds the time of the last
-        // contact with a node. Send such an item only if the contact is old.
+        // keep after a partition. Send that item only if this time is recent. Each other item holds
+        // the time of the last contact with a node. Send such an item only if the contact is old.
         lost.filter(|contact| (contact.id == self.me) != long_ago(contact.at_ms))
             .take(LOST_MAX)
             .collect()
     }
 
-    /// All contacts, to be persisted.
+    /// Returns the time of the last contact with each node. The caller persists this list.
     pub(crate) fn list(&self) -> Vec<(NodeId, u64)> {
         self.at_ms.iter().map(|(id, at_ms)| (*id, *at_ms)).collect()
     }
 
-    /// Applies an operator's choice of which entries to keep, and forgets all contacts. After
-    /// `Discard`, this node stops exchanging entries with the members of its former side of the
-    /// partition. `live` contains all members that are alive now.
+    /// Applies an operator's choice of which entries to keep after a long partition, and forgets
+    /// all contact times. After `Discard`, this node stops exchanging entries with the nodes that
+    /// were on its side of the partition. `live` contains all members that are alive now.
     pub(crate) fn settle(&mut self, now_ms: u64, choice: SharedChoice, live: &[NodeId]) {
         let known = self.at_ms.keys().chain(live).copied();
         let side: Vec<NodeId> = known.filter(|id| !self.is_lost(now_ms, *id)).collect();

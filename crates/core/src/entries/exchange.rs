@@ -1,11 +1,10 @@
 //! Exchange: a sequence of requests that fetches entries from one peer. The requests are sent one
 //! at a time.
 //!
-//! The node that opened the stream sends the requests. The other node answers from the
-//! entries that it holds at that moment, and keeps no state. So an interrupted exchange
-//! can continue where it stopped. Only one request is in flight at a time, and an answer
-//! has a maximum size. So neither node receives more than it can handle, and both can
-//! answer probes in time.
+//! One node opens a stream, and sends the requests on it. The other node answers from the entries
+//! that it holds at that moment, and keeps no state. So an interrupted exchange can continue where
+//! it stopped. Only one request is in flight at a time, and an answer has a maximum size. So
+//! neither node receives more than it can handle, and both can answer probes in time.
 //!
 //! ```text
 //! which ranges differ? ─▶  ◀─ smaller ranges, or names    until the differences are found

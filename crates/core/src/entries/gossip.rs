@@ -31,7 +31,8 @@ const ASK_SPARE: usize = 2;
 /// Writes of this node that have not been sent yet.
 #[derive(Debug, Default)]
 pub(super) struct Gossip {
-    /// Each entry, and whether its writer waits for acknowledgements.
+    /// The entries that wait to be sent. The flag is `true` if the writer of the entry waits for
+    /// acknowledgements.
     fresh: Vec<(Entry, bool)>,
     fresh_at: Option<Mono>,
     told_at: Option<Mono>,

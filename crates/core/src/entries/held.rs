@@ -107,8 +107,8 @@ impl Held {
     }
 
     /// The time at which the store must next change this entry, in ms of the hybrid clock. For a
-    /// value with a ttl, this is the expiry time. A tombstone or stub must be dropped when it is
-    /// `life_ms` old.
+    /// value with a ttl, this is the expiry time. A tombstone or stub (the marker of an expired
+    /// value) must be dropped when it is `life_ms` old.
     pub(crate) fn due_ms(&self, life_ms: u64) -> Option<u64> {
         match self {
             Held::Value(entry) => entry.expires_ms(),
@@ -143,8 +143,8 @@ impl Gone {
     }
 }
 
-/// The number of bytes that hold times at the start of a stored tombstone or stub (the marker for
-/// an expired value). The key follows these bytes.
+/// The length in bytes of the time fields that come before the key. A tombstone has a timestamp. A
+/// stub (the marker of an expired value) has a timestamp and a ttl.
 const fn times_bytes(kind: Kind) -> usize {
     match kind {
         Kind::Expired => 16,
@@ -174,7 +174,8 @@ impl Origins {
         })
     }
 
-    /// Unpacks an entry that was removed from the store, and releases its origin index.
+    /// Unpacks an entry that was removed from the store, and releases its reference to the writing
+    /// node in this table.
     pub(crate) fn release(&mut self, held: &Held) -> Entry {
         let entry = held.entry(self);
         if let Held::Gone(gone) = held {

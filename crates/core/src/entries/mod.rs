@@ -1,7 +1,7 @@
 //! Entries: the data that all nodes share. Any node can write entries, and every node
 //! holds all entries.
 //!
-//! [`Entries`] receives inputs, and returns [acts](Act):
+//! [`Entries`] receives inputs, and returns tasks for its caller, called [acts](Act):
 //!
 //! ```text
 //! write ────────▶ writes ──┐
@@ -9,8 +9,9 @@
 //! comparison ───▶ sync ────┘
 //! ```
 //!
-//! `writes` makes the writes of this node durable. `gossip` spreads them. `sync` finds and repairs
-//! differences between nodes. These three modules change the same [state].
+//! The module `writes` makes this node's writes durable. `gossip` sends these writes to the other
+//! nodes. `sync` finds and repairs differences between nodes. These three modules change the same
+//! [state].
 
 mod answer;
 mod budget;
@@ -267,7 +268,8 @@ impl Entries {
         writes::handle_failed(&mut self.state, now.mono, batch, reason, full);
     }
 
-    /// Handles a member's rumor with entries. Returns `true` if it contained a new entry.
+    /// Handles a member's rumor that contains entries. Returns `true` if the rumor contained a new
+    /// entry.
     pub(crate) fn handle_rumor(
         &mut self,
         at: Moment<'_>,

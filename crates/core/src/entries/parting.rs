@@ -33,7 +33,7 @@ impl Parting {
 
     // --- getters ---
 
-    /// All contacts, to be persisted.
+    /// Returns the time of the last contact with each node. The caller persists this list.
     pub(super) fn contacts(&self) -> Vec<(NodeId, u64)> {
         self.contacts.list()
     }
@@ -43,9 +43,9 @@ impl Parting {
         &self.parted
     }
 
-    /// Returns the `Contact` records to send to our peers. The result lists the nodes that have
-    /// been out of contact for a long time. It also contains the time at which an operator last
-    /// chose, on this node, which entries to keep.
+    /// Returns a report for our peers. The report lists the nodes that have been out of contact for
+    /// a long time. If an operator has recently chosen on this node which entries to keep after a
+    /// partition, the report also contains the time of that choice.
     pub(super) fn lost(&self, at_ms: u64) -> Vec<Contact> {
         self.contacts.lost(at_ms)
     }
@@ -69,8 +69,8 @@ impl Parting {
         self.parted.insert(id)
     }
 
-    /// Records that this node is exchanging entries with node `id` now. Returns `true` if
-    /// the contacts must be persisted.
+    /// Records that this node is exchanging entries with node `id` now. Returns `true` if the
+    /// stored contact times have changed and must be persisted.
     pub(super) fn touch(&mut self, at_ms: u64, id: NodeId) -> bool {
         self.contacts.touch(at_ms, id)
     }
@@ -103,8 +103,8 @@ impl Parting {
         self.contacts.inherit(contact);
     }
 
-    /// Applies an operator's choice of which entries to keep, and clears the set of
-    /// parted nodes. `live` contains all members that are alive now.
+    /// Applies an operator's choice of which entries to keep after a long partition, and clears
+    /// `parted`. `live` contains all members that are alive now.
     pub(super) fn settle(&mut self, at_ms: u64, choice: SharedChoice, live: &[NodeId]) {
         self.contacts.settle(at_ms, choice, live);
         self.parted.clear();

@@ -108,9 +108,9 @@ impl Pending {
         self.next.foreign.push(entry);
     }
 
-    /// Queues an ack to node `to` for the write `name`. The ack is sent when the next batch is
-    /// durable. At that time all earlier batches are durable too, including the batch with this
-    /// write.
+    /// Queues an ack to node `to` for the write `name`. The ack is sent when the next batch of disk
+    /// writes is durable. At that time all earlier batches are durable too, including the batch
+    /// with this write.
     pub(crate) fn confirm(&mut self, to: NodeId, name: Key) {
         self.next.confirm.push((to, name));
     }

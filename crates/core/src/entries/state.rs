@@ -75,7 +75,7 @@ pub(crate) trait Members {
     ) -> Vec<NodeId>;
 }
 
-/// The time of an input, and the members at that time.
+/// The current time and the current members.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment<'a> {
     pub(crate) now: Now,

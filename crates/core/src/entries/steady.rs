@@ -1,10 +1,9 @@
 //! Steady: keeps entries from expiring early when a clock jumps.
 //!
-//! Wall clocks decide when a ttl expires. But a wall clock can be set: by an operator, by
-//! NTP after a boot, or by a mistake on all hosts at once. Nobody can set the monotonic
-//! clock. If the two clocks advance by different amounts, the wall clock has jumped. Then
-//! the expiry of each entry that was written before the jump is postponed by the length
-//! of the jump:
+//! Wall clocks decide when a ttl expires. But a wall clock can be set: by an operator, by NTP after
+//! a boot, or by mistake on all hosts at once. Nobody can set the monotonic clock. If the two
+//! clocks advance by different amounts, the wall clock has jumped. If an entry was written before a
+//! forward jump, its expiry is postponed by the length of the jump:
 //!
 //! ```text
 //! put, ttl 24 h        clock set 48 h ahead            due, 48 h later
@@ -56,9 +55,10 @@ impl Steady {
         self.reckoned.get_or_insert((at, ms));
     }
 
-    /// Returns a reading of the monotonic clock, and the wall time at that moment. Normally this
-    /// pair is the first one that the detector saw. The pair is replaced only after a backward jump
-    /// that leaves the wall clock behind the time that the pair predicts.
+    /// Returns a reading of the monotonic clock, and the wall time at that moment. With this pair,
+    /// the caller can predict the wall time from the monotonic clock. Normally the pair is the
+    /// detector's first reading. It is replaced only if the wall clock jumps back to a time before
+    /// the predicted time.
     pub(crate) fn reckoning(&self) -> Option<(Mono, u64)> {
         self.reckoned
     }

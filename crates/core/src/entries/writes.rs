@@ -112,8 +112,8 @@ fn check(
     fits
 }
 
-/// Handles a batch that has become durable. Makes this node's writes in the batch visible
-/// to readers, and sends the acks that waited for the batch.
+/// Handles a batch of disk writes that has become durable. Makes this node's writes in the batch
+/// visible to readers, and sends the acks that waited for the batch.
 pub(super) fn handle_stored(state: &mut State, gossip: &mut Gossip, at: Moment<'_>, batch: u64) {
     let Durable { own, confirm } = state.pending.stored(batch);
     let mut own = own.into_iter();
@@ -127,8 +127,8 @@ pub(super) fn handle_stored(state: &mut State, gossip: &mut Gossip, at: Moment<'
     gossip::confirm(state, confirm);
 }
 
-/// Handles a batch that could not be stored. This node's writes in the batch have no
-/// effect, and their callers get an error.
+/// Handles a batch of entries that could not be written to disk. This node's writes in the batch
+/// have no effect, and their callers get an error.
 pub(super) fn handle_failed(state: &mut State, now: Mono, batch: u64, reason: &str, full: bool) {
     for Taken { ticket, .. } in state.pending.failed(now, batch) {
         if state.tickets.close(ticket).is_none() {

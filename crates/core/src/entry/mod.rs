@@ -271,7 +271,7 @@ impl Entry {
         }
     }
 
-    /// The kind of the entry: a value, a tombstone or a stub.
+    /// The kind of the entry: a value, a tombstone, or the marker of an expired value.
     pub fn kind(&self) -> Kind {
         match self.0[1] {
             0 => Kind::Value,

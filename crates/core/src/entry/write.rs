@@ -21,10 +21,10 @@ pub struct SharedConfig {
     /// How long a tombstone is kept. If two nodes have no contact for this
     /// time, an operator has to decide which entries stay. Default 30 days.
     pub tombstone_life: Duration,
-    /// The largest allowed amount by which a clock is ahead. Default 60 s. This node uses the limit
-    /// in two checks: it compares its own clock with the median of its peers' clocks, and it checks
-    /// each received timestamp. The value must be a few seconds larger than the differences between
-    /// the clocks in the cluster.
+    /// The limit for how far a clock can be ahead of the other clocks. Default 60 s. This node uses
+    /// the limit in two checks: it compares its own clock with the median of its peers' clocks, and
+    /// it checks each received timestamp. The value must be a few seconds larger than the
+    /// differences between the clocks in the cluster.
     pub ahead_max: Duration,
     /// For each other node, the time of the last exchange of entries with that node before this
     /// node restarted. The times are in ms of the hybrid clock.
@@ -252,7 +252,7 @@ impl Change {
 pub struct SharedInfo {
     /// Number of entries with a value.
     pub entries: usize,
-    /// Number of tombstones and stubs.
+    /// Number of markers for deleted and expired values (tombstones and stubs).
     pub tombstones: usize,
     /// Memory of values, including overhead.
     pub bytes: u64,

@@ -25,8 +25,8 @@ const WAVE_SPAN: Duration = Duration::from_secs(1);
 /// a limit.
 const MEMBERS_FOR_BATCH: usize = 40;
 pub(super) const BATCHES_MAX: usize = 15;
-/// The time that a new node might need to process the whole member list while many nodes join. The
-/// unit is the batching delay for arrivals (the first rumors of new nodes).
+/// While many nodes join, a new node can need a long time to process the whole member list. That
+/// time is estimated as this factor times the batching delay for the first rumors of new nodes.
 const BUSY_WAITS: u32 = 32;
 /// The number of nodes that must start within [`MASS_SPAN`] to count as a mass start. The
 /// mass start then lasts for another `MASS_SPAN`.
@@ -75,24 +75,25 @@ impl Batching {
     }
 
     /// Whether nodes are now starting at a medium rate: from about eight to about 250 nodes per
-    /// second. The result is based on two counts: the first rumors of new nodes (arrivals), and the
-    /// recently started members in received member records. The second count is for a new node,
-    /// which has received few arrivals.
+    /// second. This method counts the first rumors of new nodes (arrivals). If this node is new
+    /// itself, it has received few arrivals. So the method also counts received member records that
+    /// show a recent start.
     pub(super) fn many_start(&self, now: Mono) -> bool {
         let many_named = self.starts >= MANY && now < self.starts_since + WAVE_SPAN;
         (many_named || are_many(&self.arrivals, now, WAVE_SPAN)) && now >= self.mass_start_until
     }
 
-    /// Whether `many_start` might return `true` on another node. The other node can know of more
-    /// started nodes than this node. So this method uses half the threshold of `many_start`.
+    /// Whether at least a few nodes have started recently. Another node might have seen more starts
+    /// than this node, so the method `many_start` might return `true` on that node. The threshold
+    /// here is half the threshold of `many_start`.
     pub(super) fn several_start(&self, now: Mono) -> bool {
         let named = self.starts * usize::from(now < self.starts_since + MASS_SPAN);
         let arrived = self.arrivals.iter().filter(|at| now < **at + MASS_SPAN);
         named + arrived.count() >= MANY / 2
     }
 
-    /// The time after its start during which a new node might be too busy to answer. Zero if there
-    /// was no recent wave of joining nodes.
+    /// How long a node that has just started might be too busy to answer. The result is zero unless
+    /// many nodes have recently joined one after another.
     pub(super) fn busy_start(&self, now: Mono) -> Duration {
         let (at, wait) = self.last_wave;
         let busy = wait * BUSY_WAITS;
@@ -117,7 +118,7 @@ impl Batching {
 
     /// Counts a new member if the member has started recently. The start time is read from
     /// `incarnation`. If the member's clock differs from ours, this method can miss a recent start.
-    /// The only effect is that many nodes join more slowly.
+    /// The only effect is that joining takes longer when many nodes start at once.
     pub(super) fn appeared(&mut self, now: Now, incarnation: Incarnation) {
         if !incarnation.is_within(MASS_SPAN, now.wall_ms) {
             return;

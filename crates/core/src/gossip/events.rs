@@ -7,8 +7,8 @@
 //!
 //! A node also receives events that were published before the node started. The node recognizes
 //! these events by their age, which is sent with each event. The age cannot be computed from the
-//! timestamp, because wall clocks differ between nodes. So each node uses its monotonic clock to
-//! add the time for which it has stored the event.
+//! timestamp, because wall clocks differ between nodes. Instead, each node measures with its
+//! monotonic clock how long it has stored the event, and adds this time to the age.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

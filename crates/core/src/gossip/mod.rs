@@ -96,7 +96,7 @@ struct Pull {
     left: u32,
 }
 
-/// The rumors of one node, and the plan for sending them.
+/// The rumors that this node holds, and the schedule for sending them.
 #[derive(Debug)]
 pub(crate) struct Gossip {
     tuning: Tuning,
@@ -173,9 +173,9 @@ impl Gossip {
         self.batching.wave(now, self.rings.members())
     }
 
-    /// The time after its start during which a new node might be too busy to answer. The time is
-    /// zero unless many nodes have recently joined one after another. Such nodes are slow if they
-    /// share one machine, because each node must process the whole member list.
+    /// How long a node that has just started might be too busy to answer. The time is zero unless
+    /// many nodes have recently joined one after another. Such nodes are slow if they share one
+    /// machine, because each node must process the whole member list.
     pub(crate) fn busy_start(&self, now: Mono) -> Duration {
         self.batching.busy_start(now)
     }
@@ -186,15 +186,15 @@ impl Gossip {
         self.batching.many_start(now)
     }
 
-    /// Whether so many nodes are starting now that `many_start` might return `true` on another
-    /// node.
+    /// Whether at least a few nodes have started recently. Another node might have seen more starts
+    /// than this node, so the method `many_start` might return `true` on that node.
     pub(crate) fn several_start(&self, now: Mono) -> bool {
         self.batching.several_start(now)
     }
 
     // --- members ---
 
-    /// Adds a member that has become alive to the rings.
+    /// Adds a member to the gossip rings. Called when the member has become alive.
     pub(crate) fn joined(&mut self, id: NodeId) {
         self.rings.joined(id);
     }
@@ -205,7 +205,7 @@ impl Gossip {
         self.batching.appeared(now, incarnation);
     }
 
-    /// Removes a member that is no longer alive from the rings.
+    /// Removes a member from the gossip rings. Called when the member is no longer alive.
     pub(crate) fn gone(&mut self, id: NodeId) {
         self.rings.gone(id);
     }

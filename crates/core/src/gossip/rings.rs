@@ -1,12 +1,12 @@
 //! Rings: choose the members to which a node sends a rumor.
 //!
 //! Every member has a position on several rings. Each ring sorts the ids by a different hash
-//! function. A node sends a rumor to both neighbours on three rings, but not back to the sender. So
-//! each node sends the rumor five times. The neighbours form a random regular graph of degree six.
-//! The graph stays connected even if some members are dead, and its diameter is about log(N) to
-//! base 5, for N members. There are six further rings. On each of these rings, a node later sends
-//! only the id of the rumor to its successor. If the successor lacks the rumor, it requests the
-//! rumor.
+//! function. On each of three rings, a node sends a rumor to both of its neighbours, but not back
+//! to the sender. So each node sends the rumor five times. The neighbours form a random regular
+//! graph of degree six. The graph stays connected even if some members are dead, and its diameter
+//! is about log(N) to base 5, for N members. There are six further rings. On each of these rings, a
+//! node later sends the rumor's id, without the content, to the next node on the ring (the
+//! successor). If the successor lacks the rumor, it requests the rumor.
 //!
 //! A node stores only its own neighbours on each ring. When a member joins, the node checks whether
 //! this member is nearer than a current neighbour. When a neighbour is gone, the node searches the

@@ -88,7 +88,7 @@ impl Window {
     }
 }
 
-/// The windows of all origins.
+/// The duplicate-detection windows: one for each process that has created rumors.
 #[derive(Debug, Default)]
 pub(crate) struct Windows {
     by_voice: BTreeMap<u128, Window>,

@@ -50,7 +50,7 @@ impl Claims {
         self.newcomers.contains_key(&id)
     }
 
-    /// Whether this newcomer has a claim to an address that has not expired.
+    /// Whether this newcomer has claimed an address, and the claim has not expired.
     pub(super) fn is_open(&self, now: Mono, id: NodeId) -> bool {
         let claim = self.newcomers.get(&id);
         claim.is_some_and(|claim| claim.expires > now)

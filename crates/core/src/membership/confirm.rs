@@ -2,11 +2,11 @@
 //!
 //! If an idle stream closes without a goodbye message, or a port refuses packets, the member might
 //! have crashed. But the problem could also be on this node. So this node pings the member, and
-//! asks up to two other nodes (*witnesses*) to do the same. The member counts as crashed when all
-//! of these nodes agree. A node agrees in two cases: (1) The member's address refused the node's
-//! ping. (2) The node's own stream to the member was lost, and its ping got no answer. The member
-//! is alive if it answers any of these nodes. If the nodes do not agree in time, an ordinary
-//! suspicion begins.
+//! asks up to two other nodes (*witnesses*) to do the same. The member counts as crashed when this
+//! node and the witnesses all agree. A node agrees in two cases: (1) The member's address refused
+//! the node's ping. (2) The node's own stream to the member was lost, and its ping got no answer.
+//! The member is alive if it answers any of these nodes. If the nodes do not agree in time, an
+//! ordinary suspicion begins.
 //!
 //! Source of the idea to detect crashes with idle streams: FD_SOCK in JGroups.
 
@@ -96,7 +96,7 @@ impl Confirmation {
         self.asked.insert(seq, who);
     }
 
-    /// Whether this member was already asked.
+    /// Whether the member `who` was already asked to take part in this crash check.
     pub(crate) fn has_asked(&self, who: NodeId) -> bool {
         self.asked.values().any(|asked| *asked == who)
     }

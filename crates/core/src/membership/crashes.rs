@@ -21,7 +21,7 @@ use crate::wire::{Subject, Verdict};
 /// answering, the additional members are only suspected, without a crash check.
 const OPEN_MAX: usize = 128;
 
-/// The current result of the check whether a member has crashed.
+/// The current result of a crash check for one member.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Judgement {
     pub(super) subject: Subject,
@@ -83,8 +83,8 @@ impl Crashes {
         self.streams_lost.insert(id);
     }
 
-    /// Records that a member has answered. This proves that the member has not crashed,
-    /// even if the witnesses have not reported yet.
+    /// Records that a member has answered. This proves that the member has not crashed, even if the
+    /// other nodes that check the member (the witnesses) have not reported yet.
     pub(super) fn answered(&mut self, id: NodeId) {
         self.streams_lost.remove(&id);
         self.own_verdict(id, Verdict::Answered);
@@ -97,8 +97,9 @@ impl Crashes {
         }
     }
 
-    /// Passes the verdict of a witness to the matching crash check. Returns the member
-    /// that the verdict is about.
+    /// Passes the verdict of a witness to the matching crash check. A witness is a node that was
+    /// asked to ping a member that might have crashed. Returns the member that the verdict is
+    /// about.
     pub(super) fn handle_report(
         &mut self,
         seq: u32,

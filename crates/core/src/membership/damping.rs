@@ -13,12 +13,12 @@
 //!
 //! After a contradiction, evidence of the same kind is ignored until the member has been silent for
 //! 10 s. Each further contradiction doubles this period, up to 60 s. If four such periods pass
-//! without a contradiction, the counter is reset to zero. Evidence is never ignored if the member
-//! has had no contradiction since its last start.
+//! without a contradiction, the counter is reset to zero. Damping begins only with the first
+//! contradiction after the member's last start.
 //!
-//! Only a packet that comes directly from the member ends the member's silence. Reports from other
-//! nodes are ignored. Otherwise two nodes could keep a dead member alive through each other's
-//! reports.
+//! Only a packet that comes directly from the member ends the member's silence. A report from
+//! another node does not end the silence. Otherwise two nodes could keep a dead member alive
+//! through each other's reports.
 //!
 //! Source: route flap damping (RFC 2439). In that mechanism, a penalty also grows with each change
 //! and decreases with time.
@@ -31,13 +31,15 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 
 /// The shortest time for which a member must be silent before this node trusts evidence of the
-/// member's death again. It applies after such evidence was wrong once. The value exceeds the usual
-/// gap between a member's probes of this node in a cluster of ten (9 s).
+/// member's death again. This time applies after such evidence was wrong once. In a cluster of ten
+/// nodes, each member probes this node about every 9 s, so a live member is normally not silent for
+/// this long.
 const WAIT_MIN: Duration = Duration::from_secs(10);
 /// The longest time for which a member must be silent before this node trusts evidence of the
 /// member's death again. The time doubles up to this limit whenever such evidence was wrong. In a
-/// cluster of thousands, a live member is often silent for longer than this limit. So this node can
-/// still suspect a member with a wrong address once a minute.
+/// cluster of thousands, a live member often sends nothing to this node for longer than this limit.
+/// This node then trusts the evidence again. So a member with a wrong address can still be
+/// suspected once a minute.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// A `Damper` resets its count if the member has contradicted no evidence for this many periods of
 /// `Damper::wait`.
@@ -61,7 +63,7 @@ pub(super) enum Evidence {
 struct Damper {
     /// Number of contradictions.
     count: u32,
-    /// The time of the latest contradiction.
+    /// When the evidence last turned out to be wrong.
     last: Mono,
 }
 
@@ -117,7 +119,7 @@ impl Voice {
 /// members that have refuted a suspicion.
 #[derive(Debug, Default)]
 pub(super) struct Damping {
-    /// Has at most one entry for each listed member.
+    /// The damping state of each member that needs it. All these members are in the member list.
     voices: BTreeMap<NodeId, Voice>,
 }
 
@@ -199,20 +201,20 @@ impl Damping {
         self.voices.get(&id)?.from
     }
 
-    /// Drops the state of a member. Call this if the member has a new process or a new address, or
-    /// is gone permanently.
+    /// Drops the damping state of a member. Call this if the member has a new process or a new
+    /// address, or is gone permanently.
     pub(super) fn forget(&mut self, id: NodeId) {
         self.voices.remove(&id);
     }
 
-    /// Drops the state of all members. Call this when this node has a new address,
-    /// because its paths to the other members have changed.
+    /// Drops the damping state of all members. Call this when this node has a new address, because
+    /// its paths to the other members have changed.
     pub(super) fn clear(&mut self) {
         self.voices.clear();
     }
 
-    /// Drops the state of a member if all its records have expired: the counts of wrong evidence,
-    /// and the time of the latest refusal.
+    /// Drops the damping state of a member if all its records have expired: the counts of wrong
+    /// evidence, and the time of the latest refusal.
     pub(super) fn tidy(&mut self, now: Mono) {
         self.voices.retain(|_, voice| {
             let over = voice.refusals.is_over(now) && voice.silences.is_over(now);

@@ -104,8 +104,8 @@ impl Entry {
         self.rtt().filter(|_| !self.is_guessed())
     }
 
-    /// Adds a round-trip sample to the smoothed value, with Jacobson's estimator and gain
-    /// 1/8 (RFC 6298). An exact sample replaces a guessed value completely.
+    /// Adds a round-trip sample to the smoothed value, with Jacobson's estimator and gain 1/8 (RFC
+    /// 6298). If the stored value is only an estimate, an exact sample replaces it completely.
     pub(crate) fn measured(&mut self, sample: Duration, exact: bool) {
         let held = self.rtt().filter(|_| !(exact && self.is_guessed()));
         let guessed = !exact && (self.is_guessed() || held.is_none());

@@ -31,9 +31,9 @@ impl Membership {
         self.damping.heard(now.mono, id, from);
     }
 
-    /// Handles an ack from a member or a relay. `from` is the authenticated sender.
-    /// Returns `true` if the member itself has answered our probe in time. The ack must
-    /// contain the sequence number of the probe, which no other node knows.
+    /// Handles an ack from a member or a relay. `from` is the authenticated sender. Returns `true`
+    /// if the member itself has answered our probe in time. Such an ack is hard to forge, because
+    /// it must contain the sequence number of the probe.
     pub(crate) fn hear_ack(
         &mut self,
         now: Now,

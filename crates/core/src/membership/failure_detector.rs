@@ -58,7 +58,7 @@ pub(super) struct Silence {
     pub(super) refused: bool,
 }
 
-/// The probes of one node.
+/// Schedules and tracks the probes that this node sends.
 #[derive(Debug)]
 pub(super) struct FailureDetector {
     interval: Duration,
@@ -217,8 +217,9 @@ impl FailureDetector {
         by_packet: bool,
     ) {
         let exact = probe.again_at.is_none();
-        // If the probe needed several pings, do not measure an ack that came on a stream. The
-        // stream was opened after the first pings, so the measured time would be too long.
+        // If the probe needed several pings and the ack came on a stream, do not measure the
+        // round-trip time. The stream was opened after the first pings, so the measured time would
+        // be too long.
         let tells = by_packet || exact;
         if let Some(entry) = table.get_mut(from).filter(|_| tells) {
             let rtt = probe.round_trip(now, entry.rtt());

@@ -2,8 +2,8 @@
 //!
 //! A node refuses a forgotten id at every incarnation, so it must never drop an id from this list.
 //! Operators can forget up to [`ASKED_MAX`] ids. Requests to forget more ids fail. A node still
-//! accepts more ids from other nodes, up to [`HELD_MAX`]. This reserve is needed because two
-//! operators may send requests to two nodes at the same time.
+//! accepts more ids from other nodes, up to [`HELD_MAX`]. This reserve is needed because two nodes
+//! may accept requests at the same time, and together exceed the first limit.
 //!
 //! The list is sorted in the order that [reconciliation](crate::reconcile) needs. If a node has
 //! missed the rumor about a forgotten id, it learns the id by reconciliation.
@@ -57,7 +57,7 @@ impl Forgotten {
         &self.keys
     }
 
-    /// The fingerprint of all keys.
+    /// The fingerprint of all forgotten ids.
     pub(crate) fn print(&self) -> Fingerprint {
         self.print
     }

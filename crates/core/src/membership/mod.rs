@@ -1,15 +1,13 @@
 //! Membership: decides which nodes are in the cluster, and which of them are
 //! alive.
 //!
-//! Membership uses SWIM with Lifeguard. In addition, it uses direct evidence of
-//! crashes. It returns its decisions as [`Act`]s. The parent module turns them
-//! into packets, rumors and events. So membership needs no packets, rings or
-//! sockets.
+//! Membership uses SWIM with Lifeguard. In addition, it uses direct evidence of crashes. It returns
+//! its decisions as [`Act`]s (actions for the caller). The parent module turns these actions into
+//! packets, rumors and events. So membership needs no packets, rings or sockets.
 //!
-//! [`Membership`] combines several components. Each component has one task, and
-//! calls no other. This file handles commands and time. The file `evidence`
-//! handles what this node observes itself, and `rumors` handles reports of
-//! other nodes.
+//! [`Membership`] combines several components. Each component has one task, and calls no other
+//! component. This file handles commands and time. The file `evidence` handles what this node
+//! observes itself, and the file `rumors` handles reports from other nodes.
 //!
 //! Sources: SWIM (Das et al., DSN 2002); Lifeguard (arXiv:1707.00788).
 
@@ -169,13 +167,13 @@ impl Membership {
         self.table.get(id).map(Entry::snapshot)
     }
 
-    /// If no packet is lost, a member answers within this time.
+    /// The longest time that the member `id` normally needs to answer, if no packet is lost.
     pub(crate) fn answer_within(&self, id: NodeId) -> Duration {
         self.detector.answer_within(&self.table, id)
     }
 
-    /// `count` random live members, except this node and those for which `skip`
-    /// is true.
+    /// Returns `count` random live members. Excludes this node, and every member for which `skip`
+    /// returns `true`.
     pub(crate) fn sample(
         &self,
         count: usize,
@@ -223,7 +221,7 @@ impl Membership {
     }
 
     /// Records that the member `id` has a replay window for one of this node's encryption salts.
-    /// `salt` identifies that salt. If `salt` is 0, the member has no such window.
+    /// The argument `salt` is a short id for that salt, or 0 if the member has no such window.
     pub(crate) fn set_introduced(&mut self, id: NodeId, salt: u16) {
         if let Some(entry) = self.table.get_mut(id) {
             entry.introduced = salt;
@@ -256,7 +254,7 @@ impl Membership {
         }
     }
 
-    /// Sets whether this node's next probes ask members for their wall clock.
+    /// Sets whether this node's next probes ask members for their wall-clock time.
     pub(crate) fn ask_time(&mut self, asks: bool) {
         self.detector.ask_time(asks);
     }
@@ -274,9 +272,9 @@ impl Membership {
         self.suspects.be_quiet(now.mono);
         self.suspects.postpone(gap);
         // Announce a higher incarnation only if this process was suspended so long that a suspicion
-        // could expire. Otherwise no other node can have declared this node failed. Needless
-        // announcements harm an overloaded machine: many delayed nodes would send them, and would
-        // delay each other even more.
+        // could expire. A shorter pause is not enough for other nodes to declare this node failed.
+        // Needless announcements harm an overloaded machine: many delayed nodes would send them,
+        // and would delay each other even more.
         if !self.leaving && self.suspects.can_end_within(gap) {
             let mine = self.myself().incarnation;
             self.raise_incarnation(now, mine);
@@ -290,8 +288,8 @@ impl Membership {
         self.crashes.clear();
         self.damping.clear();
         self.suspects.be_quiet(now.mono);
-        // Other members may still be listed at our new address. Drop those that have failed
-        // or left. Keep the live members, because they will announce their own new address.
+        // Other members may still be listed at our new address. Drop such a member if it has failed
+        // or left. Keep a live member, because it will announce its own new address.
         for old in self.table.others_at(address, self.table.me()) {
             if !self.is_live(old) {
                 self.drop_member(old, ForgetReason::Superseded);
@@ -302,9 +300,9 @@ impl Membership {
         self.say_alive(now, info);
     }
 
-    /// Postpones all deadlines, because this node woke up later than planned. Unread
-    /// answers may already be in the sockets. So a missing answer during the delay `by` is
-    /// no evidence against a member.
+    /// Postpones all deadlines, because this node woke up too late. `by` is the length of the
+    /// delay. Answers may have arrived during the delay and still be unread. So a missing answer is
+    /// no evidence against a member yet.
     pub(crate) fn was_late(&mut self, by: Duration) {
         if self.bugs.has(Bug::HastyWaking) {
             return;
@@ -336,9 +334,9 @@ impl Membership {
         first
     }
 
-    /// Runs the timers that are due. `round_ms` is the time of the hybrid logical clock, and
-    /// determines the number of the probe round. A round skips a member if that member started less
-    /// than `spared` ago.
+    /// Runs the timers that are due. `round_ms` is the current time of the hybrid logical clock,
+    /// from which the current probe round is computed. A round does not probe a member that started
+    /// less than `spared` ago.
     pub(crate) fn on_time(
         &mut self,
         now: Now,

@@ -9,11 +9,11 @@
 //! all members answer. With 25% packet loss, five pings instead of two reduce false suspicions by a
 //! factor of ten.
 //!
-//! A unit is normally 100 ms. The unit is longer if the measured round-trip time is long. It is
-//! also multiplied by one plus Lifeguard's awareness score, which grows when this node itself seems
-//! unhealthy. If the probe checks for a crash, the second ping follows after a tenth of a unit. The
-//! timer for each step starts only when the previous step has run. So the member has the full time
-//! to answer, even if this node gets too little CPU time.
+//! The time unit in the diagram is normally 100 ms. The unit is longer if the measured round-trip
+//! time is long. The unit is also multiplied by one plus Lifeguard's awareness score, which grows
+//! when this node itself seems unhealthy. If the probe checks for a crash, the second ping follows
+//! after a tenth of a unit. The timer for each step starts only when the previous step has run. So
+//! the member has the full time to answer, even if this node gets too little CPU time.
 //!
 //! Sources: SWIM (Das et al., DSN 2002), section 3.1. Lifeguard, section IV-A,
 //! for nacks. memberlist, for the attempt by stream.
@@ -65,10 +65,11 @@ pub(crate) enum Reason {
         asker: NodeId,
         seq: u32,
     },
-    /// A newcomer claims this address. The answer shows which node is there.
+    /// A new node has announced that it uses the probed address. The answer shows which node really
+    /// uses the address.
     Claim(NodeId),
-    /// Another node at this address may have our id. The answer contains the id
-    /// of that node.
+    /// The node at the probed address may have the same id as this node. The answer shows its real
+    /// id.
     OwnId,
 }
 
@@ -110,7 +111,7 @@ impl Reason {
 pub(crate) enum Step {
     PingAgain,
     /// In a regular probe, this node now asks other members to ping the target, and also tries a
-    /// stream. If this node probes for another node, it sends a nack to that node.
+    /// stream. If this node probes on behalf of another node, it sends a nack to that node.
     Indirect,
     Verdict,
 }
@@ -145,9 +146,9 @@ impl Probe {
     /// measures from the last ping. Otherwise it measures from the second ping, so that a lost
     /// first ping does not make a fast link seem slow.
     ///
-    /// If `known` is `None`, this method measures from the first ping. The result may be too long.
-    /// That error is harmless: the next probe then waits long enough for its ack, and measures the
-    /// correct value.
+    /// If `known` is `None`, this method measures from the first ping. In this case, the result may
+    /// be too long. That error is harmless: the next probe then waits long enough for its ack, and
+    /// measures the correct value.
     pub(crate) fn round_trip(&self, now: Mono, known: Option<Duration>) -> Duration {
         let (Some(rtt), Some((second, last))) = (known, self.again_at) else {
             return now.saturating_sub(self.sent_at);
@@ -160,7 +161,7 @@ impl Probe {
         }
     }
 
-    /// Notes that another ping is sent.
+    /// Records that this probe has just sent another ping.
     pub(crate) fn pinged_again(&mut self, now: Mono) {
         let second = self.again_at.map_or(now, |(second, _)| second);
         self.again_at = Some((second, now));

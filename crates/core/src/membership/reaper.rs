@@ -1,4 +1,4 @@
-//! Reaper: removes members from the list some time after they failed or left.
+//! Reaper: removes members from the member list some time after they failed or left.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::types::MemberState;
 const INTERVAL: Duration = Duration::from_secs(60);
 const FAILED_LISTED_MS: u64 = 24 * 3_600 * 1_000;
 const LEFT_LISTED_MS: u64 = 3_600 * 1_000;
-/// Maximum number of failed and left members in the list.
+/// Maximum number of members in the member list whose state is *failed* or *left*.
 const GONE_MAX: usize = 4_096;
 
 /// The timer for the periodic search for members to remove.

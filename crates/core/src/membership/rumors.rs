@@ -1,4 +1,4 @@
-//! Rumors: handles reports of other nodes about members.
+//! Rumors: handles the reports that other nodes send about members.
 //!
 //! Only the member itself announces that it is alive, and only a higher incarnation makes
 //! a failed or left member alive again. A report that a member has failed or left applies
@@ -18,7 +18,7 @@ use crate::id::{Incarnation, NodeId};
 use crate::types::{Event, ForgetReason, MemberState};
 use crate::wire::{MemberInfo, MemberRecord, Subject};
 
-/// Maximum number of members in the list, in any state.
+/// Maximum number of members in the member list, in any state.
 const MEMBERS_MAX: usize = 65_536;
 /// How far an incarnation may be ahead of this node's wall clock, in ms. The node refuses
 /// higher incarnations.
@@ -70,7 +70,7 @@ impl Membership {
         Heard::News
     }
 
-    /// Handles an accusation: the node `by` got no answer from this member.
+    /// Handles an accusation: the node `by` got no answer from the member `subject`.
     pub(crate) fn hear_suspect(&mut self, now: Now, subject: Subject, by: NodeId) -> Heard {
         if subject.id == self.table.me() {
             return self.refute_above(now, subject.incarnation);
@@ -103,9 +103,9 @@ impl Membership {
         }
     }
 
-    /// Handles a report that the node `by` has declared this member failed. A report that proves a
-    /// crash counts as new even if the member is already listed as failed. The proof adds the fact
-    /// that the process cannot come back.
+    /// Handles a report that the node `by` has declared the member `subject` failed. A report that
+    /// proves a crash counts as new even if the member is already listed as failed. The proof adds
+    /// the fact that the process cannot come back.
     pub(crate) fn hear_failed(
         &mut self,
         now: Now,
@@ -124,15 +124,15 @@ impl Membership {
         }
     }
 
-    /// Marks the member as crashed if `cause` is a crash. Returns `true` if the crash was
-    /// not proven before.
+    /// Marks the member as crashed if `cause` is a crash. Returns `true` if this call has added the
+    /// mark.
     fn note_cause(&mut self, subject: Subject, cause: Option<Cause>) -> bool {
         let entry = self.table.get_mut(subject.id);
         let entry = entry.filter(|entry| cause == Some(Cause::Crash) && entry.subject() == subject);
         entry.is_some_and(Entry::prove_crash)
     }
 
-    /// Handles a member's announcement that it leaves.
+    /// Handles a member's announcement that it is leaving the cluster.
     pub(crate) fn hear_left(&mut self, now: Now, subject: Subject) -> Heard {
         if subject.id == self.table.me() {
             // This node has sent the announcement itself, either from this process or before a
@@ -229,7 +229,8 @@ impl Membership {
         let (fact, tell) = match before {
             Some((MemberState::Suspect, _)) => (Fact::Refuted(incarnation, address), true),
             // The member is already alive in our view: it may have refuted a suspicion that never
-            // reached this node. Report an event only if its address or its process has changed.
+            // reached this node. Report an event only if the member's address or process has
+            // changed.
             Some((MemberState::Alive, before)) => (alive, before != process),
             Some((MemberState::Failed | MemberState::Left, _)) | None => (alive, true),
         };
@@ -240,8 +241,8 @@ impl Membership {
     }
 
     /// Probes the address of a listed member, because a new node claims this address. The new node
-    /// replaces the member only if the answer contains the new id. A report of another node is not
-    /// enough.
+    /// replaces the member only if the answer contains the new id. A report from another node is
+    /// not enough.
     ///
     /// Suppose that node A has moved away, and node B now has A's old address. Without the probe, a
     /// delayed rumor that lists A at this address would remove B.
@@ -253,8 +254,9 @@ impl Membership {
         }
     }
 
-    /// Adds the new node `id` to the member list, because it has answered at the address that it
-    /// announced. Removes each other member at that address, unless that member may have moved.
+    /// Adds the new node `id` to the member list, after the node has answered at its announced
+    /// address. If another member is listed at that address, removes that member, unless it may
+    /// have moved.
     pub(super) fn grant_claim(&mut self, now: Now, id: NodeId) {
         let Some(info) = self.claims.take(id) else {
             return;
@@ -336,8 +338,8 @@ impl Membership {
         }
         if info.address == mine.address {
             // The record dates from before this node's restart. Our incarnation is derived from the
-            // clock, so it is usually higher than the record's incarnation. Otherwise, raise our
-            // incarnation.
+            // clock, so it is usually higher than the record's incarnation. If our incarnation is
+            // not higher, raise it.
             if info.incarnation >= mine.incarnation {
                 self.raise_incarnation(now, info.incarnation);
             }
@@ -373,9 +375,9 @@ fn is_ahead(now: Now, incarnation: Incarnation) -> bool {
     incarnation.0 > now.wall_ms.saturating_add(AHEAD_MAX_MS)
 }
 
-/// Whether `incarnation` is higher than `held` and too far ahead of our clock. No node
-/// accepts such an incarnation. If this node raised its own incarnation that high, all
-/// other nodes would refuse this node.
+/// Whether `incarnation` is both higher than the stored incarnation `held` and too far ahead of our
+/// clock. No node accepts such an incarnation. If this node raised its own incarnation that high,
+/// all other nodes would refuse this node.
 fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
     incarnation > held && is_ahead(now, incarnation)
 }

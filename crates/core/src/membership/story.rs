@@ -18,7 +18,7 @@ const STORY_MAX: usize = 16;
 pub(crate) enum Fact {
     /// The member announced that it is alive. This node had not suspected it.
     Alive(Incarnation, SocketAddr),
-    /// The member announced that it is alive while this node suspected it.
+    /// This node suspected the member, and the member then announced that it is alive.
     Refuted(Incarnation, SocketAddr),
     /// The node with this id was the first to suspect the member.
     Suspected(NodeId),
@@ -26,16 +26,17 @@ pub(crate) enum Fact {
     Accused(NodeId),
     /// The node with this id declared the member failed.
     Failed(NodeId),
-    /// The member announced that it leaves.
+    /// The member announced that it is leaving the cluster.
     Left(NodeId),
-    /// The member's address refused a packet or stream of this node.
+    /// The member's address refused a packet or stream from this node.
     Refused(SocketAddr),
     /// The member sends packets from this address, but does not answer at its advertised address.
     Unreachable(Option<SocketAddr>),
-    /// The member's stream to us ended without a goodbye.
+    /// The stream between the member and this node ended without a goodbye message.
     StreamEnded,
     /// A probe got no answer on any path. `relays` is the number of members that were asked for an
-    /// indirect probe. `nacks` is the number of these members that reported no answer.
+    /// indirect probe. `nacks` is the number of these members that replied that their own ping had
+    /// failed.
     ProbeTimeout {
         address: SocketAddr,
         relays: u8,

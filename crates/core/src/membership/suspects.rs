@@ -128,8 +128,8 @@ impl Suspects {
 
     /// When to call [`Suspects::expired`] next.
     pub(super) fn deadline(&self) -> Option<Mono> {
-        // While this node is quiet, no suspicion expires. So an earlier wake-up
-        // would do nothing but schedule itself again.
+        // While this node is quiet, no suspicion expires. So do not wake up before the quiet period
+        // ends.
         self.due.map(|at| at.max(self.quiet_until))
     }
 

@@ -1,12 +1,13 @@
 //! Suspicion: computes how much time a suspected member has to prove that it is alive. After this
 //! time, the member is declared failed.
 //!
-//! Each independent accuser shortens the wait, logarithmically, from `max` toward `min`.
-//! A single accuser may just have a bad link. Four accusers are strong evidence.
+//! Each independent accuser shortens this timeout, logarithmically, from `max` toward `min`. A
+//! single accuser may just have a bad link. Four accusers are strong evidence.
 //!
 //! If this node is the only accuser, the real fault may be that this node receives no packets. So
-//! this node probes the suspect repeatedly. Each answer restarts the wait, even if another member
-//! has relayed the answer. The wait is twice `max` until `LOOKS` probes in a row have failed.
+//! this node probes the suspect repeatedly. Each answer restarts the timeout, even if another
+//! member has relayed the answer. The timeout is `2 * max` at first, and drops to `max` after
+//! several (`LOOKS`) probes in a row have failed.
 //!
 //! Source: Lifeguard (Dadgar et al., arXiv:1707.00788), section IV-B.
 
@@ -17,8 +18,8 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// If this node is the only accuser of a member, the suspicion timeout is doubled until this number
-/// of probes in a row have failed.
+/// Number of probes in a row that must fail before the normal suspicion timeout applies. Until
+/// then, the timeout is twice as long. This rule applies only if this node is the only accuser.
 const LOOKS: u32 = 8;
 
 /// A suspicion of one member in one incarnation.
@@ -62,7 +63,7 @@ impl Suspicion {
         self
     }
 
-    /// Records the result of a probe of the suspect. An answer restarts the wait.
+    /// Records the result of a probe of the suspect. An answer restarts the suspicion timeout.
     pub(crate) fn looked(&mut self, now: Mono, answered: bool) {
         let Some(in_vain) = &mut self.in_vain else {
             return;

@@ -26,16 +26,16 @@ use crate::reconcile::{self, Fingerprint, Key};
 use crate::types::MemberState;
 use crate::wire::{MemberInfo, MemberRecord, member_key, member_of_key};
 
-/// Maximum number of interned version strings. Even during an upgrade, a cluster runs fewer
-/// different versions of dui than this limit.
+/// Maximum number of interned version strings. A cluster runs only a few versions of dui at once,
+/// even during an upgrade.
 const VERSIONS_SHARED: usize = 8;
 
 /// All members, including this node.
 #[derive(Debug)]
 pub(crate) struct Table {
     me: NodeId,
-    /// Ids of live members, sorted. At the same index, `hashes` has the hash of
-    /// the member's key, and `entries` has the member's entry.
+    /// Ids of live members, sorted. At the same index, `hashes` has the hash of the member's id and
+    /// incarnation, and `entries` has the member's entry.
     live: Vec<NodeId>,
     hashes: Vec<u64>,
     #[expect(
@@ -131,8 +131,8 @@ impl Table {
         &self.live
     }
 
-    /// A counter that grows whenever a member changes its address or is no longer alive. If the
-    /// counter is unchanged, no address has lost its live member.
+    /// A counter that grows whenever a member changes its address, fails, leaves or is removed. If
+    /// the counter is unchanged, every member that was live is still live at the same address.
     pub(crate) fn departures(&self) -> u64 {
         self.departures
     }
@@ -175,8 +175,8 @@ impl Table {
         })
     }
 
-    /// `count` random live members, except this node and those for which `skip`
-    /// is true.
+    /// Returns `count` random live members. Excludes this node, and every member for which `skip`
+    /// returns `true`.
     pub(super) fn sample(
         &self,
         count: usize,

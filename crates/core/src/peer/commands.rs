@@ -10,9 +10,8 @@ use crate::wire::{Body, Path};
 impl Peer {
     // --- leaving ---
 
-    /// Leaves the cluster. [`Event::Left`](crate::Event::Left) follows when
-    /// enough peers know that this node leaves, or when there are no peers. A
-    /// second call has no effect.
+    /// Leaves the cluster. [`Event::Left`](crate::Event::Left) is emitted when enough peers have
+    /// confirmed the leave, or when there are no peers. A second call has no effect.
     pub fn leave(&mut self, now: Now) {
         if !self.leave.is_begun() {
             let subject = self.membership.leave(now);
@@ -46,7 +45,8 @@ impl Peer {
             return Err(PublishError::Leaving);
         }
         events::check(name, payload)?;
-        // The clock may have been corrected since the last input.
+        // The clock may have been corrected since the last input. If so, first repair the wrong
+        // timestamps.
         self.rewind_clock(now);
         let gate = self.entries.gate_mut();
         let event = self.events.publish(now, gate, name, payload)?;
@@ -111,8 +111,8 @@ impl Peer {
 
     // --- keys ---
 
-    /// Sets the cluster keys. If the first key changes, this node reopens its idle streams.
-    /// Otherwise these streams would close when the old key is removed, and the other nodes
+    /// Sets the cluster keys. If the first key changes, this node reopens its idle streams. If the
+    /// old streams stayed open, they would break when the old key is removed, and the other nodes
     /// would suspect a crash.
     ///
     /// # Errors
@@ -147,8 +147,8 @@ impl Peer {
     }
 
     /// Returns all *claims*: announcements of a leader that no manager has confirmed yet. If this
-    /// node already uses one of the claims, that claim comes first. The other claims follow, the
-    /// oldest first.
+    /// node's current leader news is such a claim, that claim comes first. The other claims follow,
+    /// the oldest first.
     pub fn leader_claims(&self) -> impl Iterator<Item = &LeaderNews> {
         self.leading.claims()
     }
@@ -160,10 +160,9 @@ impl Peer {
         self.leading.denied()
     }
 
-    /// Passes on the information about the leader that this node has received from the managers. If
-    /// `news` is newer than the stored news, the node emits
-    /// [`Event::LeaderNews`](crate::Event::LeaderNews). It also gossips `news` to all nodes, unless
-    /// it is leaving the cluster.
+    /// Call this method when the managers have sent leader news directly to this node. If `news` is
+    /// newer than the stored news, the node emits [`Event::LeaderNews`](crate::Event::LeaderNews).
+    /// It also gossips `news` to all nodes, unless it is leaving the cluster.
     ///
     /// The order of `news.voters` does not matter. If there are more than [`VOTERS_MAX`] voters,
     /// only the voters with the lowest ids are sent. This method ignores news that some dui

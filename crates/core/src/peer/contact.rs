@@ -18,7 +18,7 @@ use crate::wire::{Beacon, Greeting, MemberRecord, Packet, Path, Purpose};
 pub(super) const WELCOME_MEMBERS: usize = 24;
 
 impl Peer {
-    /// Carries out the tasks of discovery that are due.
+    /// Runs the discovery tasks that are due.
     pub(super) fn discover(&mut self, now: Now) {
         if self.leave.is_begun() || self.examinations.examiner {
             return;
@@ -80,15 +80,15 @@ impl Peer {
         }
         if beacon.id == self.config.id {
             // The beacon has our id. It comes from this node, or from a node with a copy of our
-            // data directory. Send a hello, so that two such nodes detect each other.
+            // data directory. Send a hello, so that this node and its copy detect each other.
             return self.greet_back(beacon.address);
         }
         if self.leave.is_begun() {
             return;
         }
         let table = self.membership.table();
-        // A member that is listed at another address may have moved. Treat such a member
-        // as unknown, so that discovery greets it.
+        // A member that is listed at another address may have moved. Treat such a member as
+        // unknown, so that discovery sends it a hello.
         let known = table
             .get(beacon.id)
             .is_some_and(|entry| entry.is_live() && entry.info.address == beacon.address);
@@ -125,7 +125,8 @@ impl Peer {
         }
     }
 
-    /// The packet that greets a node and asks for other members.
+    /// Builds a hello: a packet that introduces this node, and requests the records of other
+    /// members.
     pub(super) fn hello(&self) -> Packet {
         let mut packet = self.outbox.packer.empty();
         packet.meeting.greeting = Some(Greeting::Hello);

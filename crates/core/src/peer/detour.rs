@@ -19,8 +19,8 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// UDP to a member counts as blocked after the member has answered this number of probes only by
-/// stream. This node then sends its probes by stream, too, and notifies the application.
+/// Number of probes that a member must answer only by stream before UDP to that member counts as
+/// blocked. This node then sends its probes by stream, too, and notifies the application.
 const CERTAIN: u32 = 2;
 /// The time between two UDP probes of a member that this node reaches only by stream.
 const RETRY: Duration = Duration::from_secs(30);

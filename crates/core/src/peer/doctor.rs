@@ -45,9 +45,9 @@ impl Peer {
         self.settle(now);
     }
 
-    /// Returns the result of the examination, or `None` while it is still running. The
-    /// examination ends as soon as every message has arrived, and normally after 2.8 s at
-    /// the latest. If packets arrive but streams are blocked, it may take as long as
+    /// Returns the result of the examination, or `None` while it is still running. The examination
+    /// ends as soon as all test messages have arrived. It normally takes at most 2.8 s. If packets
+    /// arrive but streams are blocked, the examination may take as long as
     /// [`EXAMINATION_LASTS`](crate::EXAMINATION_LASTS).
     pub fn examination(&self, now: Now) -> Option<Examination> {
         let table = self.membership.table();
@@ -117,8 +117,8 @@ impl Peer {
         self.answer_challenge(path, from, cookie);
     }
 
-    /// Handles the examination section of a packet: a request of another node, or an
-    /// answer to our own request.
+    /// Handles the examination section of a packet: a request from another node, or an answer to
+    /// our own request.
     pub(super) fn handle_examination(&mut self, now: Now, path: Path, packet: &mut Packet) {
         let (from, address, said) = (packet.from, self.config.address, &packet.examination);
         let streams = &self.streams;
@@ -130,8 +130,8 @@ impl Peer {
         }
         if let Some(answer) = said.examined {
             // `seen` is the source address of our request, as the peer saw it. `dui doctor` may
-            // send from another port than the advertised port. So take the field out of the packet,
-            // to hide it from the normal address check.
+            // send from a port that differs from the advertised port. So take the field out of the
+            // packet, to hide it from the normal address check.
             let seen = packet.meeting.seen.take();
             let ours = path.stream().is_some_and(|it| self.streams.is_ours(it));
             self.examinations
@@ -155,7 +155,7 @@ impl Peer {
         }
     }
 
-    /// Runs the steps of the examination that are due.
+    /// Runs the due steps of this node's examination (`dui doctor`).
     pub(super) fn tend_examination(&mut self, now: Now) {
         let address = self.config.address;
         self.examinations.on_time(now, address, &self.streams);
@@ -214,9 +214,9 @@ impl Peer {
         let mut packet = self.question(to, question);
         packet.echo = cookie.or_else(|| member.and_then(|id| self.proof_for(id)));
         if self.outbox.seal.keyed() && cookie.is_none() && member.is_none() {
-            // The receiver does not know us, so it will send a challenge. Send our cookie now, so
-            // that the receiver can echo it in that challenge. Then this node can accept the
-            // challenge at once.
+            // The receiver does not know this node, so it will reply with a challenge. Send our
+            // cookie now, so that the receiver can echo the cookie in its reply. This node can then
+            // accept the reply at once.
             packet.challenge = Some(self.outbox.seal.cookie());
         }
         self.send_padded(to, packet, question.way);
@@ -236,8 +236,8 @@ impl Peer {
         match by {
             By::Packet(to) => self.send_padded(to, packet, answer.way),
             By::Path(path, from) => {
-                // If the sender is not a member, the answer lists some members.
-                // The sender can then examine them, too.
+                // If the sender is not a member, the answer lists some members. The sender can then
+                // examine these members, too.
                 if !self.membership.is_live(from) {
                     let (members, rng) = (&self.membership, &mut self.rng);
                     let some = members.sample(MEMBERS_TOLD, rng, |id| id == from);

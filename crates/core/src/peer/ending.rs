@@ -4,7 +4,7 @@
 //! A packet may claim that this node was forgotten, but the packet may be forged or old. So the
 //! node opens streams to the sender of the packet and to a few members, and sends a probe on each
 //! stream. If a member has forgotten this node, the member says so on the stream. Otherwise the
-//! member acks the probe. Older versions of dui answer in the same way.
+//! member acks the probe. This check also works if the member runs an older version of dui.
 //!
 //! ```text
 //! the packet ─▶ round 1: ask its sender and 3 members ─▶ 2 confirm ─▶ the node stops
@@ -13,9 +13,9 @@
 //! ```
 //!
 //! The node records each answer under the address to which it opened the stream, and ignores the
-//! sender's id. If the node reaches only one member, that member's confirmation is enough. If a
-//! member denies the removal, the *forget* rumor might not have reached this member yet. So the
-//! node asks this member again.
+//! node id in the answer. If the node reaches only one member, that member's confirmation is
+//! enough. If a member denies the removal, the *forget* rumor might not have reached this member
+//! yet. So the node asks this member again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -31,12 +31,13 @@ use crate::wire::Path;
 
 /// Number of members that have to confirm that this node was forgotten.
 const WITNESSES: usize = 2;
-/// Number of additional members that this node asks in each round to confirm that it was forgotten.
+/// Number of additional members that this node contacts in each round, to ask whether its own id
+/// was forgotten.
 const ASKED_EACH: usize = 3;
-/// The time that this node waits for answers before it asks more members (one round).
+/// The length of one round: how long this node waits for answers before it asks more members.
 const ROUND: Duration = Duration::from_secs(1);
-/// Maximum number of rounds in which this node asks other members whether it was forgotten. If
-/// there is no result after these rounds, the node continues to run.
+/// Maximum number of rounds in which this node asks other members whether an operator has removed
+/// it (`dui forget`). If there is no result after these rounds, the node continues to run.
 const ROUNDS: u32 = 5;
 /// Maximum number of senders to ask in one inquiry. These are the nodes whose packets claimed that
 /// this node was forgotten.
@@ -60,7 +61,7 @@ enum Answer {
 
 #[derive(Debug)]
 struct Inquiry {
-    /// The sender of the first packet that said that this node was forgotten.
+    /// The address that first told this node that its id was forgotten.
     told_by: SocketAddr,
     tellers: usize,
     round: u32,
@@ -68,7 +69,7 @@ struct Inquiry {
     answers: BTreeMap<SocketAddr, Answer>,
 }
 
-/// A task for the peer.
+/// An action that `Peer` must perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Act {
     /// Open a stream to this address, and send a probe on it. Pass the id of the stream
@@ -83,7 +84,8 @@ pub(super) enum Act {
     Deny { from: SocketAddr, denied: usize },
 }
 
-/// The current inquiry, if any.
+/// The running check (*inquiry*) of whether an operator has removed this node, if there is such a
+/// check.
 #[derive(Debug, Default)]
 pub(super) struct Ending {
     inquiry: Option<Inquiry>,
@@ -98,9 +100,9 @@ impl Ending {
 
     // --- inputs ---
 
-    /// Handles a packet that says that our id was forgotten. If this node has already asked the
-    /// sender, and the packet is the answer, the packet confirms the claim. Otherwise this node
-    /// asks the sender to confirm the claim.
+    /// Handles a packet that claims that our id was forgotten. If the packet answers a question
+    /// from this node, it counts as a confirmation. Otherwise this node asks the sender to confirm
+    /// the claim.
     pub(super) fn handle_forgotten(
         &mut self,
         now: Mono,
@@ -117,8 +119,8 @@ impl Ending {
         self.inquire(now, path.address(), membership, rng);
     }
 
-    /// Handles an ack. If this node has opened the stream to ask whether it was forgotten, the ack
-    /// means "no".
+    /// Handles an ack. If the ack answers our question whether this node was forgotten, it means
+    /// that the sender has not forgotten this node.
     pub(super) fn handle_ack(&mut self, path: Path) {
         if let Some(stream) = path.stream() {
             self.note(stream, Answer::Known);
@@ -138,8 +140,8 @@ impl Ending {
         }
     }
 
-    /// Called when a round of questions is over. Decides whether this node was forgotten, or asks
-    /// more members.
+    /// When the time for the current round of answers is over, decides whether this node was
+    /// forgotten. If that is still unclear, asks more members.
     pub(super) fn on_time(&mut self, now: Mono, membership: &Membership, rng: &mut ChaCha12Rng) {
         let due = |inquiry: &&Inquiry| inquiry.round_ends <= now;
         let Some(inquiry) = self.inquiry.as_ref().filter(due) else {
@@ -150,14 +152,14 @@ impl Ending {
             inquiry.count(Answer::Known),
         );
         let last = inquiry.round >= ROUNDS;
-        // Keep running if, after two rounds, no node has confirmed that our id was forgotten. One
-        // round is too short, because some streams open slowly. Also keep running if a node still
-        // answers in the last round that our id was not forgotten.
+        // Keep running in two cases. First, two rounds have passed, and no node has confirmed that
+        // our id was forgotten. (One round is too short, because some streams open slowly.) Second,
+        // the last round is over, and a node still denies that our id was forgotten.
         if (said == 0 && inquiry.round > 1) || (last && denied > 0) {
             return self.go_on_living(now, denied);
         }
         let others = inquiry.unasked(membership, rng);
-        // All nodes that have answered have forgotten our id, so this node stops.
+        // Every answer confirms that our id was forgotten, so this node stops.
         if said > 0 && denied == 0 && (last || others.is_empty()) {
             return self.end();
         }
@@ -230,8 +232,7 @@ impl Ending {
         }
     }
 
-    /// Stops asking other members and requests the shutdown of this node, because its id was
-    /// forgotten.
+    /// Ends the inquiry and requests a shutdown, because this node's id was forgotten.
     pub(super) fn end(&mut self) {
         self.inquiry = None;
         self.acts.push_back(Act::End);

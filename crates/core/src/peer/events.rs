@@ -1,4 +1,4 @@
-//! Events: publishes user events, and receives those of other nodes.
+//! Events: publishes user events, and receives the events that other nodes publish.
 //!
 //! A starting node receives the latest events from other nodes by reconciliation. The application
 //! may already have received these events before the node restarted. So the node marks an event as
@@ -9,10 +9,10 @@
 //! event's timestamp instead. A rumor spreads for only a few seconds. So after the first few
 //! seconds of uptime, an event from a rumor never counts as replayed.
 //!
-//! If an event had a timestamp in the future, it would stay the newest event until that
-//! time. So a node refuses to publish if it knows that its clock is ahead. If a node
-//! publishes such an event anyway, the other nodes refuse the event and report the
-//! publisher.
+//! If an event had a timestamp in the future, it would stay the newest event until that time. So a
+//! node refuses to publish if it knows that its clock is ahead. If a node publishes such an event
+//! anyway, the other nodes refuse the event and report the publisher's wrong clock to the
+//! application.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ pub(super) struct Events {
     pub(super) acts: Acts,
 }
 
-/// The known age of an event that has arrived.
+/// What this node knows about the age of a received event.
 #[derive(Clone, Copy)]
 enum Age {
     Told(Duration),
@@ -107,8 +107,8 @@ impl Events {
     }
 
     /// Called when a wrong clock has been corrected. Gives new timestamps to the events that this
-    /// node published while the clock was wrong. Drops the events of other nodes that have a
-    /// timestamp after `bound_ms`. Those nodes will publish these events again.
+    /// node published while the clock was wrong. If an event from another node has a timestamp
+    /// after `bound_ms`, drops the event. That node will publish the event again.
     pub(super) fn stamp_anew(&mut self, now: Now, gate: &mut ClockGate, bound_ms: u64) {
         for event in self.log.take_ahead_of(bound_ms) {
             if event.origin != self.me {

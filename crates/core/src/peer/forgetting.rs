@@ -11,9 +11,9 @@
 //!                             ◀─  the forgotten ids: 7, 9
 //! ```
 //!
-//! Nodes compare their member lists in ranges of keys. When a node sends the range that starts at
-//! the lowest key, it adds a fingerprint of its forgotten ids. A node without forgotten ids omits
-//! this fingerprint.
+//! In a reconciliation, nodes compare their member lists one key range at a time. When a node sends
+//! the range that starts at the lowest key, it adds a fingerprint of its forgotten ids. A node
+//! without forgotten ids omits this fingerprint.
 
 use super::leading::begins;
 use super::pack::Packer;
@@ -25,7 +25,7 @@ use crate::wire::{self, Packet, Path, section};
 /// Maximum number of forgotten ids in one answer. If the receiver lacks more ids, it notices that
 /// the fingerprints still differ, and asks again.
 const IDS_MAX: usize = 512;
-/// Bytes of one id in a list.
+/// The encoded size of one node id in a packet, in bytes.
 const ID_BYTES: usize = 19;
 
 /// The result of comparing a packet's forgotten ids with ours.
@@ -37,9 +37,9 @@ pub(super) struct Compared {
     pub(super) answers: Vec<Packet>,
 }
 
-/// Returns the fingerprint of our forgotten ids, for the packet that contains the ranges `members`.
-/// The result is empty if `members` does not begin at the lowest key, or if there are no forgotten
-/// ids.
+/// Returns the fingerprint of our forgotten ids, to be added to a reconciliation message. `members`
+/// contains the key ranges of that message. The result is empty if these ranges do not begin at the
+/// lowest key, or if there are no forgotten ids.
 pub(super) fn beside(forgotten: &Forgotten, members: &[Range]) -> Vec<Range> {
     let forgotten = forgotten.print();
     let said = forgotten.count > 0 && members.first().is_some_and(begins);

@@ -149,8 +149,8 @@ impl Peer {
                 Err(error @ DecodeError::OtherCluster(_)) => {
                     return self.refuse_undecoded(now, from, error);
                 }
-                // Without a key, `open` cannot distinguish a beacon from a multicast rumor. The
-                // bytes are not a valid beacon, so try to read them as a rumor.
+                // Without a cluster key, `open` cannot distinguish a beacon from a multicast rumor.
+                // The bytes are not a valid beacon, so try to read them as a rumor.
                 Err(_) => self.outbox.seal.open(Channel::Packet, bytes),
             },
             Err(OpenError::Forged) => self.outbox.seal.open(Channel::Packet, bytes),
@@ -159,9 +159,9 @@ impl Peer {
         match opened {
             Ok(Opened { plain, standing }) => {
                 match Packet::decode(&plain, &self.config.cluster) {
-                    // Ignore a multicast rumor if its sender has not echoed our
-                    // cookie yet. Otherwise each such rumor would cause many
-                    // challenges. The same rumors also arrive by gossip.
+                    // Ignore a multicast rumor if its sender has not echoed our cookie yet. Send no
+                    // challenge, because the sender would get challenges from many receivers at
+                    // once. The same rumors also arrive by gossip.
                     Ok(mut packet) if self.believes_all(&standing, packet.from) => {
                         self.handle_packet(now, Path::Multicast(from), &mut packet);
                     }
@@ -185,8 +185,8 @@ impl Peer {
         }
     }
 
-    /// Accepts the packet if it echoes our cookie, which proves that it is not a replay. Otherwise
-    /// sends a challenge.
+    /// Accepts the packet if it echoes our cookie. The echo proves that the packet is not a replay.
+    /// If the echo is missing or wrong, sends a challenge.
     fn prove(&mut self, now: Now, path: Path, packet: &mut Packet, proof: Unproven) {
         if packet.echo == Some(self.outbox.seal.cookie()) {
             let cookie = self.outbox.seal.cookie();
@@ -212,8 +212,8 @@ impl Peer {
         if self.outbox.seal.keyed() {
             answer.challenge = Some(self.outbox.seal.cookie());
         } else if let Some(seq) = packet.probe.ping {
-            // Without a key, answer the ping although the sender has not proven its address. The
-            // ack reveals only the id of this node, which any node may ask for.
+            // Without a cluster key, answer the ping although the sender has not proven its
+            // address. The ack reveals only the id of this node, which any node may ask for.
             answer = self.answer_to_ping(now, seq, false);
         }
         // The other node may have sent a challenge, too. Echoing its cookie costs nothing.
@@ -221,8 +221,8 @@ impl Peer {
         self.send_both_ways(path, packet.from, answer);
     }
 
-    /// Updates our member record if our cookie differs from `before`. The cookie changes when this
-    /// node discards a replay window to make room for a new window.
+    /// If our cookie differs from `before`, copies the new cookie into our member record. The
+    /// cookie changes when this node discards a replay window to make room for a new window.
     fn after_admission(&mut self, before: u64) {
         if self.outbox.seal.cookie() != before {
             self.membership.set_cookie(self.outbox.seal.cookie());

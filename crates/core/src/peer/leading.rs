@@ -70,11 +70,11 @@ pub(super) struct Leading {
 /// The decision about received news.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
-    /// The node uses the news from now on, as confirmed or unconfirmed.
+    /// The node uses the news from now on. `confirmed` says whether the news counts as confirmed.
     Believed { confirmed: bool },
     /// The node uses the news only if a manager confirms it.
     Doubted,
-    /// The news is not newer than the current news.
+    /// The received news is not newer than the stored news.
     Old,
 }
 
@@ -115,8 +115,8 @@ impl Leading {
     }
 
     /// Returns all *claims*: announcements of a leader that no manager has confirmed yet. If this
-    /// node already uses one of the claims, that claim comes first. The other claims follow, the
-    /// oldest first.
+    /// node's current leader news is such a claim, that claim comes first. The other claims follow,
+    /// the oldest first.
     pub(super) fn claims(&self) -> impl Iterator<Item = &LeaderNews> {
         let held = self.news.iter().filter(|_| !self.confirmed);
         held.chain(&self.claims)
@@ -151,8 +151,8 @@ impl Leading {
         let lacks = match &packet.leader {
             // If the sender begins a reconciliation with different news, send our news even if it
             // is older. The sender's newer news might be unconfirmed and wrong. In all other cases,
-            // send only newer news. Otherwise two nodes that reject each other's news would
-            // exchange it forever.
+            // send only newer news. Without this restriction, two nodes that reject each other's
+            // news would exchange it forever.
             Some(theirs) => ours.is_newer_than(theirs) || (begins && ours != theirs),
             None => packet.meeting.greeting == Some(Greeting::Welcome) || begins,
         };
@@ -293,8 +293,7 @@ impl Leading {
     }
 }
 
-/// Whether this is the first range of a new comparison. Such a range starts at
-/// the lowest key.
+/// Whether this is the first range of a new reconciliation. Such a range starts at the lowest key.
 pub(super) fn begins(first: &Range) -> bool {
     first.lo == LOWEST
 }

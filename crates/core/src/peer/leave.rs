@@ -1,4 +1,5 @@
-//! Leave: announces that this node leaves, and waits until enough peers know.
+//! Leave: announces that this node is leaving the cluster, and waits until enough peers have
+//! confirmed the announcement.
 //!
 //! The announcement is a rumor. Each node that receives it directly from the leaving node sends a
 //! confirmation back. The leaving node repeats the rumor to other peers until a few peers have
@@ -44,7 +45,7 @@ pub(super) enum Step {
     /// The leave is complete: `acked` peers have confirmed, and `wanted` were
     /// needed.
     Done { acked: usize, wanted: usize },
-    /// Send the rumor to peers that are not in `acked`.
+    /// Send the leave rumor again, to peers that are not in `acked`.
     Repeat {
         rumor: RumorId,
         acked: BTreeSet<NodeId>,
@@ -96,7 +97,7 @@ impl Leave {
         }
     }
 
-    /// Completes the leave if enough peers have confirmed it. Otherwise repeats the rumor.
+    /// Completes the leave if enough peers have confirmed it. Otherwise repeats the leave rumor.
     pub(super) fn on_time(&mut self, now: Mono, membership: &Membership) -> Option<Step> {
         let leaving = self.leaving.as_mut().filter(|leaving| !leaving.done)?;
         let table = membership.table();

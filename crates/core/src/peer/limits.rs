@@ -45,7 +45,7 @@ pub(super) struct Limits {
     /// Limits how many packets and beacons this node decrypts. Packets and beacons above the limit
     /// are dropped.
     pub(super) packets: PerAddress,
-    /// Answers to packets with another key.
+    /// Limits how many rejections this node sends for packets that use an unknown cluster key.
     pub(super) cards: Quota,
     /// Limits how many challenges this node sends. A challenge asks an unknown sender to echo our
     /// cookie.

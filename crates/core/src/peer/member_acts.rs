@@ -121,8 +121,8 @@ impl Peer {
                 // The member may be a new process with another clock, so discard what we
                 // know about its clock.
                 self.entries.gate_mut().forget(member.id);
-                // Until a peer has reported its clock, ask the first few
-                // members for their clocks.
+                // If no peer has reported its wall-clock time yet, ask the first few members for
+                // their time.
                 if self.entries.gate_mut().asks(member.id) {
                     self.membership.ask_time(true);
                     self.membership.look_at(now, member.id, &mut self.rng);

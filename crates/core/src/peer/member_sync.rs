@@ -38,17 +38,17 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of members or events in the answer to one message.
 const ITEMS_MAX: usize = 512;
 const DIFFERING_MAX: usize = 64;
-/// The shortest time between two reconciliations while many members join. The unit is the time for
-/// which gossip delays rumors to send them in batches.
+/// The shortest time between two reconciliations while many members join, as a multiple of the
+/// batching delay. The batching delay is how long gossip collects rumors before it sends them.
 const WAVE_WAITS: u32 = 16;
-/// The shortest batching delay of gossip at which this node skips reconciliations. A shorter delay
-/// means that few rumors are in flight. A reconciliation then finds the missing members sooner than
-/// gossip delivers them.
+/// A threshold for the batching delay of gossip. If the delay is shorter, this node does not skip
+/// reconciliations. Few rumors are then in flight, and a reconciliation finds the missing members
+/// sooner than gossip.
 const WAVE_WAIT_MIN: Duration = Duration::from_millis(80);
-/// The member list counts as nearly complete if the last reconciliation has added at most
-/// `1 / LACKED_SHARE` of the known members.
+/// The threshold for a nearly complete member list. The list is nearly complete if the last
+/// reconciliation has added at most `1 / LACKED_SHARE` of the known members.
 const LACKED_SHARE: usize = 8;
-/// Bytes of one key in a list.
+/// The encoded size of one reconciliation key in a packet, in bytes.
 const KEY_BYTES: usize = 30;
 
 #[derive(Debug, Clone, Copy)]
@@ -176,7 +176,7 @@ impl MemberSync {
         ask
     }
 
-    /// Stops all comparisons, because this node is leaving.
+    /// Stops all comparisons with peers, because this node is leaving.
     pub(super) fn stop(&mut self) {
         self.differing.clear();
         self.newcomer.stop();
@@ -282,10 +282,10 @@ impl MemberSync {
         });
     }
 
-    /// Sends the members that the peer lacks, and requests the members that this node
-    /// lacks. If this node already has an equally new or newer record of a member, it sends
-    /// that record instead of a request. If the member's id is forgotten, this node starts
-    /// a `Forget` rumor instead.
+    /// Sends the members that the peer lacks, and requests the members that this node lacks. There
+    /// are two exceptions to the requests. If our record of a member is at least as new as the
+    /// peer's record, this node sends our record. If the member's id is forgotten, this node starts
+    /// a `Forget` rumor.
     fn give_members(&mut self, held: Held<'_>, with: With, give: &[Key], want: &[Key]) {
         let id = |key: &Key| wire::member_of_key(key).id;
         // Do not send our record if the peer has a newer incarnation of the member.

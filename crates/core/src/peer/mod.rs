@@ -1,10 +1,10 @@
 //! Peer: the state machine of one node. It combines the components membership,
 //! gossip, discovery and entries.
 //!
-//! Each component makes its own decisions, and returns them as *acts* (actions for the
-//! caller). This module turns the acts into packets, rumors, events and wake-ups. It also
-//! passes each input to the right component. The shell calls [`Peer::handle`], and then
-//! calls [`Peer::poll_output`] until it returns `None`.
+//! Each component makes its own decisions, and returns them as *acts* (actions for the caller).
+//! This module turns the acts into packets, rumors, events and wake-ups. It also passes each input
+//! to the right component. The I/O code (the *shell*) calls [`Peer::handle`], and then calls
+//! [`Peer::poll_output`] until it returns `None`.
 
 mod act;
 mod address;
@@ -82,8 +82,8 @@ const PERSIST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state machine of one node. See the [module](self).
 ///
-/// The components do not call one another. Each component returns acts, and the
-/// peer carries them out.
+/// The components do not call one another. Each component returns actions (*acts*), and `Peer`
+/// performs them.
 #[derive(Debug)]
 pub struct Peer {
     config: Config,
@@ -109,8 +109,8 @@ impl Peer {
         Self::tuned(config, &Tuning::default(), now, seed)
     }
 
-    /// The same as [`Peer::new`], but with other constants, for simulations.
-    /// All nodes of a cluster need the same constants.
+    /// The same as [`Peer::new`], but with custom protocol parameters, for simulations. All nodes
+    /// of a cluster must use the same parameters.
     pub fn tuned(config: Config, tuning: &Tuning, now: Now, seed: [u8; 32]) -> Self {
         Self::begin(config, tuning, now, seed, false)
     }
@@ -192,7 +192,7 @@ impl Peer {
     /// arrived before you pass a timeout. Otherwise the node may accuse a
     /// member whose answer is still in a socket.
     ///
-    /// If a packet is dropped unread, there is no output, and the last
+    /// If the node drops a packet without reading its content, there is no output, and the last
     /// [`Output::WakeAt`] stays valid.
     pub fn handle(&mut self, now: Now, input: Input<'_>) {
         self.outbox.present = now.mono;
@@ -283,8 +283,8 @@ impl Peer {
 
     /// Called when the host at `address` has refused a packet or a stream. The refusal might be
     /// forged, so this node ignores it if the member at that address answers a ping. While many
-    /// nodes start, that member might read its socket with a delay (see `pause`). So it gets more
-    /// time to answer.
+    /// nodes start, that member might read its socket with a delay (see `pause`). So the member
+    /// gets more time to answer.
     fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
         let pause = pause::PAUSE * u32::from(self.rumors.gossip.several_start(now.mono));
         self.membership.refused(now, address, pause, &mut self.rng);

@@ -27,14 +27,14 @@ const PACE: u32 = 8;
 /// The longest time to wait for requested member records. After this time, the node may
 /// request the records from another member.
 const ANSWER_MAX: Duration = Duration::from_millis(200);
-/// The number of members in a row that must have the same view as this node. Then the view
-/// counts as complete. One member is not enough: two newcomers that know only each other
-/// would have the same view, too.
+/// The number of members in a row that must report the same view as this node before the view
+/// counts as complete. One member is not enough: two newcomers that know only each other would have
+/// the same view, too.
 const AGREEMENTS: u32 = 3;
-/// Number of extra comparisons that a node makes when its view seems complete. The wait doubles
-/// after each comparison. If thousands of nodes start at once, several nodes may have equal views
-/// that all lack the same member. Without the extra comparisons, only a probe would reveal the
-/// missing member, one or two seconds later.
+/// Number of extra times that a node compares its view with a peer's view after the view seems
+/// complete. The time between these comparisons doubles each time. If thousands of nodes start at
+/// once, several nodes may have equal views that all lack the same member. Without the extra
+/// comparisons, only a probe would reveal the missing member, one or two seconds later.
 const SETTLING: u32 = 5;
 /// Maximum number of `Alive` rumors that a newcomer forwards in a second. If more nodes start at
 /// once, nodes learn of the remaining members by comparing their views. Forwarding all rumors would
@@ -43,29 +43,28 @@ const ARRIVALS_MAX: u32 = 256;
 const ARRIVALS_SPAN: Duration = Duration::from_secs(1);
 
 /// The threshold for detecting that this node has met a separate part of the cluster. The node must
-/// learn of more than `known members / FOUND_SHARE` new members within [`FOUND_SPAN`]. Fewer new
-/// members might just be nodes that are starting.
+/// learn of more than `known members / FOUND_SHARE` new members within [`FOUND_SPAN`]. A smaller
+/// number might only mean that some nodes are starting.
 const FOUND_SHARE: usize = 4;
 const FOUND_SPAN: Duration = Duration::from_secs(1);
 
-/// How a node completes its view after its start.
+/// The progress of a node that has just started and is learning about all members.
 #[derive(Debug)]
 pub(super) struct Newcomer {
     /// True until `AGREEMENTS` members in a row have had the same view as this node.
     active: bool,
-    /// The time of the next comparison.
+    /// The time of the next comparison of our member list with a peer's list.
     compare_at: Option<Mono>,
-    /// The sequence number of the last comparison, and the time when it was sent. It is
+    /// The sequence number and the send time of the last ping that compares member lists. It is
     /// `None` after the answer has arrived.
     asked: Option<(u32, Mono)>,
     wait: Duration,
     /// The member from which this node has requested member records, and the time of the request.
     /// Meanwhile this node asks no other member, because that would fetch the same records twice.
     reconciles: Option<(NodeId, Mono)>,
-    /// Number of members that have appeared since the last comparison.
+    /// Number of members that have appeared since the last comparison of member lists.
     learned: usize,
-    /// Number of comparisons in a row in which the view of the other member was
-    /// equal.
+    /// Number of members in a row that have reported the same view as this node.
     agreed: u32,
     /// Number of extra comparisons of member lists that this node has made since its own list
     /// became complete.
@@ -100,8 +99,8 @@ impl Newcomer {
         }
     }
 
-    /// Starts again to compare our member list with the lists of other members, as after a start.
-    /// Call this method if our list may be out of date.
+    /// Restarts the comparison of our member list with the lists of other members, as if this node
+    /// had just started. Call this method if our list may be out of date.
     pub(super) fn begin(&mut self, now: Mono) {
         *self = Self {
             compare_at: Some(now),
@@ -122,14 +121,15 @@ impl Newcomer {
         self.active
     }
 
-    /// The time of the next comparison.
+    /// The time of the next comparison of our member list with a peer's list.
     pub(super) fn deadline(&self) -> Option<Mono> {
         self.compare_at
     }
 
     // --- inputs ---
 
-    /// Counts a new member. If the view is not complete yet, schedules a comparison.
+    /// Counts a new member. If the view is not complete yet, schedules a comparison with a peer's
+    /// view.
     pub(super) fn met_somebody(&mut self, now: Mono) {
         self.learned += 1;
         if self.active {
@@ -150,8 +150,8 @@ impl Newcomer {
     }
 
     /// Counts a received rumor about a new member. Returns `true` if there are too many such
-    /// rumors, so that this node must not forward this one. Other nodes then learn of the member
-    /// when they compare their member lists.
+    /// rumors. This node must then not forward the rumor. Other nodes will learn of the member when
+    /// they compare their member lists.
     pub(super) fn leaves_out_arrival(&mut self, now: Mono) -> bool {
         if now >= self.arrivals_since + ARRIVALS_SPAN {
             (self.arrivals_since, self.arrivals) = (now, 0);
@@ -182,8 +182,8 @@ impl Newcomer {
         self.compare_at = wait.map(|wait| now + wait);
     }
 
-    /// Called for each ack. If the ack answers our last comparison, delays the next
-    /// comparison according to the response time.
+    /// Called for each ack. If the ack answers our last request to compare member lists, delays the
+    /// next request. The longer the response time, the longer the delay.
     pub(super) fn answered(&mut self, now: Mono, seq: u32) {
         if let Some((_, asked_at)) = self.asked.take_if(|(asked, _)| *asked == seq)
             && !self.bugs.has(Bug::Impatient)

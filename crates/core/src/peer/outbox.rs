@@ -114,8 +114,7 @@ impl Outbox {
         });
     }
 
-    /// Sends a frame. The shell encrypts the stream and protects it against
-    /// replays.
+    /// Sends a frame. The I/O layer encrypts the stream and protects it against replays.
     pub(super) fn send_frame(&mut self, stream: StreamId, packet: &Packet) {
         let bytes = packet.encode(&self.packer.cluster);
         assert!(

@@ -13,8 +13,7 @@ use crate::membership::Heard;
 use crate::types::{Event, MemberState};
 use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, section};
 
-/// The answer to a hello lists some members, but omits its sender and its receiver. This constant
-/// is the number of these omitted members.
+/// Number of members that the answer to a hello does not list: the sender and the receiver.
 const UNNAMED: usize = 2;
 /// The largest number of members that a new node knows after the first answer to its hello.
 const KNOWS_MANY: usize = WELCOME_MEMBERS + UNNAMED;
@@ -46,8 +45,8 @@ impl Peer {
         }
         match self.author(from) {
             Author::Ourselves => self.handle_own_id(now, path, packet),
-            // Do not answer. Otherwise two nodes that have forgotten each other
-            // would answer each other for ever.
+            // Do not answer this packet. If two nodes have forgotten each other, their answers
+            // would never end.
             Author::Forgotten if packet.meeting.forgotten.is_some() => {}
             Author::Forgotten => self.send_forgotten(path, from),
             Author::Another => self.handle_sections(now, path, packet),
@@ -86,7 +85,7 @@ impl Peer {
         self.drain_acts(now);
     }
 
-    /// Handles a packet of another node, section by section.
+    /// Handles a packet from another node, section by section.
     fn handle_sections(&mut self, now: Now, path: Path, packet: &mut Packet) {
         let from = packet.from;
         let source = match path {
@@ -133,7 +132,7 @@ impl Peer {
         self.handle_digest(now, packet);
     }
 
-    /// Handles rumors, members and events.
+    /// Handles the rumors, member records and events in `packet`.
     fn handle_news(&mut self, now: Now, path: Path, packet: &mut Packet) {
         let from = packet.from;
         for rumor in &packet.rumors {
@@ -262,8 +261,8 @@ impl Peer {
             let is_news = self.leading.handle_news(now.mono, theirs);
             self.drain_leading(now);
             if is_news {
-                // This news did not come as a rumor, so other nodes nearby may lack it,
-                // too. Start a rumor for them.
+                // This news did not come as a rumor, so other nodes may lack it, too. Start a rumor
+                // for them.
                 if !leaves && !self.member_sync.newcomer.is_active() {
                     self.originate(now, Body::Leader(theirs.clone()));
                 }
@@ -372,10 +371,10 @@ impl Peer {
         self.entries
             .handle_digest(Moment { now, members }, from, equal);
         self.drain_entries(now);
-        // Only one of the two nodes should start the comparison, or both would send the same
+        // Only one of the two nodes should start the reconciliation, or both would send the same
         // members. A `Welcome` is the answer to our hello. If we know many members, or far more
-        // than the `Welcome` lists, its sender has just started. In that case, let the sender start
-        // the comparison.
+        // than the `Welcome` lists, assume that the other node has just started. In that case, let
+        // the other node start the reconciliation.
         let knows = packet.members.records.len() + UNNAMED;
         let greeted = packet.meeting.greeting == Some(Greeting::Welcome)
             && self.member_sync.newcomer.is_active()
@@ -393,7 +392,8 @@ impl Peer {
         }
     }
 
-    /// Compares all data with a member.
+    /// Starts a reconciliation, which compares all data of this node with the data of the member
+    /// `with`.
     fn reconcile_with(&mut self, now: Now, with: NodeId) {
         self.outbox.counters.reconciliations += 1;
         let held = Held {
@@ -451,8 +451,8 @@ impl Peer {
                 answer.meeting.greeting = Some(Greeting::Hello);
                 answer.digest = Some(self.digest(0));
             }
-            // Without a key, a member also sends challenges to nodes that it does not
-            // list. The member might not know this node, so send our record.
+            // Without a cluster key, a challenge from a member can mean that the member does not
+            // know this node. So send our record.
             if stranger || !self.outbox.seal.keyed() {
                 answer.rumors.push(self.rumors.my_alive());
             }
@@ -467,8 +467,9 @@ impl Peer {
         self.send(path, None, packet);
     }
 
-    /// Informs the sender if one of the two nodes considers the other node failed, or if the sender
-    /// is unknown. `incarnation` is our incarnation before this packet was handled.
+    /// Sends a correction to the sender in two cases: one of the two nodes considers the other node
+    /// failed, or the sender is unknown. `incarnation` is our incarnation before this packet was
+    /// handled.
     fn correct(
         &mut self,
         path: Path,

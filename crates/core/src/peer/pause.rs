@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// The length of one pause, during which the node does not read its socket. A pause delays timers,
-/// so it is shorter than `LATE_AFTER`. A regular probe waits about five times as long before it
-/// repeats its ping.
+/// The length of one pause, during which the node does not read its socket. A pause also delays
+/// timers. It is shorter than `LATE_AFTER`, so that this delay does not count as a late wake-up. A
+/// regular probe waits about five times as long as a pause before it repeats its ping.
 pub(super) const PAUSE: Duration = Duration::from_millis(18);
 /// The largest number of packets within [`PAUSE`] that does not count as a flood. With the
 /// usual system settings, a socket buffer has room for about 90 full packets.
@@ -29,7 +29,7 @@ const AFTER_FLOOD: Duration = Duration::from_secs(1);
 /// the node delays its next read.
 #[derive(Debug, Default)]
 pub(super) struct Pauses {
-    /// The total number of packets that the shell had received at its last read.
+    /// The total number of packets that the node had received when it last read its socket.
     received: u64,
     /// The time of the last read that found packets.
     read_at: Option<Mono>,

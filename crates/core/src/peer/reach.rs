@@ -55,7 +55,8 @@ pub(super) struct Reach {
 #[derive(Debug)]
 struct Credit {
     bytes: usize,
-    /// Whether a packet was not sent because of the limit.
+    /// Whether a packet was not sent because of the byte limit for answers to an unvalidated
+    /// address.
     exceeded: bool,
 }
 
@@ -81,8 +82,8 @@ impl Reach {
         self.proven.insert(address, now);
     }
 
-    /// Whether this many bytes may be sent now. If so, they count toward the
-    /// limit.
+    /// Whether this many bytes may be sent now. If so, they count toward the byte limit for the
+    /// answers to the current packet.
     pub(super) fn pays_for(&mut self, bytes: usize) -> bool {
         let Some(credit) = &mut self.credit else {
             return true;
@@ -121,12 +122,14 @@ impl Reach {
         });
     }
 
-    /// Whether an answer was not sent because of the limit.
+    /// Whether an answer was not sent because of the byte limit for answers to an unvalidated
+    /// address.
     pub(super) fn left_out(&self) -> bool {
         self.credit.as_ref().is_some_and(|credit| credit.exceeded)
     }
 
-    /// Removes the limit after the current packet has been handled.
+    /// Removes the byte limit for answers. Call this method after the current packet has been
+    /// handled.
     pub(super) fn end_limit(&mut self) {
         self.credit = None;
     }

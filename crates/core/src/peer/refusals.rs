@@ -63,7 +63,7 @@ struct Line {
     refusal: Refusal,
     told: Mono,
     last: Mono,
-    /// How many times the refusal came again since the last report.
+    /// How many times the refusal was repeated since the last report.
     again: u64,
 }
 

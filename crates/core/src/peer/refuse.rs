@@ -72,7 +72,7 @@ impl Peer {
         self.refuse_from(now.mono, Sender::Sure, refusal);
     }
 
-    /// Tells a node with another key that the keys differ.
+    /// If a packet uses an unknown cluster key, tells its sender that the keys differ.
     pub(super) fn turn_away(&mut self, now: Now, from: SocketAddr, bytes: &[u8]) {
         if self.outbox.seal.may_turn_away(bytes) && self.outbox.limits.cards.admit(now.mono, from) {
             let own = Stranger::new(&self.config.keys, &self.config.cluster, now.wall_ms);
@@ -92,8 +92,8 @@ impl Peer {
             .handle_stranger(now, from, way, by, same_name);
     }
 
-    /// Refuses a packet. With a cluster key, this node trusts the sender's address. Without a key,
-    /// the address may be forged.
+    /// Refuses a packet. The source address counts as verified only if the cluster has a key.
+    /// Without a key, any host could have sent the packet.
     pub(super) fn refuse(&mut self, now: Mono, refusal: Refusal) {
         let sender = if self.outbox.seal.keyed() {
             Sender::Sure

@@ -55,7 +55,7 @@ impl Rumors {
         self.my_alive.clone()
     }
 
-    /// Makes a new rumor of this node.
+    /// Creates a new rumor, with this node as its origin.
     pub(super) fn originate(&mut self, mut body: Body) -> Rumor {
         self.messages = MessageCounter(self.messages.0 + 1);
         let alive = match &mut body {
@@ -86,7 +86,7 @@ impl Rumors {
     }
 }
 
-/// Groups ids by origin and run. `true` marks the ids of rumors that need a
+/// Groups ids by their fields `origin` and `run`. `true` marks the ids of rumors that need a
 /// stream.
 pub(super) fn group(ids: impl IntoIterator<Item = (RumorId, bool)>) -> Vec<RumorIds> {
     let mut lists: Vec<RumorIds> = Vec::new();

@@ -67,10 +67,10 @@ impl Peer {
         self.outbox.send_packet(address, &packet, &mut self.rng);
     }
 
-    /// Whether to add a challenge to this packet, in case its destination is not validated yet. A
-    /// probe needs no challenge, because its ack also validates the address. While many nodes
-    /// start, gossip contains no challenge either. In that phase, gossip constantly goes to new
-    /// receivers, and each receiver would have to answer with an extra packet.
+    /// Whether this packet should carry a challenge when it goes to an address that is not
+    /// validated yet. A probe needs no challenge, because its ack also validates the address. While
+    /// many nodes start, gossip contains no challenge either. In that phase, gossip constantly goes
+    /// to new receivers, and each receiver would have to answer with an extra packet.
     fn asks_for_echo(&self, packet: &Packet) -> bool {
         let is_gossip = !packet.rumors.is_empty() && packet.meeting.greeting.is_none();
         let is_spared = is_gossip && self.rumors.gossip.many_start(self.outbox.present);
@@ -86,8 +86,8 @@ impl Peer {
         (entry.introduced != self.outbox.standing() && cookie != 0).then_some(cookie)
     }
 
-    /// Records that a member has a replay window for our salt. Call this when the member
-    /// has answered one of our packets.
+    /// Records that a member has a replay window for our current encryption salt. Call this when
+    /// the member has answered one of our packets.
     pub(super) fn introduced_to(&mut self, id: NodeId) {
         let standing = self.outbox.standing();
         self.membership.set_introduced(id, standing);
@@ -143,8 +143,8 @@ impl Peer {
         }
     }
 
-    /// Closes streams with a goodbye, so that the other side does not consider
-    /// this a crash.
+    /// Sends a goodbye message on each of these streams, and closes them. The message tells the
+    /// other node that this node has not crashed.
     pub(super) fn say_goodbye(&mut self, streams: Vec<StreamId>) {
         for stream in streams {
             let mut packet = self.outbox.packer.empty();
@@ -208,7 +208,7 @@ impl Peer {
 
     // --- acts ---
 
-    /// Carries out the acts of a component.
+    /// Performs the actions that a component has requested.
     fn carry_out(&mut self, now: Now, acts: Acts) {
         for act in acts {
             match act {

@@ -66,11 +66,10 @@ impl Peer {
         self.settle(now);
     }
 
-    /// Sets or deletes the value of a key. The result follows as
+    /// Sets or deletes the value of a key. The node reports the result later as
     /// [`Output::Written`](crate::Output::Written), or as
-    /// [`Output::Unacknowledged`](crate::Output::Unacknowledged) after a
-    /// timeout. Readers see the old value until the write is durable on this
-    /// node.
+    /// [`Output::Unacknowledged`](crate::Output::Unacknowledged) after a timeout. Readers see the
+    /// old value until the write is durable on this node.
     ///
     /// # Errors
     /// See [`WriteError`]. After an error, nothing has changed.
@@ -85,9 +84,9 @@ impl Peer {
         pending
     }
 
-    /// Makes many writes, which become durable together. Each write is accepted
-    /// or refused separately. The result is `None` if the write deletes a key
-    /// that has no value. The accepted writes have consecutive tickets.
+    /// Makes many writes, which become durable together. Each write is accepted or refused
+    /// separately. The result for a write is `Ok(None)` if that write deletes a key that has no
+    /// value. The accepted writes get consecutive tickets (ids).
     pub fn write_all<'a, W: Into<Wanted>>(
         &mut self,
         now: Now,
@@ -120,9 +119,9 @@ impl Peer {
     /// after two parts of the cluster had no contact for a long time. Returns how many
     /// entries this node kept or dropped.
     ///
-    /// Use [`Keep`](SharedChoice::Keep) on one node. The two sides then synchronize their
-    /// entries through this node. Use [`Discard`](SharedChoice::Discard) on every node of
-    /// the side that drops its entries.
+    /// Use [`Keep`](SharedChoice::Keep) on one node. The two parts then synchronize their entries
+    /// through this node. Use [`Discard`](SharedChoice::Discard) on every node of the part that
+    /// drops its entries.
     ///
     /// # Errors
     /// Returns [`NotParted`] if no decision is needed.
@@ -137,7 +136,7 @@ impl Peer {
 
     // --- inputs ---
 
-    /// Handles the shell's report that a batch was stored, or that storing it failed.
+    /// Handles the I/O layer's report that a batch was stored, or that storing it failed.
     pub(super) fn handle_store(&mut self, now: Now, input: Input<'_>) {
         let members = &self.membership;
         match input {
@@ -154,7 +153,7 @@ impl Peer {
         self.drain_entries(now);
     }
 
-    /// Runs the timers that are due, and asks the shell to store new entries.
+    /// Runs the timers that are due, and asks the I/O layer to store new entries.
     pub(super) fn tend_entries(&mut self, now: Now) {
         self.entries.gate_mut().on_time(now.mono);
         self.membership.ask_time(self.entries.gate().is_alone());
@@ -189,7 +188,8 @@ impl Peer {
         write: &Write<'_>,
         wanted: Wanted,
     ) -> Result<PendingWrite, WriteError> {
-        // The clock may have been corrected since the last input.
+        // The clock may have been corrected since the last input. If so, first repair the wrong
+        // timestamps.
         self.rewind_clock(now);
         let pending = self.entries.write(now, write, wanted);
         self.outbox.counters.shared_writes += u64::from(pending.is_ok());

@@ -13,12 +13,12 @@ use crate::membership::{Cause, Change, Heard};
 use crate::types::{MemberState, Refusal};
 use crate::wire::{Body, MemberRecord, Packet, Path, Rumor, RumorId, RumorIds, Subject};
 
-/// Maximum size in bytes of one rumor id in a list. Ids with the same origin and run are encoded
-/// together, and need less space.
+/// Maximum size in bytes of one rumor id in a list. Ids with the same `origin` and `run` are
+/// encoded together, and need less space.
 const ID_BYTES: usize = 52;
 
 impl Peer {
-    /// Starts a rumor of this node.
+    /// Creates a rumor, and starts to spread it.
     pub(super) fn originate(&mut self, now: Now, body: Body) {
         let rumor = self.rumors.originate(body);
         self.outbox.counters.rumors_originated += 1;
@@ -35,7 +35,7 @@ impl Peer {
         self.rumors.gossip.spread(now.mono, rumor, None);
     }
 
-    /// Handles a received rumor, and forwards it if it is news.
+    /// Handles a received rumor, and forwards it if it is new.
     pub(super) fn handle_rumor(&mut self, now: Now, path: Path, from: NodeId, rumor: &Rumor) {
         let id = rumor.id;
         if self.rumors.is_own(id) {
@@ -160,8 +160,8 @@ impl Peer {
             self.rumors.gossip.named(now, info.incarnation);
         }
         if unknown && !live && info.id != self.config.id && !self.membership.is_forgotten(info.id) {
-            // We do not know this member, and the sender reports it as failed or left.
-            // Greet the member, because it may still be running.
+            // We do not know this member, and the sender reports it as failed or left. Send a hello
+            // to the member, because it may still be running.
             self.greet_back(info.address);
         } else if heard == Heard::News && !live && self.membership.is_live(info.id) {
             // The received record has changed the member's state to *suspect*. Start a rumor, so
@@ -254,7 +254,7 @@ impl Peer {
         }
     }
 
-    /// Sends rumors that this node has kept.
+    /// Sends stored rumors to the node `to`.
     fn send_rumors(&mut self, path: Path, to: NodeId, rumors: Vec<Rumor>) {
         self.outbox.counters.rumors_sent += rumors.len() as u64;
         let (packer, gossip) = (&self.outbox.packer, &self.rumors.gossip);

@@ -17,9 +17,11 @@ use crate::id::NodeId;
 use crate::types::{EndOfStream, StreamId};
 use crate::wire::{Path, Purpose};
 
-/// Number of successors to which this node keeps an idle stream.
+/// Number of members to which this node keeps an idle stream, to detect their crashes. These
+/// members are the *successors*: their ids come next after this node's id.
 const SUCCESSORS: usize = 2;
-/// The delay between a change of the member view and the adjustment of the idle streams.
+/// How long this node waits after a change of the member list before it opens or closes idle
+/// streams.
 const SETTLE: Duration = Duration::from_millis(500);
 /// The delay before the next attempt, if an idle stream could not be opened.
 const RETRY: Duration = Duration::from_secs(5);
@@ -95,8 +97,8 @@ impl Streams {
         );
     }
 
-    /// Records the purpose that the other side has stated for a stream. If this node
-    /// opened the stream, only a goodbye changes the purpose.
+    /// Records the purpose that the other side has stated for a stream. If this node opened the
+    /// stream, only `Purpose::Goodbye` changes the purpose.
     pub(super) fn spoken(&mut self, stream: StreamId, peer: NodeId, purpose: Purpose) {
         if let Some(stream) = self.open.get_mut(&stream)
             && (!stream.ours || purpose == Purpose::Goodbye)
@@ -110,7 +112,7 @@ impl Streams {
     /// may have changed.
     pub(super) fn view_changed(&mut self, now: Mono) {
         // Keep the deadline of an earlier change. Otherwise frequent changes would postpone the
-        // adjustment again and again.
+        // update of the idle streams again and again.
         let at = now + SETTLE;
         self.ring_at = Some(self.ring_at.map_or(at, |set| set.min(at)));
     }
@@ -156,7 +158,7 @@ impl Streams {
         })
     }
 
-    /// Records that a short stream is in use, so that it stays open.
+    /// Records that a short-lived stream is in use, so that it stays open.
     pub(super) fn use_again(&mut self, now: Mono, id: StreamId) -> Option<Path> {
         let stream = self.open.get_mut(&id)?;
         stream.opened = now;

@@ -18,8 +18,8 @@
 //! No node keeps state between two messages. So if a message is lost, or a set changes meanwhile,
 //! the nodes only have to try again.
 //!
-//! The ranges of one message must ascend and must not overlap, so that a node can answer in one
-//! pass over its own set. A range that breaks this rule is ignored.
+//! The ranges of one message must be in ascending order and must not overlap, so that a node can
+//! answer in one pass over its own set. A range that breaks this rule is ignored.
 //!
 //! Source: Meyer, "Range-Based Set Reconciliation" (arXiv:2212.13567). Section V
 //! describes sums of hashes as fingerprints. A member could forge such a sum to hide a
@@ -97,9 +97,9 @@ pub enum RangeBody {
 /// The result of processing a received message: what to send, and what to request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
-    /// Ranges to send back, in ascending order. The list is empty if all differences are
-    /// found. It has at most [`PARTS_MAX`] ranges for each received range, so it may need
-    /// several messages.
+    /// Ranges to send back, in ascending order. The list is empty if no range needs further
+    /// comparison. The list has at most [`PARTS_MAX`] ranges for each received range, and might not
+    /// fit into one message.
     pub reply: Vec<Range>,
     /// Keys that only we have. The caller should send their items. The list has at most
     /// [`MISSING_MAX`] keys. Without this limit, one short message from a new node could
@@ -108,8 +108,8 @@ pub struct Answer {
     /// Ranges with further keys that only we have. These keys are not in
     /// `theirs_missing`, because that list has reached [`MISSING_MAX`].
     pub cut_off: Vec<(Key, Key)>,
-    /// Keys that only the other side has, in ascending order. Ask for their
-    /// items. There are at most [`KEYS_TAKEN_MAX`] for each received range.
+    /// Keys that only the other side has, in ascending order. Ask for their items. There are at
+    /// most [`KEYS_TAKEN_MAX`] keys for each received range.
     pub ours_missing: Vec<Key>,
 }
 
@@ -255,8 +255,8 @@ fn difference(set: &(impl Set + ?Sized), range: &Range, theirs: &[Key], answer: 
     }
 }
 
-/// The next lower key. Keys are numbers of 192 bits. This is never called with
-/// the lowest key, because each part begins above the start of the range.
+/// Returns `key` minus one, with the key read as a 192-bit number. `key` is never the lowest key,
+/// because it is a split point above the start of a range.
 fn predecessor(mut key: Key) -> Key {
     for byte in key.iter_mut().rev() {
         let borrow = *byte == 0;

@@ -6,8 +6,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A simple reference implementation of `Set`. The tests compare the implementation for
-/// sorted slices with it.
+/// A simple reference implementation of `Set`. The tests check that the implementation for sorted
+/// slices gives the same results.
 impl Set for BTreeSet<Key> {
     fn fingerprint(&self, lo: &Key, hi: &Key) -> Fingerprint {
         Fingerprint::of(self.range(*lo..=*hi))

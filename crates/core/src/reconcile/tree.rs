@@ -25,7 +25,7 @@ const CAP: usize = 64;
 /// The smallest number of items that a tree node should have. A node with fewer items is
 /// merged with a neighbour that has room.
 const FEW: usize = CAP / 4;
-/// Number of items per leaf when the tree is built from sorted items. This leaves room
+/// Number of items per leaf when the tree is built from sorted items. The remaining slots are free
 /// for later inserts.
 const FILL: usize = CAP * 3 / 4;
 /// A leaf takes items from a full neighbour only if the leaf has at least this many free slots.
@@ -322,8 +322,8 @@ fn place_of<T>(items: &[T], key_of: impl Fn(&T) -> &Key, key: &Key) -> Result<us
     }
 }
 
-/// The order of two keys. The first eight bytes are compared first, because
-/// that takes only one instruction, and they are almost always different.
+/// Compares two keys. The first eight bytes are compared first, which takes only one instruction.
+/// These bytes almost always differ.
 fn order(one: &Key, other: &Key) -> Ordering {
     let heads = head(one).cmp(&head(other));
     heads.then_with(|| one.cmp(other))
@@ -371,8 +371,8 @@ impl<V> Node<V> {
         sum
     }
 
-    /// Inserts an item. Returns the old value, and the right half if the node
-    /// had to be split.
+    /// Inserts an item, and returns the old value. If this tree node had to be split, also returns
+    /// the new node with the higher keys.
     fn insert(&mut self, key: Key, value: V) -> (Option<V>, Option<Child<V>>) {
         let before = match self {
             Node::Leaf(items) => match place_of(items, |(own, _)| own, &key) {
@@ -461,9 +461,8 @@ impl<V> Node<V> {
         }
     }
 
-    /// Adds the items of a range to `sum`. `within.0` is `true` if all keys of this node
-    /// are known to be above `lo`. `within.1` is `true` if they are known to be below
-    /// `hi`.
+    /// Adds the items of a range to `sum`. `within.0` is `true` if all keys in this subtree are
+    /// known to be above `lo`. `within.1` is `true` if they are known to be below `hi`.
     fn add_range(&self, lo: &Key, hi: &Key, within: (bool, bool), sum: &mut Fingerprint) {
         match self {
             Node::Leaf(items) => {

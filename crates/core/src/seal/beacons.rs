@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use super::format::{Channel, Salt};
 use super::window::{Verdict, Windows};
 
-/// The windows of each link.
+/// The replay windows for beacons. Each link (multicast, broadcast) has its own windows.
 #[derive(Default)]
 pub(super) struct Beacons(BTreeMap<&'static str, Windows>);
 

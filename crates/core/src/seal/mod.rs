@@ -10,16 +10,16 @@
 //! KDF(cluster key, salt, [`Channel`]), and the nonce is the counter (LEB128). The salt is random.
 //! A node generates a new salt at each start, after each suspension of the process, and after every
 //! 2^20 packets. So a nonce is never repeated under one key, even if the clock is wrong, the data
-//! directory was copied, or a VM snapshot was restored. The channel is part of the key, so a beacon
-//! can never be opened as a packet.
+//! directory was copied, or a VM snapshot was restored. The key depends on the channel, so a beacon
+//! can never be decrypted as an ordinary packet.
 //!
 //! Encryption proves that the sender has the cluster key, but not that the packet is recent. An
 //! attacker can record a packet and send it again. So the receiver keeps a replay window for each
 //! salt. But the receiver loses windows when it restarts, or when it has too many windows. If a
 //! salt has no window, packets with this salt are [`Unproven`]. The receiver can read such packets,
 //! but must not act on them until one of them echoes the receiver's [`Seal::cookie`]. A packet with
-//! this echo is called a *proof*. The cookie is a random 64-bit number, so a proof cannot be older
-//! than the cookie. Three rules make proofs safe:
+//! this echo is called a *proof*. The cookie is a random 64-bit number that nobody can guess. So a
+//! proof must have been made after the cookie was generated. Three rules make proofs safe:
 //!
 //! - **The proof's counter and all lower counters count as seen.** Suppose that Bo acts on Ann's
 //!   packet 1, and then restarts. Ann then sends packet 3 as her proof. Without this rule, Bo
@@ -92,10 +92,10 @@ pub struct Opened {
     pub standing: Standing,
 }
 
-/// What is known about the sender of an opened packet.
+/// What is known about the sender of a received packet.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// There is no key. Any host may have sent the packet, any number of times.
+    /// There is no cluster key. Any host may have sent the packet, any number of times.
     Clear,
     /// The sender has our cluster key, and the packet is not a replay.
     Proven,
@@ -134,7 +134,7 @@ pub enum OpenError {
     /// The packet was modified in transit, was encrypted for another `Channel`, or is forged.
     #[error("packet was altered, made up or sealed for another channel")]
     Forged,
-    /// The packet was opened before, or its counter is too old for the replay window.
+    /// The packet was already received, or its counter is too old for the replay window.
     #[error("packet was seen before")]
     Replayed,
     /// The packet contains this node's own encryption salt. Either the packet is our own beacon, or
@@ -158,7 +158,7 @@ impl Seal {
         }
     }
 
-    /// Whether there is a key. If so, only sealed packets are accepted.
+    /// Whether there is a cluster key. If so, only encrypted packets are accepted.
     pub fn keyed(&self) -> bool {
         self.own.is_some()
     }
@@ -228,7 +228,7 @@ impl Seal {
         self.windows = Windows::default();
     }
 
-    /// Makes the packet with this body.
+    /// Builds a packet with the body `plain`. If there is a cluster key, the body is encrypted.
     pub fn seal(&mut self, channel: Channel, plain: &[u8], rng: &mut impl Rng) -> Vec<u8> {
         if self
             .own

@@ -54,7 +54,7 @@ impl Slot {
 }
 
 impl Sent {
-    /// Notes that a packet is sent.
+    /// Records that a packet was just sent to `to`.
     pub(super) fn note(&mut self, now: Mono, counter: u64, to: SocketAddr) {
         if self.ring.is_empty() {
             self.ring = vec![Slot::EMPTY; SLOTS];

@@ -21,7 +21,7 @@ use super::format::{PREFIX_BYTES, SALT_BYTES, Salt, VERSION};
 use crate::id::ClusterName;
 use crate::keyring::{KeyFingerprint, Keyring};
 
-/// Bytes of a [`Stranger`] on the wire.
+/// The encoded size of a [`Stranger`], in bytes.
 pub const CARD_BYTES: usize = 14;
 
 /// A short description of a node (its *card*). The node sends its card when it rejects a message

@@ -365,7 +365,7 @@ fn only_another_first_key_changes_the_salt_and_old_packets_stay_old() {
     assert_ne!(salt(&swapped), salt(&recorded));
     assert_eq!(bo.hear(&swapped), news("new key"));
     assert_eq!(bo.hear(&recorded), REPLAYED);
-    // After the old key is removed, packets with this key are refused unread.
+    // After the old key is removed, packets with this key are refused without decryption.
     takes_the_keys(&mut bo, &[8]);
     let theirs = OpenError::Key(key(7).fingerprint());
     assert_eq!(bo.hear(&recorded), Heard::Refused(theirs));

@@ -24,12 +24,12 @@ pub struct Config {
     pub version: String,
     /// The node's id. It stays the same as long as the data directory exists.
     pub id: NodeId,
-    /// The id of this run. It is new at every start.
+    /// The id of this process. It changes each time the node starts.
     pub run: RunId,
-    /// The incarnation for this start, see [`Incarnation::at_start`]. The shell must
-    /// persist the incarnation before it starts the node.
+    /// The incarnation for this start, see [`Incarnation::at_start`]. The caller must persist the
+    /// incarnation before it starts the node.
     pub incarnation: Incarnation,
-    /// The peer address that other nodes use.
+    /// The address at which other nodes reach this node.
     pub address: SocketAddr,
     /// The cluster keys. If there are none, packets are not encrypted.
     pub keys: Keyring,

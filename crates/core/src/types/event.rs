@@ -7,15 +7,15 @@ use super::member::{Member, UserEvent};
 use super::refusal::{Fatal, Refusal};
 use crate::entry::{Change, Entry};
 
-/// Why a member is no longer listed.
+/// Why a member was removed from the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForgetReason {
     /// An operator has removed the member permanently.
     Operator,
     /// A new node has answered at the member's address.
     Superseded,
-    /// The member left or failed long ago, or the list contained too many members that had left or
-    /// failed.
+    /// The member left or failed long ago, or the member list contained too many members that had
+    /// left or failed.
     Reaped,
 }
 
@@ -47,7 +47,7 @@ pub enum Event {
     MemberFailed(Member),
     /// A member has left.
     MemberLeft(Member),
-    /// A member is no longer listed.
+    /// A member was removed from the member list.
     MemberForgotten {
         /// The last state of the member.
         member: Member,
@@ -102,8 +102,7 @@ pub enum Event {
         /// The source address of the member's packets.
         from: Option<SocketAddr>,
     },
-    /// The peer address at which other nodes see this node differs from the address that
-    /// it advertises.
+    /// Other nodes see this node at an address that differs from its advertised address.
     AddressMismatch {
         /// The address that this node advertises.
         advertised: SocketAddr,
@@ -115,8 +114,8 @@ pub enum Event {
     /// exchange could bring back deleted entries. An operator has to choose which entries to keep:
     /// see [`Peer::recover_shared`](crate::Peer::recover_shared).
     SharedParted(Member),
-    /// The memory for shared entries is full, so this node could not store some writes of other
-    /// nodes. Reported at most once a minute.
+    /// The memory for shared entries is full, so this node could not store some writes from other
+    /// nodes. The event is reported at most once a minute.
     SharedFull {
         /// Memory in use, in bytes.
         bytes: u64,

@@ -35,7 +35,7 @@ impl Histogram {
         self.sum += took;
     }
 
-    /// The number of all durations.
+    /// How many durations the histogram has recorded.
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }

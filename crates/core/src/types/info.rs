@@ -131,7 +131,7 @@ pub struct Holdings {
     pub windows: usize,
     /// Number of user events.
     pub events: usize,
-    /// Number of streams, in both directions.
+    /// Number of open streams, both incoming and outgoing.
     pub streams: usize,
     /// Number of probes that wait for an answer.
     pub probes: usize,
@@ -151,7 +151,7 @@ pub struct DiscoveryInfo {
 /// The results of one provider.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProviderInfo {
-    /// `multicast`, `static` and so on.
+    /// The name of the provider, such as `multicast` or `static`.
     pub name: &'static str,
     /// Number of different addresses that the provider has found.
     pub found: usize,

@@ -8,14 +8,14 @@
 //! Any node with the cluster key can send leader news. So a node checks news before it accepts the
 //! news:
 //!
-//! | the node has | it receives newer news that | it accepts the news |
+//! | the stored news is | the received, newer news | the node accepts the received news |
 //! |---|---|---|
-//! | none, or unconfirmed news | [may be the first] | at once, as unconfirmed |
-//! | confirmed news | [follows] from it | at once, as confirmed |
-//! | anything | fits neither of these rows | when a manager confirms it |
+//! | missing or unconfirmed | [has plausible values] | at once, as unconfirmed |
+//! | confirmed | [is a plausible update] | at once, as confirmed |
+//! | in any state | fits neither of the rows above | when a manager confirms it |
 //!
-//! [may be the first]: LeaderNews::may_be_first
-//! [follows]: LeaderNews::follows
+//! [has plausible values]: LeaderNews::may_be_first
+//! [is a plausible update]: LeaderNews::follows
 //!
 //! In the second row, the revision, the term and the view number can grow only by a limited step.
 //! So even if the accepted news is forged, the real leader can replace it with news that has a
@@ -42,7 +42,7 @@ const FIRST_MAX: u64 = 1 << 52;
 /// holds the newest leader news.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderNews {
-    /// The id of the formed cluster.
+    /// The id of the cluster.
     pub cluster_id: u128,
     /// The revision of the latest change. It decides which news is newer. If
     /// the revisions are equal, the cluster id decides.

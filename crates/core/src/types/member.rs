@@ -7,11 +7,11 @@ use std::time::Duration;
 use crate::clock::Timestamp;
 use crate::id::{Incarnation, MessageCounter, NodeId, NodeName, RunId};
 
-/// The role of a node. Only managers can vote and lead. Otherwise, managers and workers do the same
-/// work.
+/// The role of a node. Only managers can vote and lead. In all other respects, managers and workers
+/// do the same work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Role {
-    /// The node votes and may lead. This is the default.
+    /// The node votes and can become the leader. This is the default.
     #[default]
     Manager,
     /// The node does everything except voting and leading.
@@ -91,8 +91,8 @@ pub struct Member {
     /// The state of the member, as this node sees it.
     pub state: MemberState,
     /// Whether the member has failed and its process is proven dead, so that the process cannot
-    /// come back. As proof, the members that checked it saw that its host refused their probes, or
-    /// that its streams ended.
+    /// come back. The proof comes from checks by other nodes: the member's host refused their
+    /// probes, or their streams to the member closed.
     pub crashed: bool,
     /// The version number of the member's state. If two reports about the member differ, the report
     /// with the higher incarnation wins.
@@ -113,11 +113,11 @@ pub struct Member {
 pub struct UserEvent {
     /// The time when the event was published, by the hybrid clock.
     pub timestamp: Timestamp,
-    /// The node that published it.
+    /// The node that published the event.
     pub origin: NodeId,
     /// The name of the event: 1 to 128 bytes.
     pub name: String,
-    /// The payload: up to 8 KiB of any bytes.
+    /// The payload: up to 8 KiB of arbitrary data.
     pub payload: Vec<u8>,
     /// Whether the event was published before this node started. A starting node receives the last
     /// 1,024 events. The application may already have seen these events before the node restarted.

@@ -63,9 +63,9 @@ pub enum Input<'a> {
         /// are needed to recognize the packet, so a shorter quote is ignored.
         quoted: &'a [u8],
     },
-    /// The shell has accepted a stream.
+    /// The I/O code has accepted a stream.
     StreamAccepted {
-        /// The id of the new stream. It is odd.
+        /// The id of the new stream. It must be an odd number.
         stream: StreamId,
         /// The source address.
         from: SocketAddr,
@@ -81,8 +81,8 @@ pub enum Input<'a> {
     StreamRefused {
         /// Why the stream was refused.
         refusal: Refusal,
-        /// The other side's answer, if it has refused our stream because it has a
-        /// different key.
+        /// The description that the other node has sent, if that node refused our stream because
+        /// the cluster keys differ.
         stranger: Option<Stranger>,
     },
     /// A stream has ended. Its id is not used again.
@@ -100,11 +100,11 @@ pub enum Input<'a> {
         /// Peer addresses. The node's own address is ignored if it is in the list.
         addresses: Vec<SocketAddr>,
     },
-    /// The node has a new peer address. The shell has already moved its sockets to this address.
-    /// The core raises the incarnation, notifies all members, and tells the shell which streams to
-    /// close.
+    /// The node has a new peer address. The I/O code has already moved its sockets to this address.
+    /// The node raises its incarnation, notifies all members, and tells the I/O code which streams
+    /// to close.
     ///
-    /// If a NAT hides the move, `address` may be the same as before. Then the core only reopens its
+    /// If a NAT hides the move, `address` may be the same as before. Then the node only reopens its
     /// streams.
     Readdressed {
         /// The new address at which other nodes reach this node.
@@ -168,7 +168,7 @@ pub enum Output {
     /// Connect to a peer. If there is a key, encrypt the stream. Buffer frames until the
     /// connection is ready.
     StreamOpen {
-        /// The id of the new stream. It is even.
+        /// The id of the new stream. It is an even number.
         stream: StreamId,
         /// The destination.
         to: SocketAddr,
@@ -180,22 +180,22 @@ pub enum Output {
         /// The frame without its length prefix.
         bytes: Vec<u8>,
     },
-    /// Close the stream after all earlier frames are sent. Do not pass `StreamEnded` to
-    /// the core for this stream.
+    /// Close the stream after all earlier frames are sent. Do not pass the input `StreamEnded` for
+    /// this stream.
     StreamClose {
         /// The stream.
         stream: StreamId,
     },
     /// Persist this record.
     Persist(Record),
-    /// Make entries durable, and then pass [`Input::Stored`]. The first batch has the
-    /// number 1. The shell may store several batches at once, but must keep their order. The
-    /// shell may handle later outputs before the batch is durable.
+    /// Make entries durable, and then pass [`Input::Stored`]. The first batch has the number 1. The
+    /// caller can store several batches at once, but must keep their order. The caller can handle
+    /// later outputs before the batch is durable.
     Store {
         /// The sequence number of the batch.
         batch: u64,
-        /// Entries to write, in this order. If a key occurs twice, the last
-        /// entry stays.
+        /// Entries to write, in this order. If a key occurs twice, the later entry replaces the
+        /// earlier one.
         entries: Vec<Entry>,
         /// Entries to remove. Remove an entry only if the stored entry for its key still
         /// has the same version.
@@ -213,8 +213,8 @@ pub enum Output {
     Unacknowledged {
         /// The ticket from [`PendingWrite`](crate::PendingWrite).
         ticket: Ticket,
-        /// Number of members that have stored the write, including this node. It is 0 if
-        /// even this node has not stored it.
+        /// Number of members that have stored the write, including this node. It is 0 if the write
+        /// is not yet stored anywhere, not even on this node.
         acked: usize,
     },
     /// Pass this event on to the application.
@@ -249,11 +249,11 @@ pub enum Timer {
     Greeting,
     /// This node tries again to reach an address at which an expected node is missing.
     LostPeer,
-    /// Two views have to be compared.
+    /// This node has to compare its data with the data of a peer.
     Reconcile,
     /// The idle streams, which detect crashes of neighbours, have to be opened or closed.
     Ring,
-    /// Members that failed or left long ago are removed from the list.
+    /// Members that failed or left long ago are removed from the member list.
     Reap,
     /// This node is leaving, and waits for confirmations.
     Leave,

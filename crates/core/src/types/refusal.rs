@@ -33,7 +33,7 @@ pub enum Refusal {
         /// The source address.
         from: SocketAddr,
     },
-    /// The packet was not encrypted, and this node has a key.
+    /// The packet was not encrypted, but this node has a cluster key and requires encryption.
     #[error(
         "packet from {from} is not sealed, this node has key {ours}: start that one with the same --key-file, or remove it"
     )]
@@ -72,7 +72,7 @@ pub enum Refusal {
     ClockAhead {
         /// The id of the node whose incarnation is too far ahead.
         id: NodeId,
-        /// The address of that node.
+        /// The address of the node whose incarnation is too far ahead.
         from: SocketAddr,
         /// The incarnation.
         incarnation: u64,
@@ -96,7 +96,7 @@ pub enum Refusal {
         "{from} says that this node was forgotten, but fewer than two members confirm that ({denied} denied it): this node keeps running; if an operator did forget this node, some members refuse its id, so stop it and give it a fresh data directory"
     )]
     NotForgotten {
-        /// The source address of the first packet that said that this node was forgotten.
+        /// The address that first told this node that its id was forgotten.
         from: SocketAddr,
         /// Number of members that have answered that this node was not forgotten.
         denied: usize,
@@ -150,8 +150,8 @@ impl Refusal {
     }
 }
 
-/// The error message if one of the two nodes lacks the other's key. Either the peer
-/// belongs to another cluster, or one of the nodes has missed a step of a key rotation.
+/// Builds the error message for a key mismatch: one node lacks the key of the other node. Either
+/// the peer belongs to another cluster, or one of the nodes has missed a step of a key rotation.
 fn other_key(theirs: &KeyFingerprint, ours: &str, from: &SocketAddr) -> String {
     let remedy = "give both the same --key-file, which a running node reads again when it changes, or remove the peer";
     let theirs = theirs.to_string();
@@ -227,7 +227,7 @@ pub enum ForgetError {
 /// Why an event was not published. After an error, nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PublishError {
-    /// The name is invalid. A name has 1 to 128 bytes without control
+    /// The name is invalid. A name must have 1 to 128 bytes, and must not contain control
     /// characters.
     #[error("an event name must have 1 to 128 bytes and no control characters")]
     Name,

@@ -189,8 +189,8 @@ fn compare_cluster(bytes: &[u8], cluster: &ClusterName) -> Result<(), DecodeErro
     Err(DecodeError::OtherCluster(name.into()))
 }
 
-/// Refuses a message that has too many fields, before it is decoded. An empty list item
-/// has two bytes on the wire, but takes hundreds of bytes in memory.
+/// Refuses a message that has too many fields. This check runs before decoding, to limit memory
+/// use: an empty list item has two bytes on the wire, but takes hundreds of bytes in memory.
 fn count_fields(mut bytes: &[u8]) -> Result<(), DecodeError> {
     let mut fields = 0;
     while !bytes.is_empty() {

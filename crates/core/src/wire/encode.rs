@@ -24,7 +24,7 @@ impl Packet {
     /// Adds padding, so that the packet is `bytes` long before encryption. If the packet
     /// is already longer, it does not change.
     pub fn pad(&mut self, cluster: &ClusterName, bytes: usize) {
-        /// Bytes for the tag and the length prefix of the padding field.
+        /// The size of the tag and the length prefix of the padding field, in bytes.
         const HEAD_BYTES: usize = 4;
         self.examination.padding = 0;
         let missing = bytes.saturating_sub(self.encode(cluster).len());
@@ -190,7 +190,7 @@ impl Beacon {
 }
 
 impl Rumor {
-    /// Bytes of the rumor in a packet. For entries, see [`entry_len`].
+    /// The encoded size of the rumor in a packet, in bytes. For entries, see [`entry_len`].
     pub fn encoded_len(&self) -> usize {
         match &self.body {
             Body::Entries(news) => {
@@ -203,7 +203,7 @@ impl Rumor {
 }
 
 impl MemberRecord {
-    /// Bytes of the record in a packet.
+    /// The encoded size of the record in a packet, in bytes.
     pub fn encoded_len(&self) -> usize {
         in_list(member_record(self).encoded_len())
     }
@@ -212,20 +212,20 @@ impl MemberRecord {
 /// Maximum size in bytes of a rumor that carries entries. The size does not include the
 /// entries.
 pub const RUMOR_BYTES: usize = 60;
-/// Bytes of an entry's name in a packet.
+/// The encoded size of an entry's name (its hash) in a packet, in bytes.
 pub const NAME_BYTES: usize = 27;
 
-/// Bytes of an event in a packet of a reconciliation.
+/// The encoded size of an event in a reconciliation packet, in bytes.
 pub fn event_len(item: &OldEvent) -> usize {
     in_list(old_event(item).encoded_len())
 }
 
-/// Bytes of a range in a packet.
+/// The encoded size of a range in a packet, in bytes.
 pub fn range_len(item: &Range) -> usize {
     in_list(range(item).encoded_len())
 }
 
-/// Maximum bytes of a shared entry in a packet.
+/// An upper bound for the encoded size of the shared entry `item` in a packet, in bytes.
 pub fn entry_len(item: &Entry) -> usize {
     // The sum covers key, origin, timestamp, ttl, content type and value, each with its tag.
     // Encoding the entry to measure it would be too slow, because a new node may need millions of

@@ -38,7 +38,8 @@ pub struct OldEvent {
     pub age_ms: Option<u64>,
 }
 
-/// The number of bytes of the sender's id that a packet in the short (`brief`) format contains.
+/// A packet in the short (`brief`) format contains only a prefix of the sender's id. This is the
+/// length of that prefix, in bytes.
 pub(super) const BRIEF_ID_BYTES: usize = 8;
 
 /// A request to ping `target` on behalf of the sender.
@@ -48,7 +49,7 @@ pub struct Relay {
     pub seq: u32,
     /// The member to ping.
     pub target: NodeId,
-    /// The address of that member.
+    /// The address of the member to ping.
     pub address: SocketAddr,
 }
 
@@ -76,7 +77,7 @@ pub struct Rumor {
 pub struct RumorId {
     /// The node that made the rumor.
     pub origin: NodeId,
-    /// The run of that node.
+    /// The id of the process that made the rumor. It changes each time the node starts.
     pub run: RunId,
     /// The sequence number of the rumor among all rumors with this `origin` and `run`.
     pub counter: MessageCounter,
@@ -140,7 +141,7 @@ pub struct Given {
 /// A position in the encoding of a large entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartOf {
-    /// The name of the entry.
+    /// The name (hash) of the entry.
     pub name: Key,
     /// Number of bytes before this position.
     pub offset: u32,
@@ -162,7 +163,7 @@ pub struct Part {
 pub struct Contact {
     /// The id of the node.
     pub id: NodeId,
-    /// The time, in ms of the hybrid clock.
+    /// The time of the last contact, in ms of the hybrid clock.
     pub at_ms: u64,
 }
 
@@ -180,7 +181,7 @@ pub struct Subject {
 pub struct RumorIds {
     /// The node that made the rumors.
     pub origin: NodeId,
-    /// The run of that node.
+    /// The id of the process that made the rumors. It changes each time the node starts.
     pub run: RunId,
     /// The sequence numbers of the rumors that fit into a packet.
     pub counters: Vec<MessageCounter>,
@@ -193,7 +194,7 @@ pub struct RumorIds {
 pub struct MemberInfo {
     /// The id of the node.
     pub id: NodeId,
-    /// The id of its process.
+    /// The id of the node's process. It changes each time the node starts.
     pub run: RunId,
     /// The incarnation. It shows which of two records for this id is newer.
     pub incarnation: Incarnation,
@@ -215,7 +216,7 @@ pub struct MemberInfo {
 /// The sender's information about one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberRecord {
-    /// The announcement of the member.
+    /// The record that the member has announced about itself.
     pub info: MemberInfo,
     /// The state of the member, as the sender sees it.
     pub state: crate::types::MemberState,
@@ -277,8 +278,7 @@ pub enum Purpose {
     Examine,
 }
 
-/// A packet by which a node announces itself to all nodes, by multicast or
-/// broadcast.
+/// A multicast or broadcast packet that announces a node to all other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Beacon {
     /// The id of the node.
@@ -290,7 +290,7 @@ pub struct Beacon {
     pub address: SocketAddr,
     /// Manager or worker.
     pub role: Role,
-    /// The message counter of the node.
+    /// The number of rumors that the node has created since its last start.
     pub messages: MessageCounter,
     /// A hash of the node's list of live members.
     pub view: u64,

@@ -1,5 +1,4 @@
-//! Wire: the messages between peers. They are typed and versioned, and have a
-//! maximum size.
+//! Wire: the messages between peers. Each message has a type, a version and a maximum size.
 //!
 //! A [`Packet`] is the content of a packet on a peer socket, or of a frame on a
 //! stream. A [`Beacon`] is the content of a packet on a discovery socket. The

@@ -71,8 +71,8 @@ impl Packet {
 /// Computes the 32-bit hash that two peers compare to find out whether their data differs.
 ///
 /// `fingerprint` is a hash of a peer's data. `seq` is the sequence number of the ping or ack, or 0
-/// for other packets. Different data gives the same digest with a probability of 1 in 2^32. The
-/// next probe has another `seq`, so it detects the difference.
+/// for other packets. Different data gives the same digest with a probability of 1 in 2^32. Even
+/// then, the next probe detects the difference, because that probe has a different `seq`.
 pub fn digest(fingerprint: u64, seq: u32) -> u32 {
     // The finalizer of SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
     let mut mixed = fingerprint ^ u64::from(seq).wrapping_mul(0x9e37_79b9_7f4a_7c15);

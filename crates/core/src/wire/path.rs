@@ -16,8 +16,8 @@ pub(crate) enum Path {
     Multicast(SocketAddr),
 }
 
-/// Maximum size in bytes of the packet fields that are not lists: cluster name,
-/// sender, `digest`, `echo`, `seen`, and `ping` or `ack`.
+/// The largest total size, in bytes, of the packet fields that are not lists: cluster name, sender,
+/// `digest`, `echo`, `seen`, and `ping` or `ack`.
 pub(crate) const FIXED_BYTES: usize = 160;
 
 /// How many bytes of one message are available for lists, such as the list of rumors.
@@ -42,7 +42,8 @@ impl Path {
 }
 
 impl Room {
-    /// Computes the space that remains if encryption adds `overhead` bytes to a packet.
+    /// Computes the space for lists in a packet. `overhead` is the number of bytes that encryption
+    /// adds to the packet.
     pub(crate) fn beside(overhead: usize) -> Self {
         let packet = PACKET_BYTES_MAX - overhead - FIXED_BYTES;
         Self { packet }
@@ -54,7 +55,7 @@ impl Room {
         self.packet
     }
 
-    /// The space in a message on this path.
+    /// The space for list items in one message on `path`, in bytes.
     pub(crate) fn on(self, path: Path) -> usize {
         match path {
             Path::Stream(..) => FRAME_BYTES_MAX - FIXED_BYTES,

@@ -18,8 +18,8 @@ use crate::reconcile::{Key, Range};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Probe {
     /// A ping with its sequence number. The number is random, and the ack must repeat it. So a node
-    /// that has not seen the ping cannot forge the ack. The node that now has the destination
-    /// address answers with its own id, even if the sender expected another node.
+    /// that has not seen the ping cannot forge the ack. The receiver always answers with its own
+    /// id, even if the sender expected another node at this address.
     pub ping: Option<u32>,
     /// The answer to the ping with this sequence number.
     pub ack: Option<u32>,
@@ -73,7 +73,7 @@ pub struct Members {
     /// Summaries of ranges of the node ids that an operator has removed permanently. The receiver
     /// compares these summaries with its own.
     pub forgotten_ranges: Vec<Range>,
-    /// Forgotten ids that the receiver lacks.
+    /// Ids of permanently removed nodes. The receiver does not have these ids yet.
     pub forgotten_ids: Vec<NodeId>,
 }
 
@@ -117,7 +117,8 @@ pub struct Entries {
     pub want_part: Option<PartOf>,
     /// A part of a large entry.
     pub part: Option<Part>,
-    /// Writes that the receiver has made, and that the sender has stored durably.
+    /// Confirms that the sender has stored these writes durably. The writes were made by the
+    /// receiver.
     pub stored: Vec<Key>,
     /// Asks whether the receiver has stored these writes durably.
     pub ask_stored: Vec<Key>,
@@ -128,7 +129,7 @@ pub struct Entries {
 /// A test of each transport between the two nodes (`dui doctor`).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Examination {
-    /// A request in an examination.
+    /// A request to test one transport.
     pub examine: Option<Examine>,
     /// The answer to an `examine`.
     pub examined: Option<Examined>,

@@ -204,8 +204,8 @@ fn any_packet() -> impl Strategy<Value = Packet> {
             let (confirm, report, forgotten, stream) = crash;
             let (examination, leader, (forgotten_ranges, forgotten_ids)) = examination;
             Packet {
-                // A brief packet has only half of the sender's id, so only that
-                // half can be decoded.
+                // If `brief` is set, the packet has only half of the sender's id. So only that half
+                // can be decoded.
                 from: if brief {
                     NodeId(from.0 >> 64 << 64)
                 } else {

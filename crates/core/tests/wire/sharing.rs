@@ -32,7 +32,7 @@ fn version() -> Version {
     }
 }
 
-/// The messages with shared entries for the golden file.
+/// The example messages about shared entries. The golden file stores their bytes.
 pub(crate) fn messages() -> Vec<Message> {
     let (name, tombstone) = (value().name(), Entry::tombstone("colour/sea", version()));
     let rumor = |body| Rumor {

@@ -1,11 +1,11 @@
 //! Order: the queue of a lock or an election, sorted by creation revision. Each client in
 //! the queue has one key, which is called its *place*.
 //!
-//! The store sorts keys by name, not by creation revision. So the store must visit all keys
-//! of a queue to find the predecessor of one key. With 10,000 clients, these visits would
-//! keep each new leader busy for many seconds. To avoid that, all requests for one queue
-//! share one sorted list. Each request updates this list with only the changes since the
-//! previous request.
+//! The store sorts keys by name, not by creation revision. So the store must visit all keys of a
+//! queue to find the predecessor of one key. After a leader change, this search is needed for every
+//! waiting client. With 10,000 clients, the searches would take many seconds. To avoid that, all
+//! requests for one queue share one sorted list. Each request updates this list with only the
+//! changes since the previous request.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -59,9 +59,9 @@ impl Order {
         earlier.rev().map(|(_, place)| place)
     }
 
-    /// Updates this order to `store`, which is a newer state of the same store. Returns
-    /// `None` if some of the needed changes are compacted, or if it is faster to sort all
-    /// keys again.
+    /// Applies the changes that `store` has received since this order was last updated. Returns
+    /// `None` if some of the needed changes are compacted, or if it is faster to sort all keys
+    /// again.
     fn follow(&mut self, store: &Store, name: &[u8]) -> Option<()> {
         let range = places(name);
         let keys = Keys::new(&range.key, &range.range_end);
@@ -80,8 +80,8 @@ impl Order {
     }
 
     /// Applies one change to the queue. If `change` is a deletion, `before` is the deleted version
-    /// of the key. Its creation revision gives the key's position in the queue. If `before` is
-    /// `None`, this function scans the whole queue for the key.
+    /// of the key. The creation revision of `before` gives the key's position in the queue. If
+    /// `before` is `None`, this function scans the whole queue for the key.
     pub(crate) fn apply(&mut self, change: &Record, before: Option<&Record>) {
         match (change.is_deletion(), before) {
             (false, _) => drop(self.places.insert(rank(change), change.clone())),

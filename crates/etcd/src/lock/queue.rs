@@ -6,9 +6,9 @@
 //! the lock. Every other client waits until the key of its predecessor is deleted. So one
 //! deletion wakes only one client.
 //!
-//! Etcd's client library (`clientv3/concurrency`) implements the same queue without this
-//! API, and uses the same keys. So a user of that library and a client of this API never
-//! hold the same lock at the same time.
+//! Etcd's client library (`clientv3/concurrency`) implements the same queue on the client side,
+//! with the same keys. So a user of that library and a client of the lock API never hold the same
+//! lock at the same time.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -48,7 +48,7 @@ pub(crate) struct Place {
     pub(crate) name: Vec<u8>,
     /// The client's key. It exists as long as the client is in the queue.
     pub(crate) key: Vec<u8>,
-    /// The revision that created the key. 0 if the key does not exist yet.
+    /// The revision at which the key was created. 0 if the key does not exist yet.
     pub(crate) revision: i64,
     pub(crate) lease: i64,
 }
@@ -67,10 +67,10 @@ pub(super) enum Turn {
 }
 
 impl Place {
-    /// Adds the client to the end of the queue, unless its lease is already in the queue.
-    /// Then waits until the client is at the front of the queue. Returns the client's
-    /// `Place`, and the revision at which the client was at the front. This revision is
-    /// `None` if the client's key was deleted during the wait.
+    /// Adds the client to the end of the queue, unless the queue already has a key for `lease`.
+    /// Then waits until the client is at the front of the queue. Returns the client's `Place`, and
+    /// the revision at which the client was at the front. Returns `None` as the revision if the
+    /// client's key was deleted during the wait.
     ///
     /// If the client stops waiting, its key is deleted. If the wait fails with an error, the key
     /// stays, so the client keeps its position when the request is retried.
@@ -102,11 +102,11 @@ impl Place {
         Ok((place, first))
     }
 
-    /// Returns the queue entry of this lease. If the lease is not in the queue, adds an
-    /// entry at the end of the queue.
+    /// Returns the queue entry for `lease`. If there is no such entry, adds one at the end of the
+    /// queue.
     ///
-    /// `value` does not replace the value of an existing entry. This request might be a delayed
-    /// duplicate, and the client might have announced a newer value in the meantime.
+    /// An existing entry keeps its value, because this request might be a delayed duplicate. The
+    /// client might have announced a newer value in the meantime.
     pub(super) async fn keep(
         etcd: &Etcd,
         name: Vec<u8>,
@@ -181,8 +181,8 @@ impl Place {
         let began = Instant::now();
         let order = etcd.orders().share(&self.name);
         loop {
-            // Another node may have become the leader, so this node's own copy can be stale.
-            // `read()` makes sure that the copy is up to date.
+            // Another node may have become the leader, so this node's copy of the store can be
+            // stale. `read()` makes sure that the copy is up to date.
             etcd.consistent().read().await.map_err(status)?;
             let (turn, revision) = order.read(etcd.consistent(), |order, store| {
                 (self.turn(order, store, slots), store.revision())
@@ -191,7 +191,7 @@ impl Place {
                 return Ok((turn, revision));
             };
             let awaited: Vec<_> = match others.len() {
-                // The client cannot get a slot while all keys in `others` exist. So watch only
+                // The client must wait until one of the keys in `others` is deleted. So watch only
                 // these keys and the client's own key. Then only a few clients wake up when a
                 // client leaves the queue.
                 ..=WATCHED_MAX => {
@@ -259,8 +259,8 @@ impl Place {
     }
 
     /// Creates a transaction that adds the client to the queue. The transaction writes the key even
-    /// if the key already exists. This write changes the key's `mod_revision`. So if an earlier
-    /// call of the same client is cancelled, its `withdrawal` no longer matches, and does not
+    /// if the key already exists. This write changes the key's `mod_revision`, which `withdrawal`
+    /// checks before it deletes the key. So cancelling an earlier call of the same client does not
     /// delete the key.
     fn taking(&self, value: &[u8]) -> TxnRequest {
         let held = Operation::Range(self.range());
@@ -368,7 +368,7 @@ pub(super) fn one(key: &[u8]) -> RangeRequest {
     }
 }
 
-/// The revision that created a key.
+/// The revision at which a key was created.
 fn created(key: &Record) -> i64 {
     key.fields().create_revision
 }

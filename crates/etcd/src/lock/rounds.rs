@@ -50,7 +50,7 @@ pub struct Standing {
     /// The client's key in the queue.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
-    /// The revision that created the key.
+    /// The revision at which the key was created.
     #[prost(int64, tag = "2")]
     pub revision: i64,
     /// Whether the client has the lock now.

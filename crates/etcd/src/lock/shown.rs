@@ -72,10 +72,10 @@ pub struct Shown {
     /// The client's key in the queue.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
-    /// The revision that created the key.
+    /// The revision at which the key was created.
     #[prost(int64, tag = "2")]
     pub create_revision: i64,
-    /// The revision that changed the key last.
+    /// The revision at which the key was last changed.
     #[prost(int64, tag = "3")]
     pub mod_revision: i64,
     /// The client's lease. The client's key is deleted together with this lease.
@@ -97,8 +97,8 @@ pub(crate) async fn list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> 
     Ok(Queues { queues }.encode_to_vec().into())
 }
 
-/// Returns a queue as soon as its first key differs from the version that the client last saw. If
-/// `wait_ms` passes first, returns the queue anyway.
+/// Waits until the first key of a queue has changed since the client last saw it, but at most for
+/// `wait_ms`. Then returns the queue.
 pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let looked: Looked = decode(request)?;
     let time = Duration::from_millis(looked.wait_ms);

@@ -32,7 +32,7 @@ pub(crate) struct LeaderKey {
     /// The key of the leader. It exists until the leadership ends.
     #[prost(bytes = "vec", tag = "2")]
     pub(crate) key: Vec<u8>,
-    /// The revision that created the key.
+    /// The revision at which the key was created.
     #[prost(int64, tag = "3")]
     pub(crate) rev: i64,
     #[prost(int64, tag = "4")]

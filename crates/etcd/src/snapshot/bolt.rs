@@ -160,8 +160,8 @@ impl Tree {
         let node = &mut self.0[level];
         if !node.has_room(&item) {
             // Each branch node must have at least two children. Otherwise etcd fails when it
-            // deletes keys from these children. So move the last child of the full `node` into the
-            // new branch node.
+            // deletes keys from these children. A new branch node would have only `item`, so also
+            // give it the last child of the full `node`.
             let next = match level {
                 0 => Node::default(),
                 _ => node.split_last(),
@@ -224,7 +224,7 @@ impl Node {
 
     fn write(&self, level: usize, pages: &mut Pages) -> u64 {
         let mut body = Vec::with_capacity(self.items.len() * HEADER_BYTES + self.data.len());
-        // The distance from the header of an item to its data.
+        // The distance from the header of an item to the item's data, in bytes.
         let mut distance = self.items.len() * HEADER_BYTES;
         for (key, value, link) in &self.items {
             let (at, key_length, value_length) = (distance as u32, *key as u32, *value as u32);

@@ -1,8 +1,8 @@
 //! Buckets: the content of the database file. An etcd 3.5 server with the same entries
 //! would have the same content in its file.
 //!
-//! The buckets for members, users and alarms are empty. The cluster that is restored from
-//! the file creates this data itself.
+//! The buckets for members, users and alarms are empty. When an etcd cluster is restored from the
+//! file, that cluster fills these buckets itself.
 
 use std::borrow::Cow;
 use std::iter;
@@ -74,8 +74,8 @@ impl Buckets {
         }
     }
 
-    /// The items of the bucket `meta` that record the last compaction. Empty if nothing was
-    /// compacted.
+    /// The items that describe the last compaction. They belong to the bucket `meta`. Empty if
+    /// nothing was compacted.
     fn compaction(&self) -> Vec<Item<'_>> {
         if self.compacted <= 0 {
             return Vec::new();

@@ -34,9 +34,9 @@ pub(crate) use feed::{Feed, Feeds};
 
 /// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
 const REPORT_EVERY: Duration = Duration::from_secs(600);
-/// The unit of an extra delay for progress notifications. Each stream adds this delay 0 to 59 times
-/// to `REPORT_EVERY`. So streams that were opened at the same time send their notifications at
-/// different times.
+/// The step by which the intervals of progress notifications differ between streams. The interval
+/// of a stream is `REPORT_EVERY` plus 0 to 59 of these steps. So streams that were opened at the
+/// same time send their notifications at different times.
 const REPORT_APART: Duration = Duration::from_secs(1);
 
 /// Serves all watches of a client.
@@ -122,8 +122,8 @@ async fn asked_for(etcd: Etcd, request: Result<Bytes, Status>) -> Result<Asked, 
 /// no leader.
 ///
 /// A new watch without a start revision begins after the returned revision. This node's own
-/// revision could be too old. The watch would then report changes that the client made before it
-/// started the watch.
+/// revision is not used, because it can be too old. With an old revision, the watch would report
+/// changes that the client made before it started the watch.
 async fn newest(etcd: &Etcd) -> i64 {
     let leader = etcd.consistent().leader(Duration::ZERO).await;
     let Ok(Place::There(_)) = leader else {

@@ -22,8 +22,8 @@ const IS_TOO_MUCH: &str = "etcdserver: too many requests";
 
 /// The memory limit for all watches of a node. It is enough for 200,000 watches with short keys.
 const BYTES_MAX: usize = 128 << 20;
-/// The largest ratio of the memory of one stream's watches to the unused part of `BYTES_MAX`. With
-/// a ratio of 3, one stream can use at most three quarters of `BYTES_MAX`.
+/// The factor that limits the memory of one stream. The limit is `SHARE` times the unused part of
+/// `BYTES_MAX`. So one stream can use at most three quarters of `BYTES_MAX`.
 const SHARE: usize = 3;
 /// The memory overhead of each watch, in addition to its keys.
 const WATCH_BYTES: usize = 600;

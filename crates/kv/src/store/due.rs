@@ -14,7 +14,7 @@ const KEYS_MAX: usize = 1_000;
 /// How many compacted changes one `Sweep` command visits to free their memory. This takes
 /// about 2 ms.
 const SWEEP: u64 = 1_000;
-/// The smallest number of expired revisions that triggers an automatic compaction. For fewer
+/// The number of revisions that must be old enough before the leader compacts them. For fewer
 /// revisions, an extra record in the Raft log is not worth the cost.
 const COMPACT_MIN: i64 = 1_000;
 /// The minimum time between two marks. A mark stores a revision with its timestamp.
@@ -47,9 +47,9 @@ impl Default for Keep {
 }
 
 impl Store {
-    /// Returns the next command that the leader must propose at the agreed time `now_ms`. The
-    /// leader calls this function again after each applied command. It also calls this function at
-    /// the time that [`Self::next_due_ms`] returns.
+    /// Returns the next command that the leader must propose at the time `now_ms`. The leader calls
+    /// this function again after each applied command. It also calls this function at the time that
+    /// [`Self::next_due_ms`] returns.
     ///
     /// `keep` says how much history is kept. With `None`, the whole history is kept until a
     /// client compacts it.
@@ -66,9 +66,9 @@ impl Store {
         Some(Change::Compact(CompactionRequest { revision, physical }))
     }
 
-    /// The agreed time at which the leader must call [`Self::due`] again, even if nothing
-    /// changes until then. At that time a lease expires, or enough revisions become old
-    /// enough for a compaction.
+    /// The time (see `Clock`) at which the leader must call [`Self::due`] again, even if nothing
+    /// changes until then. At that time a lease expires, or enough revisions become old enough for
+    /// a compaction.
     pub fn next_due_ms(&self, keep: Option<&Keep>) -> Option<u64> {
         let end = self.leases.ends().next().map(|(ends_ms, _)| ends_ms);
         let compaction = keep.and_then(|keep| self.next_compaction_ms(keep));
@@ -98,8 +98,8 @@ impl Store {
         let since_ms = now_ms.checked_sub(keep.age.as_millis() as u64)?;
         let later = self.marks.partition_point(|(ms, _)| *ms <= since_ms);
         // If the last command is older than `keep.age`, all revisions are old enough, so use the
-        // current revision. `self.marks` might not contain this revision, because an idle store
-        // adds no marks.
+        // current revision. `self.marks` might have no timestamp for this revision, because an idle
+        // store adds nothing to `self.marks`.
         let marked = match self.now_ms <= since_ms {
             true => now,
             false => self.marks.get(later.checked_sub(1)?)?.1,

@@ -4,7 +4,7 @@
 //! the same store on every manager, because the store reads no clock, no random numbers and no
 //! configuration. The leader validates each request before it writes the request to the log (see
 //! [`Change::check`]). The store does not validate the request again. So managers with different
-//! versions of dui stay equal, even if a later version accepts more requests.
+//! versions of dui keep identical stores, even if a later version accepts more requests.
 
 mod alarms;
 mod due;
@@ -28,8 +28,8 @@ pub use snapshot::{BadSnapshot, Loading, Snapshot};
 
 /// The default quota. It applies if the settings specify no quota.
 const QUOTA_BYTES: u64 = 2 << 30;
-/// Sets how much space must be free before the store clears the quota alarm automatically: more
-/// than 1 / `FREE` of the quota.
+/// The threshold for clearing the quota alarm automatically. More than 1 / `FREE` of the quota must
+/// be free.
 const FREE: u64 = 16;
 /// The overhead that the quota counts for each key and each lease, in bytes.
 const ITEM_BYTES: u64 = 64;
@@ -174,15 +174,15 @@ impl Store {
         self.versions.before(change)
     }
 
-    /// Returns all versions that still exist, the oldest first. For a million keys this
-    /// takes a second. So call this on a clone of the store, which lets writes continue.
+    /// Returns all versions that still exist, the oldest first. For a million keys this takes a
+    /// second. So call this on a clone of the store, to avoid blocking writes.
     pub fn versions(&self) -> AllVersions {
         self.versions.all()
     }
 
-    /// Returns the hash of all versions up to `revision`. 0 means the newest revision. For
-    /// a million keys this takes a second. So call this on a clone of the store, which lets
-    /// writes continue.
+    /// Returns the hash of all versions up to `revision`. 0 means the newest revision. For a
+    /// million keys this takes a second. So call this on a clone of the store, to avoid blocking
+    /// writes.
     ///
     /// # Errors
     /// [`Error::Compacted`] or [`Error::FutureRevision`].
@@ -190,8 +190,8 @@ impl Store {
         self.versions.hash(revision)
     }
 
-    /// How much time a lease has left at this agreed time. `None` if the lease has expired
-    /// or does not exist.
+    /// How much time a lease has left at the time `now_ms`. `None` if the lease has expired or does
+    /// not exist.
     pub fn lease(&self, id: i64, now_ms: u64) -> Option<LeaseLeft> {
         let lease = self.leases.get(id)?;
         let left_ms = lease.ends_ms.checked_sub(now_ms)?;
@@ -201,7 +201,8 @@ impl Store {
         })
     }
 
-    /// The agreed time at which a lease was granted. `None` if the lease does not exist.
+    /// The time at which a lease was granted, on the managers' common `Clock`. `None` if the lease
+    /// does not exist.
     pub fn granted_ms(&self, lease: i64) -> Option<u64> {
         self.leases.get(lease).map(|lease| lease.granted_ms)
     }
@@ -319,8 +320,8 @@ impl Store {
     }
 
     /// Applies a change, unless a request with the same id was already applied. If the change is
-    /// refused, the id is not stored. A refused request has changed nothing, so a client may retry
-    /// it.
+    /// refused, the id is not stored. A refused request has changed nothing, so a client can safely
+    /// retry it.
     fn once(&mut self, Once { id, change }: &Once) -> Result<Response, Error> {
         if let Some(answer) = self.answers.get(*id) {
             return answer;

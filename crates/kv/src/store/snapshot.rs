@@ -22,14 +22,14 @@ use crate::versions::{Counts, Versions};
 /// further item is added to the part.
 const PART_BYTES: usize = 256 * 1_024;
 
-/// An iterator over the parts of a store.
+/// An iterator that serializes a store in chunks (*parts*).
 #[derive(Debug)]
 pub struct Snapshot {
     store: Store,
     place: u64,
 }
 
-/// Reads a store from the parts of a [`Snapshot`].
+/// Rebuilds a store from the chunks (*parts*) of a [`Snapshot`].
 #[derive(Debug, Default)]
 pub struct Loading {
     head: Option<Head>,
@@ -60,7 +60,7 @@ struct Part {
     older: Vec<Bytes>,
     #[prost(message, repeated, tag = "5")]
     leases: Vec<Lease>,
-    /// Cached responses for requests that clients may retry, sorted by series.
+    /// Cached responses for requests that clients might retry, sorted by `id.series`.
     #[prost(message, repeated, tag = "6")]
     answers: Vec<Answer>,
 }
@@ -99,7 +99,7 @@ struct Head {
 }
 
 impl Store {
-    /// An iterator over all parts of this store.
+    /// Returns an iterator that serializes the whole store in chunks (*parts*).
     pub fn snapshot(&self) -> Snapshot {
         self.snapshot_from(0)
     }

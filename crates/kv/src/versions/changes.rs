@@ -72,7 +72,8 @@ impl Versions {
         Ok((changes, last))
     }
 
-    /// Returns the changes of `keys` that lie within the index range `places` of the history.
+    /// Returns the changes of `keys` from one part of the history. `places` is the index range of
+    /// this part.
     fn changes_at<'a>(&'a self, places: ops::Range<usize>, keys: Keys<'a>) -> Changes<'a> {
         let history = self.history.iter_from(places.start).take(places.len());
         Changes(Source::History(history, keys))

@@ -1,4 +1,4 @@
-//! Versions: all versions of all keys that are not compacted.
+//! Versions: all versions of all keys, except the compacted versions.
 //!
 //! Each version is one [`Record`]. Several indexes point to these records:
 //!
@@ -26,7 +26,7 @@ pub use changes::Changes;
 pub use hash::KvHash;
 pub(crate) use restore::Counts;
 
-/// All versions of all keys that are not compacted.
+/// All versions of all keys, except the compacted versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Versions {
     current: Sequence<Record>,
@@ -192,8 +192,8 @@ impl Versions {
         record
     }
 
-    /// Moves a version to `older`, and removes it from `leased`. Call this when a newer
-    /// version or a deletion has replaced the version.
+    /// Moves `record` to `older`, and removes it from `leased`. Call this when a newer version or a
+    /// deletion has replaced `record`.
     fn retire(&mut self, record: Record) {
         let fields = record.fields();
         if fields.lease != 0 {

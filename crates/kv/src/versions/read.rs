@@ -23,7 +23,7 @@ impl Versions {
         }
     }
 
-    /// Reads a range. The caller must have checked its revision with [`Self::check`].
+    /// Reads a range. The caller must have checked the revision of `request` with [`Self::check`].
     pub(crate) fn range(&self, request: &RangeRequest) -> Range {
         let keys = Keys::new(&request.key, &request.range_end);
         let revision = match request.revision {
@@ -105,7 +105,7 @@ impl Versions {
             .filter(|record| !record.is_deletion())
     }
 
-    /// The newest version of a key in `older` that was written at or before this revision.
+    /// Searches `older` for the last version of `key` that was written at or before `revision`.
     fn older_at(&self, key: &[u8], revision: i64) -> Option<&Record> {
         let behind = self.older.partition_point(|record| {
             let fields = record.fields();

@@ -2,18 +2,17 @@
 //! then frees the memory step by step.
 //!
 //! A compaction only sets the first revision that can still be read. Afterwards, the sweep visits
-//! each change before this revision once. For each change, it removes the version that the change
-//! has replaced. Sweeping a million changes takes seconds. So the leader splits the work into many
-//! commands in the Raft log. Each command removes the same versions on every manager. This matters
-//! because the remaining versions count towards the quota, and all managers must compute the same
-//! usage.
+//! each older change once, and removes the version that this change has replaced. Sweeping a
+//! million changes takes seconds. So the leader splits the work into many commands in the Raft log.
+//! Each command removes the same versions on every manager. This matters because the remaining
+//! versions count towards the quota, and all managers must compute the same usage.
 
 use super::Versions;
 use crate::error::Error;
 use crate::record::Record;
 
 impl Versions {
-    /// Compacts all revisions before this one.
+    /// Compacts all revisions before `revision`.
     pub(crate) fn compact(&mut self, revision: i64) -> Result<(), Error> {
         if revision <= self.compacted {
             return Err(Error::Compacted);

@@ -89,8 +89,9 @@ proptest! {
                 }
             }
             // Sometimes skip `update`, because a real manager can apply several commands before it
-            // updates its watches. Never skip `update` while compacted changes are waiting for a
-            // sweep. A real leader updates its watches before it proposes the sweep.
+            // updates its watches. Always call `update` while compacted changes are still in
+            // memory. A real leader also updates its watches before it frees these changes with
+            // `Sweep`.
             if dice < 6 || !store.is_swept() {
                 let woken = watches.update(&store);
                 prop_assert!(woken.iter().all(|id| watches.is_behind(*id)));

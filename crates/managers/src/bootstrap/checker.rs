@@ -38,8 +38,8 @@ fn explore(bounds: Bounds, without: Without, first: &[Step]) -> Report {
     let mut numbers: HashMap<u128, usize> = HashMap::from([(print(&begin), 0)]);
     // Each of the next three lists has one item for each state. `origins` has the step that first
     // led to the state. `fine` is true if no proposal is undecided, or if only an operator can
-    // resolve the state. `leads` lists the states that lead to this state in one step, not counting
-    // faults.
+    // resolve the state. `leads` lists the predecessors of the state. A predecessor reaches the
+    // state in one step that is not a fault.
     let mut origins: Vec<Option<(usize, Step)>> = vec![None];
     let mut fine = vec![begin.is_settled()];
     let mut leads: Vec<Vec<usize>> = vec![Vec::new()];

@@ -1,13 +1,13 @@
-//! Bootstrap: decides which managers may create a cluster, so that there is never a
-//! second one.
+//! Bootstrap: decides which managers are allowed to create a cluster. Its rules prevent the
+//! creation of two separate clusters.
 //!
-//! Several managers that belong to no cluster create one together. The manager with the lowest id
-//! makes a proposal. Each other manager accepts the proposal and writes its acceptance to disk.
-//! From then on, this manager *holds* the proposal, and accepts no other one. The proposer accepts
-//! last. So its acceptance proves that all managers have accepted. Then these managers form a Raft
-//! group, which makes one final decision: the cluster is created, or the proposal is abandoned. If
-//! a manager cannot accept a proposal, it vetoes the proposal and writes the veto to disk. The veto
-//! tells the other managers to stop waiting for this proposal.
+//! Several managers that belong to no cluster yet create the cluster together. The manager with the
+//! lowest id makes a proposal. Each other manager accepts the proposal and writes its acceptance to
+//! disk. From then on, this manager *holds* the proposal, and accepts no other one. The proposer
+//! accepts last. So its acceptance proves that all managers have accepted. Then these managers form
+//! a Raft group, which makes one final decision: the cluster is created, or the proposal is
+//! abandoned. If a manager cannot accept a proposal, it vetoes the proposal and writes the veto to
+//! disk. The veto tells the other managers to stop waiting for this proposal.
 //!
 //! ```text
 //! ann (lowest) ── Propose ──▶ bo, cy          bo, cy: write, start the group
@@ -59,8 +59,8 @@ pub struct Record {
     pub vetoed: BTreeSet<ClusterId>,
     /// Proposals that this manager accepted and later gave up.
     pub abandoned: BTreeSet<ClusterId>,
-    /// The formed cluster to which this manager belongs. The bootstrap never replaces
-    /// this cluster; only a recovery does.
+    /// The cluster to which this manager belongs. A proposal does not count as a cluster. Once this
+    /// field is set, only a recovery replaces the cluster.
     pub member: Option<ClusterId>,
 }
 
@@ -94,7 +94,7 @@ pub enum Message {
 /// What the caller has to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Output {
-    /// [`Bootstrap::record`] must be durable before any later output.
+    /// Write [`Bootstrap::record`] to disk, and sync it before carrying out the next `Output`.
     Write,
     /// Send a message about a proposal to another manager.
     Send {
@@ -135,8 +135,8 @@ pub struct Bootstrap {
 }
 
 impl Proposal {
-    /// Creates a proposal for these managers; `None` if the set is empty. Each `nonce` is used only
-    /// once, so two proposals with the same managers have different ids.
+    /// Creates a proposal for these managers; `None` if the set is empty. The caller must use each
+    /// `nonce` only once, so that two proposals with the same managers have different ids.
     pub fn new(cluster: &str, voters: BTreeSet<NodeId>, nonce: u128) -> Option<Self> {
         if voters.is_empty() {
             return None;
@@ -302,8 +302,8 @@ impl Bootstrap {
 
     // --- events ---
 
-    /// Handles a message from another manager. `reachable` says whether this manager can
-    /// reach the proposer.
+    /// Handles a message from another manager. `reachable` is `true` if the proposer is alive and
+    /// the proposal matches this manager's settings.
     pub fn handle(
         &mut self,
         from: NodeId,
@@ -331,10 +331,10 @@ impl Bootstrap {
                 outputs.push(send(from, proposal, answer));
             }
             Message::Veto | Message::Decided(Decision::Abandoned) => {
-                // Ignore these answers if this manager already belongs to a cluster, because the
-                // decision `Created` is final. Such an answer can still come from a manager that
-                // has left the cluster, for example during a recovery. If this manager gave up the
-                // proposal now, it would lose its log and its vote.
+                // Ignore `Veto` and `Abandoned` if this manager already belongs to a cluster,
+                // because the decision `Created` is final. A manager that has left the cluster, for
+                // example during a recovery, can still send these messages. If this manager dropped
+                // the proposal now, it would lose its log and its vote.
                 if self.holds(proposal) && self.record.member.is_none() {
                     self.give_up(&mut outputs);
                 }

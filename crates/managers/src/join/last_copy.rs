@@ -1,19 +1,18 @@
-//! Last copy: decides when a single manager continues a cluster that has lost its
-//! majority.
+//! Last copy: decides when a single manager recovers a cluster that has lost its majority.
 //!
-//! This module applies only to clusters that run on loopback and have their data only in memory. If
-//! the processes of most voters have exited, the majority is lost permanently: their data is gone,
-//! and their ids never come back. On a real network, missing voters might only be cut off, so an
+//! This module applies only to clusters that run on loopback and have their data only in memory.
+//! When a voter of such a cluster exits, its data and its id are lost. If too many voters exit, the
+//! majority is lost permanently. On a real network, missing voters might only be cut off, so an
 //! operator must confirm the loss. On loopback, no voter can be cut off, so the managers can
 //! confirm the loss themselves. The remaining manager with the longest log creates a new cluster
-//! from its log. The other managers learn that the new cluster continues their old cluster, and
-//! they join it.
+//! from its log. The other managers learn that the new cluster replaces their old cluster, and they
+//! join it.
 //!
 //! The log of a manager might lack the latest change of the voters. Then the voters in this log may
 //! all have exited, although newer voters are alive. So the manager asks all remaining managers
-//! where their logs end. Only the manager with the longest log continues the cluster. The answers
+//! where their logs end. Only the manager with the longest log creates the new cluster. The answers
 //! can change over time, so two managers might each conclude that they have the longest log. Then a
-//! kernel lock allows only one of them to continue (see [`JoinAction::ContinueAlone`]).
+//! kernel lock allows only one of them to create a cluster (see [`JoinAction::ContinueAlone`]).
 //!
 //! ```text
 //!   Voters ann, bo, cy. Bo and cy are killed. Ann continues alone.
@@ -43,8 +42,8 @@ impl Join {
             self.copies.clear();
             return None;
         }
-        // Another manager might already have created a new cluster that replaces this one. Ignore
-        // such a new cluster if it is already dead.
+        // Another manager might already have created a successor of the cluster `own`.
+        // `other_cluster` does not return a successor that is already dead.
         if let Some(other) = self.other_cluster(own, observed) {
             let met = self.handle_other_cluster(own, other, group, observed);
             return Some([met, vec![JoinAction::WakeIn(CHECK_AGAIN)]].concat());
@@ -59,10 +58,10 @@ impl Join {
         Some(vec![next, JoinAction::WakeIn(CHECK_AGAIN)])
     }
 
-    /// Whether so many voters have exited that this manager's cluster has no majority, according to
-    /// the Raft log and the leader news. A manager can be sure of this only on loopback, and only
-    /// if no voter has a data directory. In other setups, a missing voter might only be cut off, or
-    /// might come back with its data.
+    /// Whether this manager's cluster has permanently lost its majority, because too many voters
+    /// have exited. The voters are taken from the Raft log and from the leader news. A manager can
+    /// be sure of this only on loopback, and only if no voter has a data directory. In other
+    /// setups, a missing voter might only be cut off, or might come back with its data.
     pub(crate) fn has_lost_its_majority(
         &self,
         own: ClusterId,
@@ -81,9 +80,10 @@ impl Join {
         let left = |id: NodeId| id == self.setup.me || !self.has_ended(id, observed);
         let is_newest = |own: &&LeaderNews| news.is_none_or(|news| own.revision >= news.revision);
         let applied = group.applied.filter(is_newest);
-        // The log can list newer voters that are not committed. If this manager has applied the
-        // newest known voters, it votes for no shorter log. So only the other committed voters
-        // can elect a leader that lacks the newer voters.
+        // The log can end with an uncommitted change of the voters. So also check whether the
+        // committed voters can elect a leader whose log lacks that change. Do not count this
+        // manager if it has applied the newest known list of voters: it would not vote for a
+        // candidate with a shorter log.
         let helps = |id: NodeId| left(id) && (id != self.setup.me || applied.is_none());
         let works = applied.or(news).is_some_and(|news| {
             let left = news.voters.iter().filter(|id| helps(**id)).count();

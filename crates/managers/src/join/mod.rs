@@ -2,11 +2,12 @@
 //!
 //! [`bootstrap`](crate::bootstrap) defines which managers may create a cluster. This module decides
 //! when a manager tries to create a cluster, and which managers it asks for their status. A cluster
-//! is dead only when all of its voters are gone permanently, because an unreachable voter might
-//! still be alive. Nodes keep gossiping about a cluster even after it is dead. So a manager never
-//! joins a cluster because of gossip alone: a member of that cluster must answer first.
+//! is *dead* when all of its voters are gone permanently. An unreachable voter does not count as
+//! gone, because it might still be alive. Nodes keep gossiping about a cluster even after it is
+//! dead. So a manager never joins a cluster because of gossip alone: a member of that cluster must
+//! answer first.
 //!
-//! The caller passes the current time and the observed members. Each check returns the
+//! In each *check*, the caller passes the current time and the member list. The check returns the
 //! [`JoinAction`]s that the caller must carry out, in order.
 
 mod copies;
@@ -41,9 +42,9 @@ const PROPOSAL_MIN: Duration = Duration::from_secs(2);
 /// out, because a disk may be slow.
 const PROPOSAL_MAX: Duration = Duration::from_secs(64);
 /// How long a learner waits for a new leader after all known voters are gone. After this time, the
-/// learner gives up its cluster. The learner must wait because it might have become a voter without
-/// knowing it. In that case, another new voter knows about the change, and wins an election within
-/// this time.
+/// learner leaves its cluster. The learner must wait because it might have become a voter without
+/// knowing it. In that case, another new voter has this change in its log, and wins an election
+/// before the wait ends.
 const ELECTED: Duration = Duration::from_secs(5);
 /// If no majority has answered a leader for this long, the leader stops reporting that it leads.
 const SILENT_MAX: Duration = Duration::from_secs(2);
@@ -55,8 +56,7 @@ const REMEMBERED_MAX: usize = 1_024;
 pub struct Setup {
     /// The id of the node.
     pub me: NodeId,
-    /// Whether the node is a manager. A worker neither bootstraps nor joins a
-    /// cluster.
+    /// Whether the node is a manager. A worker neither bootstraps a cluster nor joins a Raft group.
     pub manager: bool,
     /// How many managers bootstrap the cluster together.
     pub expect: Option<u32>,
@@ -71,7 +71,7 @@ pub struct Setup {
 pub struct Observed {
     /// The time since this manager started.
     pub now: Duration,
-    /// The members of the cluster, in every state.
+    /// All members of the cluster, including members that have failed or left.
     pub members: Vec<Member>,
     /// The managers that an operator has removed permanently. The caller looks up only the
     /// ids that are relevant to this manager, so the set can be incomplete.
@@ -81,8 +81,9 @@ pub struct Observed {
     /// `true` until a manager confirms `news`. Unconfirmed news can come from any node, and can be
     /// wrong.
     pub unconfirmed: bool,
-    /// Other leader news that this node has received, and that no manager has confirmed. The list
-    /// contains only news with a plausible revision. Such news can be about a dead cluster.
+    /// Unconfirmed leader news that this node has received in addition to `news`. The list contains
+    /// only news with a revision that a real cluster can reach. An item can be about a dead
+    /// cluster.
     pub claims: Vec<LeaderNews>,
 }
 
@@ -112,7 +113,7 @@ impl Observed {
         members.any(|member| member.id == id && is_manager_here(member))
     }
 
-    /// The member with this id, in any state.
+    /// The member with this id, even if it has failed or left.
     pub(crate) fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.iter().find(|member| member.id == id)
     }
@@ -144,7 +145,8 @@ pub enum JoinAction {
     WakeIn(Duration),
     /// Report this reason to the user. It explains why there is no leader.
     Explain(String),
-    /// Start the Raft group for this manager's stored data, or for the proposal that it holds.
+    /// Start the Raft group of this manager's cluster, or of the proposal that this manager has
+    /// accepted.
     Resume,
     /// Ask the other managers of this manager's proposal whether the proposal is decided.
     AskHolders,
@@ -178,7 +180,7 @@ pub enum JoinAction {
     Crowd,
 }
 
-/// Decides which cluster one manager belongs to.
+/// Decides which cluster this manager belongs to.
 #[derive(Debug)]
 pub struct Join {
     setup: Setup,
@@ -186,7 +188,7 @@ pub struct Join {
     /// The status of each manager that was asked. The value is `None` until the manager
     /// answers.
     answers: BTreeMap<NodeId, Option<ManagerStatus>>,
-    /// The latest news of this manager's own cluster.
+    /// The latest leader news about this manager's own cluster.
     own_news: Option<LeaderNews>,
     /// `departed` has the ids of members that have left. `superseded` has the ids of
     /// members whose address another node has taken over.
@@ -237,7 +239,7 @@ impl Join {
 
     // --- getters ---
 
-    /// The latest news of this manager's own cluster.
+    /// The latest leader news about this manager's own cluster.
     #[cfg(test)]
     pub(crate) fn own_news(&self) -> Option<&LeaderNews> {
         self.own_news.as_ref()
@@ -250,7 +252,7 @@ impl Join {
         voters.chain(&self.unseen)
     }
 
-    /// This manager's status, as the answer to another manager.
+    /// Returns the status that this manager sends when another manager requests it.
     pub fn status(
         &self,
         bootstrap: &Bootstrap,
@@ -264,17 +266,17 @@ impl Join {
             // A leaving manager must not become a voter, so it reports no cluster.
             member: bootstrap.record().member.filter(|_| !departing),
             ephemeral: self.setup.ephemeral,
-            // Report only the 64 lowest ids. Higher ids do not matter, because the managers
-            // with the lowest ids bootstrap the cluster.
+            // Report only the 64 managers with the lowest ids. Higher ids do not matter, because
+            // the managers with the lowest ids bootstrap the cluster.
             sees: observed.managers().take(64).collect(),
             log: group.runs.map(|_| group.log),
         }
     }
 
-    /// Whether all voters that `news` lists are gone permanently. A voter is gone if an operator
-    /// has removed it, or if another node has taken over its address. A voter without a data
-    /// directory is also gone when its process exits, because its id is then lost. The state
-    /// *failed* proves an exit only on loopback, where no partitions are possible.
+    /// Whether all voters in `news` are gone permanently. A voter is gone if an operator has
+    /// removed it, or if another node has taken over its address. A voter without a data directory
+    /// is also gone when its process exits, because its id is then lost. The state *failed* proves
+    /// an exit only on loopback, where no partitions are possible.
     pub fn is_over(&self, news: &LeaderNews, observed: &Observed) -> bool {
         let gone = |id| self.is_gone(id, news.ephemeral, observed);
         news.voters.iter().copied().all(gone)
@@ -307,9 +309,9 @@ impl Join {
         dead.map(|news| news.revision).max().unwrap_or(0)
     }
 
-    /// Whether this manager is a voter, and its own Raft state contradicts the news that
-    /// there is a leader. The state contradicts the news if Raft knows no leader, or if
-    /// this manager leads but cannot reach a majority.
+    /// Whether this manager is a voter, and its Raft status shows no working leader. There is no
+    /// working leader if the status has no leader, or if this manager leads but cannot reach a
+    /// majority.
     pub fn doubts(&self, raft: &RaftStatus) -> bool {
         let me = self.setup.me;
         let news = self.own_news.as_ref();
@@ -320,10 +322,10 @@ impl Join {
         votes && (raft.leader.is_none() || alone)
     }
 
-    /// Whether this manager may campaign when it has no contact with a leader. A voter that
-    /// was removed must not campaign. But this manager's own state might not contain such a
-    /// removal yet. So if the leader news is newer than this state (`revision`), the news
-    /// must also list this manager as a voter.
+    /// Whether this manager is allowed to start an election when it has no contact with a leader.
+    /// Only a current voter is allowed to do so. This manager might have been removed from the
+    /// voters without knowing it. So if the leader news is newer than this manager's own
+    /// `revision`, the news must also list this manager as a voter.
     pub fn may_campaign(&self, cluster: ClusterId, raft: &RaftStatus, revision: u64) -> bool {
         let me = self.setup.me;
         let news = self.own_news.as_ref();
@@ -335,9 +337,9 @@ impl Join {
 
     /// Decides how to handle a message about a proposal. `kind` says whether the sender has a data
     /// directory. Returns `None` if the message must be ignored. Otherwise, returns whether this
-    /// manager can accept the proposal. For this, the proposer must be alive, and the proposal must
-    /// match this manager's settings. If the result is `false`, this manager answers a query with a
-    /// veto.
+    /// manager can accept the proposal. The result is `true` only if the proposer is alive and the
+    /// proposal matches this manager's settings. If the result is `false`, this manager answers a
+    /// query with a veto.
     ///
     /// Managers with a data directory and managers without one do not bootstrap together. If they
     /// did, a power loss could split them. The managers with a data directory would return to their
@@ -460,8 +462,8 @@ impl Join {
         if silent && member.role == Role::Manager {
             remember(&mut self.unseen, member.id);
         } else {
-            // `unseen` can still list this member from an earlier removal, if the member came back
-            // in between.
+            // If this member was removed before and then came back, `unseen` can still contain its
+            // id.
             self.unseen.remove(&member.id);
         }
     }
@@ -613,8 +615,8 @@ impl Join {
         group: OwnGroup<'_>,
         observed: &Observed,
     ) -> Vec<JoinAction> {
-        // Ignore news of a dead cluster here. Only a leader needs such news, to keep its
-        // fencing tokens above the revision of the dead cluster.
+        // Ignore leader news about a dead cluster here. Only a leader needs such news: its fencing
+        // token must be higher than the last revision of the dead cluster.
         if self.is_over(news, observed) {
             return Vec::new();
         }
@@ -664,8 +666,10 @@ impl Join {
     ///
     /// This function checks both the leader news and this manager's log, because either can be
     /// stale. For example, this manager can be a voter although the news does not list it. If this
-    /// manager then left the cluster, it would lose data on which a majority depends. If the
-    /// cluster died just after this manager joined, this manager might have no news at all.
+    /// manager then left the cluster, it would lose data on which a majority depends.
+    ///
+    /// This manager might have no leader news at all, if the cluster died just after this manager
+    /// joined.
     fn has_no_voters_left(
         &mut self,
         own: ClusterId,

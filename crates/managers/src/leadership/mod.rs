@@ -1,14 +1,15 @@
 //! Leadership: what a leader does while it leads.
 //!
 //! A new leader first writes an `Elected` record to the Raft log. The revision of this record is
-//! its fencing token. The leader also decides which managers vote, and creates numbered views from
-//! its own member list. After a change, the leader creates a view when the list has been stable for
-//! 300 ms and no member is suspect. The leader never delays a view for more than 5 s.
+//! the leader's fencing token. The leader also decides which managers vote, and creates *views*:
+//! numbered copies of its own member list. After the list changes, the leader creates a view when
+//! the list has been stable for 300 ms and no member is suspect. The leader never delays a view for
+//! more than 5 s.
 //!
-//! The caller passes the current time and the state of the group. Each check returns the
-//! [`LeaderAction`]s that the caller must carry out. A *round* is an action on which the
-//! group has to agree. Only one round of each kind runs at a time, and the caller reports
-//! when the round has finished. If a round fails, the next check decides again.
+//! In each *check*, the caller passes the current time and the state of the Raft group. The check
+//! returns the [`LeaderAction`]s that the caller must carry out. A *round* is an action on which
+//! the group has to agree. Only one round of each kind runs at a time, and the caller reports when
+//! the round has finished. If a round fails, the next check decides again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -67,7 +68,7 @@ pub enum LeaderAction {
     Publish,
     /// Ask these managers for their status.
     Ask(Vec<NodeId>),
-    /// Hand leadership over to this manager.
+    /// Hand leadership over to the given manager.
     HandOver(NodeId),
 }
 
@@ -105,15 +106,15 @@ pub struct Leadership {
     term: u64,
     since: Duration,
     claiming: bool,
-    /// Whether this process has claimed leadership, by writing an `Elected` record. If a
-    /// process restarts and leads in the same term again, it must claim leadership again,
-    /// and gets a new token.
+    /// Whether this process has claimed leadership, by writing an `Elected` record. A restarted
+    /// leader must write a new record even if the term is the same. So it gets a new fencing token.
     claimed: bool,
     stepping: bool,
     viewing: bool,
-    /// The times of the first and the last change of the member list since the newest view.
+    /// When the member list changed for the first time and for the last time after the newest view
+    /// was created.
     changed: Option<(Duration, Duration)>,
-    /// For each missing manager, the time when this leader noticed that it was gone.
+    /// For each missing manager, the time when this leader noticed that the manager was missing.
     gone: BTreeMap<NodeId, Duration>,
     statuses: BTreeMap<NodeId, Option<ManagerStatus>>,
     /// The managers that gave up their votes because they are leaving. This leader never
@@ -148,9 +149,9 @@ impl Leadership {
         self.claimed && !self.claiming
     }
 
-    /// Whether this leaving leader is ready to hand over leadership. It is ready when another
-    /// manager has replaced it as a voter, or when no replacement is available. A leader waits for
-    /// a replacement only if it will get a new id at its next start.
+    /// Whether this leader is leaving, and is ready to hand over leadership. It is ready when
+    /// another manager has replaced it as a voter, or when no replacement is available. If the
+    /// leader keeps its id at its next start, it does not wait for a replacement.
     pub fn is_prepared(&self) -> bool {
         self.prepared
     }
@@ -260,9 +261,10 @@ impl Leadership {
         // leader needs a new fencing token above that revision.
         let above = join.revision_of_the_dead(facts.cluster, observed);
         let revision = facts.state.revision();
-        // All nodes use the leader news with the highest revision. If another node has sent newer
-        // news than this leader, this leader writes a new `Elected` record with an even higher
-        // revision. It cannot do so if the revision in that news is already at the limit.
+        // All nodes use the leader news with the highest revision. If news from another node is
+        // newer than this leader's own news, this leader writes a new `Elected` record with an even
+        // higher revision. This is impossible if the other revision has reached
+        // `LEADER_NUMBER_MAX`.
         let disputed = facts
             .disputed
             .filter(|known| (revision..LEADER_NUMBER_MAX).contains(known));
@@ -354,9 +356,9 @@ impl Leadership {
             .collect();
         let remain = raft.voters.len().saturating_sub(usize::from(leaving));
         let wanting = remain < max && !unknown.is_empty();
-        // A leaving leader waits while another manager may still become a voter. There are two
-        // cases. (1) There is a learner. (2) An even number of voters would remain, and some
-        // managers have not yet reported that they belong to this cluster.
+        // A leader that is leaving waits while another manager might still become a voter. This is
+        // so in two cases. (1) There is a learner. (2) An even number of voters would remain, and
+        // some managers have not yet reported that they belong to this cluster.
         let filled = unknown.is_empty() || !remain.is_multiple_of(2);
         self.prepared = leaving && filled && raft.learners.is_empty();
         let gone = managers.values().any(|manager| manager.gone.is_some());

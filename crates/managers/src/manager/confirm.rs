@@ -63,7 +63,8 @@ impl Manager {
         self.handle_answer(claim, message);
     }
 
-    /// The news of this cluster's leader that this node has confirmed.
+    /// The newest confirmed leader news that this node has for `cluster`. News from this manager's
+    /// own log counts as confirmed.
     pub(super) fn confirmed_news(&self, cluster: ClusterId) -> Option<LeaderNews> {
         let held = self.facts.observed.confirmed().cloned();
         let held = held.filter(|news| news.cluster_id == cluster.0);
@@ -73,8 +74,8 @@ impl Manager {
         }
     }
 
-    /// Passes the newest confirmed leader news to `Join`. Then updates whether this manager
-    /// may campaign.
+    /// Passes the newest confirmed leader news to `Join`. Then updates whether this manager is
+    /// allowed to start elections.
     pub(super) fn note_news(&mut self) {
         let confirmed = self.facts.observed.confirmed();
         self.join.note(&self.bootstrap, confirmed);

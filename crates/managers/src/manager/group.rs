@@ -19,14 +19,14 @@ use crate::status::{RaftStatus, StoreMetrics};
 
 /// Time between two checks while there is no leader.
 const LEADERLESS_CHECK: Duration = Duration::from_secs(1);
-/// Time between two checks while the election timeout is at least twice as long as this
-/// manager's disk requires.
+/// Time between two checks of whether the election timeout can be lowered. These checks run while
+/// the timeout is at least twice as long as necessary for this manager's disk.
 const STRETCHED_CHECK: Duration = Duration::from_secs(60);
 /// The pause before a Raft group is started again after one of its files was missing.
 const FILES_AGAIN: Duration = Duration::from_secs(1);
 
 impl Manager {
-    // --- the start of the group ---
+    // --- starting the group ---
 
     /// Starts a group. `voters` is set only if the group is new.
     pub(super) fn start_group(&mut self, cluster: ClusterId, voters: Option<Vec<NodeId>>) {
@@ -84,7 +84,7 @@ impl Manager {
         self.follow_group();
     }
 
-    // --- the end of the group ---
+    // --- stopping the group ---
 
     /// Stops the group, if this manager runs one.
     pub(super) fn drop_group(&mut self) {
@@ -193,8 +193,8 @@ impl Manager {
         }
     }
 
-    /// Checks whether this manager's Raft status contradicts the news that there is a
-    /// leader, and stores the result.
+    /// Updates `doubts`: whether this manager is a voter, and its Raft status shows no working
+    /// leader.
     pub(super) fn doubt(&mut self) {
         if let Some(group) = &self.facts.group {
             self.group.doubts = self.join.doubts(&group.raft);
@@ -203,9 +203,8 @@ impl Manager {
 
     // --- elections ---
 
-    /// Sets whether this manager campaigns when it has no contact with a leader. A
-    /// removed voter must not campaign, even if its log does not contain the
-    /// removal yet.
+    /// Sets whether this manager starts an election when it has no contact with a leader. A removed
+    /// voter must not start elections, even if its log does not contain the removal yet.
     pub(super) fn set_campaigning(&mut self) {
         let Some(group) = &self.facts.group else {
             return;
@@ -219,8 +218,8 @@ impl Manager {
         }
     }
 
-    /// Starts an election if the leader is dead. The voters campaign one after the other, so this
-    /// manager first waits for its turn.
+    /// Starts an election if the leader is dead. The voters start their elections one after the
+    /// other, so this manager first waits for its turn.
     pub(super) fn campaign(&mut self) {
         let Some(group) = &self.facts.group else {
             return;

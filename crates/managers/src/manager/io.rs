@@ -44,8 +44,8 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// What [`join`](crate::join) needs to know about the group. `written` is the
-    /// group whose data this manager has.
+    /// The data about this manager's Raft group that [`join`](crate::join) needs. `written` is the
+    /// id of the group whose log this manager has created.
     pub(super) fn own_group(&self, written: Option<ClusterId>) -> OwnGroup<'_> {
         let runs = self.group.as_ref();
         OwnGroup {
@@ -139,12 +139,12 @@ pub enum Input {
     Depart(Ticket),
     /// This manager has finished handing over its duties, or has stopped trying.
     Departed(Option<Ticket>),
-    /// The result of an output. The caller must pass this result before any other input, because
-    /// the manager is waiting for it.
+    /// The result of an `Output` that the caller has just carried out. The manager is waiting for
+    /// this result, so the caller must give it to the manager before any other input.
     Done(Done),
 }
 
-/// The results of the outputs for which the manager waits.
+/// The result of an `Output`. The manager waits for this result before it continues.
 #[derive(Debug)]
 pub enum Done {
     /// The result of [`Output::Start`] and [`Output::Restart`].
@@ -162,12 +162,13 @@ pub enum Done {
     Marked(Result<(), String>),
 }
 
-/// An instruction for the caller. The caller completes each output before it begins
-/// the next output. Some outputs are answered later by an input. The caller does
-/// not wait for such an answer.
+/// An instruction for the caller. The caller carries out the instructions one at a time, in order.
+/// Some instructions only start a task, such as a request to another manager. The caller does not
+/// wait for such a task. If the task has a result, the caller passes it to the manager later, as an
+/// `Input`.
 #[derive(Debug)]
 pub enum Output {
-    /// Write this data to disk, and sync it before the next output.
+    /// Write this data to disk, and sync it before carrying out the next `Output`.
     Write(Written),
     /// Start a group.
     Start {
@@ -190,21 +191,21 @@ pub enum Output {
     /// Rename the data directories of groups to which this manager no longer belongs. The
     /// data is kept, but never used again.
     PutAside(Vec<ClusterId>),
-    /// Set whether this manager campaigns when it has no contact with a leader.
+    /// Set whether this manager starts an election when it has no contact with a leader.
     SetCampaigning(bool),
-    /// Campaign at once, because the given leader is dead.
+    /// Start an election at once, because the given leader is dead.
     Campaign(NodeId),
     /// Write this command to the Raft log. Then report the result to the manager,
     /// together with the given `Round` and term.
     Record(Round, u64, Command),
     /// Change the voters or learners. The `u64` is the term of this leader.
     Step(u64, Step),
-    /// Hand leadership over to this manager.
+    /// Hand leadership over to the given manager.
     HandOver(NodeId),
-    /// Carry out an operator's request in the group, and then answer it.
+    /// Carry out an operator's request in the Raft group, and then answer the request.
     Operate(Operation, Ticket),
-    /// Answer with [`Reply::Backup`]. A majority must first confirm that this manager's
-    /// state is up to date.
+    /// Answer a request for a backup with [`Reply::Backup`]. A majority must first confirm that
+    /// this manager's state is up to date.
     BackUp(ClusterId, Ticket),
     /// Hand over leadership. If `for_good` is set, also give up this manager's vote.
     Depart {
@@ -215,8 +216,8 @@ pub enum Output {
         /// The ticket for [`Input::Departed`].
         ticket: Option<Ticket>,
     },
-    /// Report that this leader may leave, because another manager has replaced it
-    /// as a voter.
+    /// Report that this leader is ready to leave: it no longer waits for another manager to replace
+    /// it as a voter.
     Prepared,
 
     /// Send a message about a proposal. The caller does not retry if the message is lost,
@@ -224,13 +225,14 @@ pub enum Output {
     Send(NodeId, Request),
     /// Ask a manager for its status.
     AskStatus(NodeId),
-    /// Ask these managers, one at a time, for the views after the given view number.
+    /// Ask these managers, one at a time, for all views whose number is higher than the given
+    /// number.
     AskViews(ClusterId, u64, Vec<NodeId>),
     /// Ask these managers, one after the other, until one of them confirms this
     /// news.
     AskWitnesses(LeaderNews, Vec<NodeId>),
-    /// Ask these managers for the predecessors of their cluster: the lost clusters from
-    /// which it was recovered.
+    /// Ask these managers for the predecessors of their cluster. A predecessor is a lost cluster
+    /// from which their cluster was recovered.
     AskOrigins(ClusterId, Vec<NodeId>),
     /// Ask these leaders whether they can reach a majority.
     AskLeaders(Vec<NodeId>),
@@ -257,7 +259,7 @@ pub enum Output {
 
     /// Read the whole log of the group, even if the group has stopped.
     ReadAll,
-    /// Create the data of a new group with this first state.
+    /// Create the data of a new group with this initial state.
     CreateGroup(ClusterId, Box<State>),
     /// Mark the data directory, so that this node gets a new id at its next start.
     MarkReset,
@@ -289,7 +291,8 @@ pub enum Order {
     MayRestore,
     /// Create a new cluster from a backup.
     Restore(Box<Backup>),
-    /// Give up this manager's cluster, proposal and vote, and get a new id at the next start.
+    /// Leave the cluster, drop any bootstrap proposal, and stop voting. The node gets a new id at
+    /// its next start.
     Reset,
     /// Give up the bootstrap proposal that this manager has accepted or made.
     Abandon,
@@ -298,10 +301,10 @@ pub enum Order {
     IsUndecided(Option<ClusterId>),
 }
 
-/// The answer to a request.
+/// The answer to an `Input` that carries a `Ticket`.
 #[derive(Debug)]
 pub enum Reply {
-    /// The answer to a request.
+    /// The answer to an `Input::Request`.
     Response(Response),
     /// The answer of a leader to [`Request::Backup`].
     Backup(Box<Backup>),
@@ -330,7 +333,7 @@ pub struct NewCluster {
     pub origin: ClusterId,
     /// The last revision of the old cluster.
     pub revision_before: u64,
-    /// The number of log records of the old cluster that might not have been committed.
+    /// The number of records in the old cluster's log that might be uncommitted.
     pub unknown: u64,
 }
 

@@ -3,8 +3,8 @@
 use super::{Manager, Output, Reply, Ticket};
 
 impl Manager {
-    /// Hands over leadership. If this manager gets a new id at its next start, it also
-    /// gives up its vote.
+    /// Hands over leadership. If this manager will get a new id at its next start, it also gives up
+    /// its vote.
     pub(super) fn depart(&mut self, ticket: Option<Ticket>) {
         self.leaving.departing = true;
         self.asked.polling.note_change(self.now.mono);
@@ -12,8 +12,8 @@ impl Manager {
         if self.facts.group.is_none() {
             return self.handle_departed(ticket);
         }
-        // The process may still run for a while. Turn off campaigning, so that this manager
-        // does not become the leader again.
+        // The process may still run for a while. Prevent this manager from starting elections, so
+        // that it does not become the leader again.
         self.set_campaigning();
         let me = self.setup.me;
         let others = self.facts.observed.managers().filter(|id| *id != me);
@@ -28,7 +28,8 @@ impl Manager {
     }
 
     /// Called when this manager has handed over its duties. If there is a `ticket`, answers the
-    /// request to leave. A reset has no ticket. In that case, the manager stops its Raft group.
+    /// request to leave. If `ticket` is `None`, an operator or a recovery has reset this manager,
+    /// and the manager stops its Raft group.
     pub(super) fn handle_departed(&mut self, ticket: Option<Ticket>) {
         match ticket {
             Some(ticket) => self.push(Output::Reply(ticket, Reply::Departed)),

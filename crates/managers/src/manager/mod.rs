@@ -1,13 +1,13 @@
 //! Manager: the state machine of one node for the bootstrap, the Raft group and the
 //! leader news.
 //!
-//! Every node has a [`Manager`], even a worker. It decides when to create a cluster or to
-//! join one. It takes part in the group of that cluster, and leads the group if it is
-//! elected. It also handles the gossiped news about the cluster's leader.
+//! Every node has a [`Manager`], even if the node is a worker. On a manager node, this type decides
+//! when to create a cluster or to join one. It takes part in the group of that cluster, and leads
+//! the group if it is elected. It also handles the gossiped news about the cluster's leader.
 //!
-//! The manager does no I/O. The caller passes an [`Input`] together with the
-//! current [`Facts`], and carries out the [`Output`]s in their order. The node and
-//! the simulated managers of the tests use this same type.
+//! The manager does no I/O. The caller passes an [`Input`] together with the current [`Facts`], and
+//! carries out the [`Output`]s in their order. Real nodes and the simulation in the tests both use
+//! this type.
 
 mod answer;
 mod bootstrap;
@@ -45,8 +45,7 @@ pub struct Setup {
     pub me: NodeId,
     /// The name of the node's cluster.
     pub cluster: ClusterName,
-    /// Whether the node is a manager. A worker neither bootstraps nor joins a
-    /// cluster.
+    /// Whether the node is a manager. A worker neither bootstraps a cluster nor joins a Raft group.
     pub manager: bool,
     /// How many managers bootstrap the cluster together.
     pub expect: Option<u32>,
@@ -92,8 +91,8 @@ pub struct Manager {
     confirming: Confirming,
     leaving: Leaving,
     recovery: Recovery,
-    /// How many proposals this manager has made. The number is a part of their ids,
-    /// so no two proposals have the same id.
+    /// How many proposals this manager has made. The id of each new proposal is derived from this
+    /// count, so no two proposals have the same id.
     proposals: u64,
     /// When the next check is due, even if nothing happens.
     wake_at: Option<Duration>,
@@ -172,7 +171,7 @@ impl Manager {
         &self.reported.why
     }
 
-    /// Whether this manager's Raft status contradicts the news that there is a leader.
+    /// Whether this manager is a voter, and its Raft status shows no working leader.
     pub fn doubts(&self) -> bool {
         self.group.doubts
     }
@@ -251,8 +250,8 @@ impl Manager {
         }
     }
 
-    /// Handles an event about a member. Unlike `handle`, this method needs no [`Facts`],
-    /// because thousands of events may arrive at once.
+    /// Handles an event about a member. Unlike `handle`, this method takes no [`Facts`]. Thousands
+    /// of events can arrive at once, and collecting the facts for each event would be too slow.
     pub fn handle_event(&mut self, now: Now, event: &Event) {
         if !Self::handles(event, self.setup.manager) {
             return;
@@ -299,9 +298,9 @@ impl Manager {
             return;
         }
         let undecided = self.bootstrap.record().member.is_none();
-        // The leader of a formed cluster usually skips the checks of `Join`. On loopback, the
-        // leader runs these checks too, because it might have to continue the cluster alone after
-        // the other voters have exited.
+        // After the bootstrap, a leader normally skips the checks of `Join`. On loopback, the
+        // leader still runs these checks: if the other voters exit, it might have to recover the
+        // cluster alone.
         let watches = undecided || self.leadership.is_none() || self.has_locks();
         if watches && !self.leaving.departing {
             let group = self.facts.own_group(self.group.written);
@@ -346,8 +345,8 @@ impl Manager {
     /// Handles a member that has failed or left. If the leader has crashed or left, the voters
     /// start an election and skip Raft's pre-vote.
     ///
-    /// Without proof of a crash, a failed leader might still lead the other voters, because perhaps
-    /// only this node is cut off. In that case, Raft holds a normal election with a pre-vote.
+    /// If the leader has failed without proof of a crash, it might be unreachable only from this
+    /// node. So this case is left to Raft, which starts its normal election with a pre-vote.
     fn handle_gone(&mut self, member: &Member) {
         let is_only_silent = member.state == MemberState::Failed && !member.crashed;
         let campaigns = !is_only_silent && self.group.lost_leader(member.id, self.setup.me);

@@ -78,8 +78,8 @@ impl Manager {
             return;
         };
         let (cluster, me) = (ClusterId(news.cluster_id), self.setup.me);
-        // The news can be about another cluster if two separate clusters have come into contact. A
-        // manager uses only the views of its own cluster.
+        // The leader news can be about another cluster if two separate clusters have come into
+        // contact. A manager uses only the views of its own cluster.
         let own = self.bootstrap.record().member;
         if own.is_some_and(|own| own != cluster) {
             return;

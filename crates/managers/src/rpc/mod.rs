@@ -1,9 +1,9 @@
 //! Rpc: the requests that managers send to one another, and their encoding.
 //!
-//! Each request contains the id of the cluster that it is about. Each connection is valid only for
-//! two node ids: the id of the caller and the id of the responder. So a manager never gets a
-//! request that was meant for an earlier manager at the same address. A response is always
-//! attributed to the manager that has sent it.
+//! A request about a cluster contains the id of that cluster. Each connection is bound to the node
+//! ids of the caller and the responder. So a manager never gets a request that was meant for an
+//! earlier manager at the same address. A response is always attributed to the manager that has
+//! sent it.
 //!
 //! The requests of the Raft library use other fields of the same messages. See the
 //! crate `dui-raft`.
@@ -34,32 +34,32 @@ pub enum Request {
     Proposal(Proposal, Message, Option<ManagerKind>),
     /// Asks for the manager's [`ManagerStatus`].
     Status,
-    /// Asks for the views after the given view number.
+    /// Asks for all views whose number is higher than the given number.
     Views(ClusterId, u64),
     /// An operation that only the leader can do.
     Operate(ClusterId, Operation),
-    /// Asks a leader to confirm that it can reach a majority. Despite the name of this request, the
-    /// answer is [`Response::Done`]. Only older versions of dui answer with a backup.
+    /// Asks a leader to confirm that it can reach a majority. The answer is [`Response::Done`]. The
+    /// request is named `Backup` because older versions of dui answer it with a backup.
     Backup(ClusterId),
-    /// Asks for the predecessors of this cluster: the lost clusters from which it was
-    /// recovered.
+    /// Asks for the predecessors of the given cluster. A predecessor is a lost cluster from which
+    /// the given cluster was recovered.
     Origins(ClusterId),
-    /// Asks for confirmed news of this cluster's leader. A manager of an older
-    /// version answers with the error `bad_call`.
+    /// Asks for confirmed leader news about the given cluster. A manager that runs an older version
+    /// of dui answers with the error `bad_call`.
     News(ClusterId),
 }
 
 /// An operator's request to the managers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Let this manager vote.
+    /// Let the given manager vote.
     Promote(NodeId),
-    /// Do not let this manager vote any more.
+    /// Do not let the given manager vote any more.
     Demote(NodeId),
-    /// Make this manager the leader.
+    /// Make the given manager the leader.
     Move(NodeId),
-    /// Remove this manager, because it leaves permanently. It no longer votes or
-    /// receives records.
+    /// Remove the given manager, because it is leaving permanently. After the removal, it neither
+    /// votes nor receives records.
     Remove(NodeId),
 }
 
@@ -71,7 +71,7 @@ pub struct ManagerStatus {
     pub expect: u32,
     /// Whether this manager has neither a cluster nor an accepted bootstrap proposal.
     pub fresh: bool,
-    /// The formed cluster to which this manager belongs.
+    /// The cluster to which this manager belongs. A bootstrap proposal does not count as a cluster.
     pub member: Option<ClusterId>,
     /// Whether this manager has no data directory.
     pub ephemeral: bool,
@@ -107,7 +107,8 @@ pub enum Response {
     Status(ManagerStatus),
     /// The answer to [`Request::Views`].
     Views(Views),
-    /// The bytes of a backup file. Older versions of dui send this answer to [`Request::Backup`].
+    /// The bytes of a backup file. Older versions of dui answer [`Request::Backup`] with this
+    /// variant.
     Backup(Vec<u8>),
     /// The answer to [`Request::Origins`]. The oldest cluster comes first.
     Origins(Vec<ClusterId>),

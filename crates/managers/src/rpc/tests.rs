@@ -99,8 +99,8 @@ fn a_news_request_and_its_response_are_decoded_and_an_older_manager_refuses_the_
     assert!(
         matches!(Request::decode(&request.encode()), Ok(Request::News(id)) if id == ClusterId(9))
     );
-    // A manager of an older version skips the unknown field `news`. It then sees this
-    // request without any content, and refuses the request.
+    // An older version of dui skips the field `news`, because it does not know the field. Only the
+    // cluster id remains, so the older version refuses the request.
     let known = wire::Request {
         cluster: clusters_out(&[ClusterId(9)]),
         ..wire::Request::default()

@@ -66,10 +66,10 @@ pub(super) struct Response {
     pub(super) refused: Option<Refused>,
     #[prost(bytes = "vec", optional, tag = "20")]
     pub(super) backup: Option<Vec<u8>>,
-    /// The concatenated ids, 16 bytes each.
+    /// The ids of the cluster's predecessors, concatenated. Each id has 16 bytes.
     #[prost(bytes = "vec", optional, tag = "21")]
     pub(super) origins: Option<Vec<u8>>,
-    /// The news of a leader, encoded as in packets. Empty if there is none.
+    /// The leader news, in the same encoding as in gossip packets. Empty if there is no news.
     #[prost(bytes = "vec", optional, tag = "30")]
     pub(super) news: Option<Vec<u8>>,
 }

@@ -62,7 +62,7 @@ pub struct ViewMember {
     pub manager: bool,
 }
 
-/// A member that is gone from a view.
+/// A member that a new view removes from the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gone {
     /// The id of the member.

@@ -108,7 +108,7 @@ pub(crate) mod proto {
 
     #[derive(Clone, PartialEq, Message)]
     pub(crate) struct State {
-        /// 0: undecided, 1: created, 2: abandoned.
+        /// The decision on the bootstrap proposal. 0: undecided, 1: created, 2: abandoned.
         #[prost(uint32, tag = "3")]
         pub(crate) decision: u32,
         #[prost(uint64, tag = "4")]
@@ -123,11 +123,11 @@ pub(crate) mod proto {
         pub(crate) views: Vec<View>,
         #[prost(message, optional, tag = "9")]
         pub(crate) demoted: Option<Ids>,
-        /// The concatenated ids, 16 bytes each.
+        /// The ids of the cluster's predecessors, concatenated. Each id has 16 bytes.
         #[prost(bytes = "vec", tag = "20")]
         pub(crate) origins: Vec<u8>,
-        /// The parts of a snapshot of the consistent entries. Empty if no command
-        /// has ever changed these entries. The module `loading` reads the parts.
+        /// The parts of a snapshot of the consistent entries. The list is empty if no command has
+        /// ever changed these entries. The module `loading` decodes the parts.
         #[prost(bytes = "vec", repeated, tag = "21")]
         pub(crate) kv: Vec<Vec<u8>>,
     }
@@ -343,8 +343,8 @@ impl State {
         pieces.concat()
     }
 
-    /// The same bytes as [`Self::encode`], in pieces. Each piece of the consistent entries
-    /// is encoded only when the iterator returns it.
+    /// Returns the same bytes as [`Self::encode`], split into pieces. The consistent entries are
+    /// encoded lazily, one piece at a time.
     pub fn pieces(&self) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
         let has_kv = self.kv != dui_kv::Store::default();
         let parts = has_kv.then(|| self.kv.snapshot()).into_iter().flatten();

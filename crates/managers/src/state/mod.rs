@@ -33,8 +33,9 @@ const RAISE_MIN: u64 = 1 << 20;
 /// To convert a time in ms to a revision, shift it left by this number of bits. This allows 2^10
 /// revisions per millisecond.
 const PER_MS_BITS: u32 = 10;
-/// 2026-01-01 UTC, in ms since the Unix epoch. Timestamps count from this date, so that
-/// revisions stay below 2^53 for longer. JSON numbers are exact only up to 2^53.
+/// 2026-01-01 UTC, in ms since the Unix epoch. A recovery increases the revision in proportion to
+/// the time since this date. A recent date keeps the increase small. This matters because JSON
+/// numbers are exact only up to 2^53.
 const EPOCH_MS: u64 = 1_767_225_600_000;
 
 /// The leader, and the revision of its election.
@@ -155,9 +156,9 @@ impl State {
     /// then begin with a lower revision.
     ///
     /// After an earlier recovery by an operator, the revision can already be higher than `wall_ms`.
-    /// The revision then increases by `RAISE_MIN` plus the number of ms since `EPOCH_MS`. This
-    /// increase covers all revisions that this manager can have missed. It also covers the
-    /// revisions of any earlier cluster that was created from the same state.
+    /// The revision then increases by `RAISE_MIN` plus the number of ms since `EPOCH_MS`. The
+    /// result is higher than all revisions that this manager can have missed. It is also higher
+    /// than the revisions of any earlier cluster that was created from the same state.
     pub fn raised_by_itself(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let known = self.revision.max(above);
         let by_clock = wall_ms.min(LEADER_NUMBER_MAX / 2);

@@ -193,8 +193,9 @@ fn a_cluster_that_continues_another_begins_at_a_revision_that_every_node_can_dec
     }
 }
 
-/// The first revision of the new cluster must not exceed the current time in ms. A later cluster
-/// uses its creation time as its first revision, and must have higher revisions.
+/// If an in-memory cluster recovers without an operator, the new cluster normally uses the current
+/// time in ms as its first revision. A higher value would be wrong: a cluster that is created later
+/// also starts at its current time, and must have higher revisions.
 #[test]
 fn a_cluster_in_memory_that_continues_by_itself_stays_at_the_clock() {
     let at = |revision| State {
@@ -205,7 +206,7 @@ fn a_cluster_in_memory_that_continues_by_itself_stays_at_the_clock() {
     assert_eq!(begins(9, 99), Some(NOW_MS));
     assert_eq!(begins(NOW_MS - 1, 0), Some(NOW_MS));
     // If the revision is already higher than the current time in ms, the revision increases by
-    // `room`. A manager cannot have missed that many revisions.
+    // `room`. `room` is larger than the number of revisions that a manager can have missed.
     let room = RAISE_MIN + NOW_MS - EPOCH_MS;
     assert_eq!(begins(NOW_MS + RAISE, 9), Some(NOW_MS + RAISE + room));
     assert_eq!(begins(9, NOW_MS), Some(NOW_MS + room));

@@ -18,8 +18,8 @@ use super::replica::{Lead, Replica, entries_of};
 use super::seen::Seen;
 use crate::clock;
 
-/// The shortest time between two checks for expired leases and old history, if a change of the
-/// entries triggers the second check. A check that is due at a fixed time can run earlier.
+/// The minimum interval between two checks for expired leases and old history. It applies only when
+/// a change of the entries triggers a check. It does not delay a check that is due at a fixed time.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// If no majority has answered the leader for this long, leases stop expiring. This time is longer
 /// than the interval between the leader's heartbeats.

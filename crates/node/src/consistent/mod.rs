@@ -2,7 +2,8 @@
 //!
 //! Only the leader writes the entries, and only the leader answers reads that must be up to date.
 //! Every voter has a copy of the entries, so a program can watch for changes on any voter.
-//! [`Consistent::connect`] opens a stream to another node that can carry out a request.
+//! [`Consistent::connect`] opens a stream to another node, so that a program can forward a request
+//! to that node.
 
 mod failure;
 mod leading;

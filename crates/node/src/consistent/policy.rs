@@ -26,7 +26,7 @@ pub(crate) struct Policy {
     keep: Option<Keep>,
 }
 
-/// What a leader does next for the entries.
+/// The leader's next maintenance action on the consistent entries.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
     /// The leader writes this command.

@@ -14,9 +14,10 @@ use tokio::sync::OnceCell;
 /// still the leader. `T` is the result of a round.
 #[derive(Debug)]
 pub(super) struct Reads<T> {
-    /// The round that has not begun yet.
+    /// The cell for the result of the next round. New reads join that round, which has not begun
+    /// yet.
     next: Mutex<Arc<OnceCell<T>>>,
-    /// Locked while a round runs.
+    /// Locked while a round (a leadership check) runs, so that only one round runs at a time.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -28,9 +29,9 @@ impl<T: Clone> Reads<T> {
         }
     }
 
-    /// Returns the result of a round that begins after this call. Only one caller in this
-    /// round runs its `read` closure. If that caller is cancelled, another caller runs its
-    /// own closure.
+    /// Joins the next round (a leadership check that several reads share), and returns its result.
+    /// The round begins after this call. Only one of the callers in the round runs its `read`
+    /// closure. If that caller is cancelled, another caller runs its own closure.
     pub(super) async fn join<F: Future<Output = T>>(&self, read: impl FnOnce() -> F) -> T {
         let round = self.next().clone();
         let run = || async {
@@ -41,11 +42,12 @@ impl<T: Clone> Reads<T> {
             self.close(&round);
             read().await
         };
-        // Box the future, so that only the caller that runs it needs memory for it.
+        // Box the future to save memory. Only one caller runs the round, and only this caller
+        // allocates the box.
         round.get_or_init(|| Box::pin(run())).await.clone()
     }
 
-    /// Closes this round. Later reads join a new round.
+    /// Prevents further reads from joining `round`. They join a new round instead.
     fn close(&self, round: &Arc<OnceCell<T>>) {
         let mut next = self.next();
         if Arc::ptr_eq(&next, round) {

@@ -67,12 +67,12 @@ impl Renewals {
 }
 
 impl Batch {
-    /// The leases to renew, one for each call.
+    /// The ids of the leases to renew. An id appears once for each request to renew that lease.
     pub(super) fn leases(&self) -> Vec<i64> {
         self.0.iter().map(|(lease, _)| *lease).collect()
     }
 
-    /// Sends the result for each lease to its caller.
+    /// Sends each result to the caller that requested the renewal.
     pub(super) fn answer(self, renewed: Result<Vec<LeaseTtl>, Failure>) {
         for (place, (id, reply)) in self.0.into_iter().enumerate() {
             let renewed = match &renewed {

@@ -130,7 +130,7 @@ impl Replica {
         self.changes.subscribe()
     }
 
-    /// The agreed time at this moment.
+    /// The current agreed time (the clock for leases), in ms.
     pub(super) fn now_ms(&self) -> u64 {
         self.time().now_ms(clock::mono())
     }
@@ -173,7 +173,7 @@ impl Replica {
         let _ = updates.wait_for(is_leaderless).await;
     }
 
-    /// Returns the next action that this manager must take for the entries as the leader.
+    /// Returns the leader's next maintenance action on the entries, such as expiring leases.
     pub(super) fn next(&self, entries: &Store, now_ms: u64) -> Next {
         self.policy.next(entries, now_ms, &self.renewals)
     }

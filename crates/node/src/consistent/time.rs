@@ -27,7 +27,7 @@ pub(super) struct AgreedTime {
 }
 
 impl AgreedTime {
-    /// The agreed time at the moment `now`.
+    /// The agreed time (the clock for leases) at the moment `now`, in ms.
     pub(super) fn now_ms(&self, now: Duration) -> u64 {
         self.clock.now_ms(now)
     }
@@ -52,10 +52,11 @@ impl AgreedTime {
     pub(super) fn lead(&mut self, now: Duration) {
         self.follow(now);
         self.leads = true;
-        // Continue the clock from the last message of the previous leader, but count at most
-        // `TIME_EVERY_MS` after the last applied command. A longer time without commands means that
-        // the previous leader had lost its majority. Clients could not renew their leases in that
-        // period, so the period must not count.
+        // Resume the clock at the value that it had when the previous leader's last message
+        // arrived. But do not use a moment more than `TIME_EVERY_MS` after the last applied
+        // command. A longer period without commands means that the previous leader had lost its
+        // majority. Clients could not renew their leases in that period, so the period must not
+        // count.
         let agreed = self.agreed + Duration::from_millis(TIME_EVERY_MS);
         self.clock.lead(self.led.min(agreed), now);
     }
@@ -71,8 +72,8 @@ impl AgreedTime {
     pub(super) fn follow(&mut self, now: Duration) {
         if std::mem::take(&mut self.leads) {
             self.led = now;
-            // Another manager might already be the leader. If the time in its commands is behind
-            // this manager's clock, use the time from the commands.
+            // Another manager might already be the leader. If the time from the applied commands
+            // (`heard`) is behind this manager's clock, set the clock back to that time.
             if self.heard.now_ms(now) < self.clock.now_ms(now) {
                 self.clock = self.heard;
             }

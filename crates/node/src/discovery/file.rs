@@ -47,8 +47,7 @@ async fn follow(
     let mut seen: Option<Look> = None;
     loop {
         let (from, last) = (path.clone(), seen);
-        // Read the file on another thread, because the file system can hang, and must not block the
-        // node.
+        // Read the file on another thread, so that a hanging file system does not block the node.
         let read = spawn_blocking(move || read_if_changed(&from, last)).await;
         match read {
             Ok(Ok(Some((look, text)))) => {

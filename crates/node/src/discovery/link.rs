@@ -56,7 +56,7 @@ impl Kind {
         }
     }
 
-    /// A human-readable description of the receivers.
+    /// Describes for the user where this kind of link sends its packets.
     pub(super) fn detail(self, here: HostIp, port: u16) -> String {
         let group = match (self, here.ip()) {
             (Self::Broadcast, _) => "everybody on this network".into(),
@@ -105,8 +105,8 @@ impl Link {
     }
 
     fn reopen(&mut self) {
-        // Close the old sockets first. The kernel announces its membership in the multicast group
-        // again only if no other socket is still a member.
+        // Close the old sockets first. When a new socket joins the multicast group, the kernel
+        // sends a membership report only if the host is not a member already.
         self.sockets = None;
         match Sockets::open(self.kind, self.here, self.port) {
             Ok(sockets) => {

@@ -65,8 +65,8 @@ impl Discovery {
                     continue;
                 }
             };
-            // Skip broadcast on loopback, because multicast reaches all nodes there. Also skip
-            // broadcast on IPv6, which does not support it, if multicast is enabled (the default).
+            // Skip broadcast on loopback, because multicast reaches all nodes there. IPv6 has no
+            // broadcast. So skip broadcast on IPv6 too, if multicast is enabled (the default).
             let multicast = choices.contains(&options::Provider::Multicast);
             if kind == Kind::Broadcast
                 && (here.ip().is_loopback() || here.ip().is_ipv6() && multicast)
@@ -145,8 +145,8 @@ impl Discovery {
     }
 
     fn poll(&mut self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<Find> {
-        // Poll the providers in rotation. Otherwise, a flood of beacons could starve the providers
-        // for DNS names and files.
+        // Poll the providers in rotation. Otherwise, a flood of beacons could starve the DNS
+        // provider and the file provider.
         for _ in 0..self.providers.len() {
             self.providers.rotate_left(1);
             if let Some(provider) = self.providers.last_mut()

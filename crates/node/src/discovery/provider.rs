@@ -39,9 +39,9 @@ pub(crate) trait Provider: Send + std::fmt::Debug {
     /// address do nothing.
     fn moved(&mut self, _here: HostIp) {}
 
-    /// Returns what the provider has found next. The bytes of a beacon are written to
-    /// `buffer`. Registers the waker, as `Stream::poll_next` does. So the caller may stop
-    /// polling, and start again later.
+    /// Returns what the provider has found next. The bytes of a beacon are written to `buffer`. If
+    /// there is nothing yet, registers the waker, as `Stream::poll_next` does. Nothing is lost if
+    /// the caller stops polling and starts again later.
     fn poll_find(&mut self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<Find>;
 }
 

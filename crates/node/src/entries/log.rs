@@ -12,9 +12,8 @@
 //! record, at the end of the last log. Such a record was never acknowledged to a client. Any other
 //! defect means that a file is damaged, so opening the log fails with an error that names the file.
 //! After a failed write, the contents of the file are unknown, so the log continues in a new file.
-//! The header of the new file stores the valid length of the old file. If the write failed only
-//! because the disk was full, the log continues in the same file. A new file for each refused
-//! record would use even more disk space.
+//! The header of the new file stores the valid length of the old file. A full disk is an exception:
+//! the log then continues in the same file, because new files would use even more disk space.
 //!
 //! When the log files have become larger than the checkpoint, the node writes all current entries
 //! to a new checkpoint. Meanwhile, new changes go to the next log file. A change can end up in both
@@ -44,9 +43,9 @@ const LOG_BYTES_MIN: u64 = 64 << 20;
 /// entries, so several short syncs are better than one long sync.
 const SYNC_BYTES: u64 = 4 << 20;
 
-/// The largest number of log files after a checkpoint. With more files, a new checkpoint is made. A
-/// disk error can start a new log file, and each write checks that all log files exist. So without
-/// this limit, writes could become slow.
+/// The largest number of log files after a checkpoint. If there are more files, the node makes a
+/// new checkpoint. Each disk error can add a log file, and each write checks that all log files
+/// exist. So without this limit, repeated errors could make writes slow.
 const LOGS_MAX: u64 = 16;
 
 /// The last record of a checkpoint. It shows that the checkpoint is complete.
@@ -89,7 +88,7 @@ pub(crate) struct Log {
     /// Set while a checkpoint is being written. The `u64` is the sequence number of the last log
     /// file that the checkpoint replaces. The `Appender` writes the checkpoint's file.
     making: Option<(u64, Appender)>,
-    /// Whether another process has removed files. If so, the log accepts no records
+    /// Whether another process has removed files of the log. If so, the log accepts no records
     /// until all entries are written again.
     lost: bool,
     /// How many bytes are allocated in advance for records.
@@ -175,8 +174,7 @@ impl Log {
         checked
     }
 
-    /// Whether another process has removed files. If so, the log accepts no records
-    /// now.
+    /// Whether another process has removed files of the log. If so, the log accepts no records now.
     pub(crate) fn is_lost(&self) -> bool {
         self.lost
     }
@@ -191,8 +189,8 @@ impl Log {
         self.room_bytes = bytes.max(AHEAD_BYTES);
     }
 
-    /// Whether the log could reserve disk space for future records. If not, the disk is almost
-    /// full, even if writing a small record still succeeds.
+    /// Whether the log has succeeded in reserving disk space for future records. If not, the disk
+    /// is almost full, even if writing a small record still succeeds.
     pub(crate) fn is_roomy(&self) -> bool {
         self.roomy
     }
@@ -244,8 +242,8 @@ impl Log {
     }
 
     /// Allocates disk space for further records, if little allocated space is left. Allocating
-    /// takes much longer than writing a record. So call this after the last record was
-    /// acknowledged.
+    /// takes much longer than writing a record. So acknowledge the latest record first, and then
+    /// call this function.
     pub(crate) fn make_room(&mut self) {
         let Some(current) = self.current.as_mut().filter(|_| self.roomy) else {
             return;
@@ -294,8 +292,7 @@ impl Log {
     /// Begins a checkpoint. The caller must then add all current entries to the checkpoint. The
     /// entries can keep changing while the caller adds them.
     ///
-    /// # Errors
-    /// An error of the disk. The logs stay.
+    /// # Errors A disk error. The existing log files remain valid.
     pub(crate) fn begin_checkpoint(&mut self) -> io::Result<()> {
         let replaced = self.number;
         self.close_log();
@@ -317,7 +314,7 @@ impl Log {
     /// Adds a record to the checkpoint.
     ///
     /// # Errors
-    /// An error of the disk. The checkpoint is then given up, and the logs stay.
+    /// A disk error. The checkpoint is then aborted, and the existing log files remain valid.
     pub(crate) fn add_to_checkpoint(&mut self, body: &[u8]) -> io::Result<()> {
         let Some((replaced, file)) = &mut self.making else {
             return Ok(());
@@ -345,7 +342,7 @@ impl Log {
     /// files.
     ///
     /// # Errors
-    /// An error of the disk. The checkpoint is then given up, and the logs stay.
+    /// A disk error. The checkpoint is then aborted, and the existing log files remain valid.
     pub(crate) fn finish_checkpoint(&mut self) -> io::Result<()> {
         let Some((replaced, mut file)) = self.making.take() else {
             return Ok(());
@@ -377,7 +374,7 @@ impl Log {
         Ok(())
     }
 
-    /// Closes the log, and frees the bytes that were allocated in advance.
+    /// Closes the log, and frees the disk space that was allocated in advance.
     pub(crate) fn close(mut self) {
         if let Some((replaced, _)) = self.making {
             self.give_up_checkpoint(replaced);
@@ -534,7 +531,8 @@ impl Found {
     }
 }
 
-/// Whether the error says that a file of the log itself is missing or was replaced.
+/// Whether the error says that a file in the log's directory is missing or was replaced. Returns
+/// `false` for a file in a parent directory.
 fn is_loss(error: &io::Error) -> bool {
     Missing::of(error).is_some_and(|missing| missing.here)
 }

@@ -1,8 +1,9 @@
-//! Stores shared entries on disk. They are written in groups, and read only when the node starts.
+//! Stores shared entries on disk. Several entries are written with one sync. The files are read
+//! only when the node starts.
 //!
-//! The core has all entries in memory and answers all reads. The disk is needed only to restore the
-//! entries after a crash. So the disk stores only a log of the writes and an occasional checkpoint
-//! (a copy of all entries). It needs no index.
+//! A running node keeps all entries in memory, and serves all reads from memory. The disk is needed
+//! only to restore the entries after a crash. So the disk stores only a log of the writes and an
+//! occasional checkpoint (a copy of all entries). It needs no index.
 
 mod format;
 mod log;

@@ -1,8 +1,8 @@
 //! Queue: the jobs that wait for the thread that writes entries.
 //!
-//! Waking a thread takes a system call and often a thread switch. So the thread states how many
-//! client requests it wants to collect. It is not woken before this number is reached, unless a job
-//! is urgent.
+//! Waking a thread takes a system call and often a thread switch. To save this cost, the writer
+//! thread specifies how many client requests it wants to collect. The queue wakes the thread when
+//! this number is reached, or when a job is urgent.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -67,8 +67,9 @@ impl<T> Queue<T> {
         self.wake(state);
     }
 
-    /// Waits until the queued jobs cover `requests` client requests. The wait also ends if a job is
-    /// urgent or the queue is closed. Returns `false` if the deadline passes first.
+    /// Blocks until the queue contains jobs for at least `requests` client requests. The wait also
+    /// ends if a job is urgent or the queue is closed. Returns `false` if the deadline passes
+    /// first.
     pub(super) fn wait(&self, requests: usize, deadline: Option<Instant>) -> bool {
         let mut state = self.state();
         while !state.has(requests) {
@@ -98,7 +99,7 @@ impl<T> Queue<T> {
         std::mem::take(&mut state.jobs)
     }
 
-    /// How many client requests wait.
+    /// The number of client requests that wait for the queued jobs.
     pub(super) fn requests(&self) -> usize {
         self.state().requests
     }

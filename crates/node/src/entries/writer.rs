@@ -28,8 +28,8 @@ use super::{Kept, format};
 use crate::storage::{GONE_REMEDY, Store};
 use crate::timings::Timings;
 
-/// The size limit for a group of entries, in bytes. When a group reaches the limit, the group is
-/// written as one log record. The last entry may exceed the limit, and still fits into the record.
+/// The size in bytes at which the writer stops collecting entries, and writes them as one log
+/// record. Entries are never split, so a record can exceed this size by up to one entry.
 const GROUP_BYTES: usize = 4 << 20;
 /// Time between two attempts to write all entries again, after another process has removed files of
 /// the log.
@@ -62,8 +62,8 @@ pub(crate) enum Outcome {
         /// Whether the disk is full.
         full: bool,
     },
-    /// The thread has begun a checkpoint. The results of all earlier batches were already reported.
-    /// Now the core must send copies of all entries.
+    /// The writer thread has begun a checkpoint, and now needs copies of all entries. The results
+    /// of all earlier batches were already reported.
     Checkpoint,
     /// The thread has written a part of the checkpoint, and needs the next one.
     Copied,
@@ -140,8 +140,8 @@ impl Writer {
         self.jobs.push(job, Some(requests));
     }
 
-    /// Sends a part of the entries for a checkpoint. The result is reported later as an
-    /// [`Outcome`].
+    /// Sends one part of a checkpoint (a copy of all entries) to the writer thread. The result is
+    /// reported later as an [`Outcome`].
     pub(crate) fn copy(&self, entries: Vec<Entry>, last: bool) {
         self.jobs.push(Job::Copy { entries, last }, None);
     }
@@ -180,10 +180,10 @@ struct Desk {
     /// The size in bytes of the largest record that could not be written. The value becomes `None`
     /// again when the disk can store a record of this size.
     failing: Option<usize>,
-    /// Whether the core is sending entries for a checkpoint. The flag stays set until the last part
-    /// arrives, even if writing the checkpoint has failed.
+    /// Whether this thread is receiving the parts of a checkpoint. The flag stays set until the
+    /// final part arrives, even if writing the checkpoint has failed.
     copying: bool,
-    /// Whether the last checkpoint has failed.
+    /// Whether the most recent checkpoint has failed.
     copies_fail: bool,
     /// The time of the next attempt to write all entries again, if another process has removed
     /// files of the log.
@@ -196,10 +196,10 @@ struct Desk {
 #[derive(Debug, Default)]
 struct Pace {
     /// The number of client requests that the next group of writes waits for. It is the number of
-    /// requests in the last group, plus the number of requests that arrived while that group was
-    /// written.
+    /// requests in the previous group, plus the number of requests that arrived while that group
+    /// was written.
     expected: usize,
-    /// How long it took to write the last group.
+    /// How long it took to write and sync the previous group of writes.
     sync: Duration,
 }
 
@@ -256,7 +256,8 @@ impl Desk {
         self.log.close();
     }
 
-    /// Waits for the jobs of the next group. Returns `None` if the thread must exit.
+    /// Waits for jobs, and returns all queued jobs together. Returns `None` if the thread must
+    /// exit.
     fn next(&mut self, queue: &Queue<Job>) -> Option<Vec<Job>> {
         while self.log.is_lost() && !self.copying {
             if Instant::now() < self.anew_at && queue.wait(0, Some(self.anew_at)) {
@@ -313,7 +314,7 @@ impl Desk {
         group.record.clear();
     }
 
-    /// Writes the group, and reports the outcome.
+    /// Writes the changes in `group` to the log, and reports the outcome.
     fn write(&mut self, group: &mut Group, queue: &Queue<Job>) {
         let began = Instant::now();
         let empty = group.record.is_empty();
@@ -377,8 +378,8 @@ impl Desk {
         self.tell(Outcome::Copied);
     }
 
-    /// Stores whether the last checkpoint has succeeded. Logs the first failure, and the first
-    /// success after a failure.
+    /// Stores whether the most recent checkpoint has succeeded. Logs the first failure, and the
+    /// first success after a failure.
     fn note_copy(&mut self, copied: io::Result<()>) {
         match &copied {
             Err(error) if !self.copies_fail => tracing::warn!(
@@ -395,7 +396,7 @@ impl Desk {
 
     /// Checks whether the disk has recovered from a failure. Called after a successful write. A
     /// full disk may still accept small records. So the disk counts as working again only if it has
-    /// room for the largest failed record.
+    /// room for the largest record that could not be written.
     fn note_success(&mut self, bytes: usize) {
         let Some(largest) = self.failing else {
             return;
@@ -411,8 +412,8 @@ impl Desk {
         tracing::info!(target: "dui", event = "entries_stored", dir = self.path);
     }
 
-    /// Returns a human-readable reason, and whether the disk is full. After one error is logged,
-    /// further errors are not logged until the disk has recovered.
+    /// Returns a human-readable description of `error`, and whether the disk is full. Also logs the
+    /// error, but only once until the disk has recovered.
     fn complain(&mut self, error: &io::Error) -> (String, bool) {
         let remedy = remedy(error);
         if self.failing.is_none() {
@@ -446,9 +447,9 @@ fn remedy(error: &io::Error) -> &'static str {
 #[derive(Debug, Default)]
 struct Group {
     record: Vec<u8>,
-    /// The last batch in this group.
+    /// The id of the newest batch among these changes.
     batch: Option<u64>,
-    /// How many client requests wait for this group.
+    /// The number of client requests that wait for these changes.
     requests: usize,
     /// If an earlier part of the batch has failed: the reason, and whether the disk
     /// was full.
@@ -566,8 +567,8 @@ mod tests {
         ));
         std::fs::remove_dir_all(&dir).unwrap();
         for batch in 2..4 {
-            // Batch 3 is empty, and only checks whether the earlier entries are durable. So batch 3
-            // must fail too.
+            // Batch 3 is empty, and only checks whether the earlier entries are durable. Their
+            // files were removed, so batch 3 must fail like batch 2.
             let entries = (batch == 2).then(|| entry("b", b"1"));
             writer.store(batch, entries.into_iter().collect(), vec![], 1);
             let outcome = writer.outcome().await;

@@ -77,5 +77,5 @@ impl fmt::Display for Rule {
     }
 }
 
-/// The last DNS answers for each host name.
+/// The most recent DNS answers for each host name.
 pub(super) type Answers = BTreeMap<String, Vec<IpAddr>>;

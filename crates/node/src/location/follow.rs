@@ -3,9 +3,9 @@
 //! The search runs in a separate task, because DNS lookups are slow and must not block the node's
 //! main loop. When the kernel reports a change, the task reacts at once, and uses cached DNS
 //! answers. At the same time, the task repeats the DNS lookups, and corrects the address if
-//! necessary. One change of the network causes several notifications: for example, an address is
-//! removed, another one is added, and then a route. So notifications that arrive within a few
-//! milliseconds are handled as one change.
+//! necessary. One change of the network causes several notifications: for example, for a removed
+//! address, a new address and a new route. So notifications that arrive within a few milliseconds
+//! are handled as one change.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -71,7 +71,7 @@ impl Follower {
         }
     }
 
-    /// Waits for the next report. Safe to cancel.
+    /// Waits for the next report of a network change. Safe to cancel.
     pub(crate) async fn next(&mut self) -> News {
         match self.news.recv().await {
             Some(news) => news,

@@ -34,8 +34,8 @@ pub(super) enum Rank {
     /// A deprecated address, which expires soon. It must not be used for new connections
     /// (RFC 4862, section 5.5.4).
     Deprecated,
-    /// An address that the machine has chosen itself, because the network assigned no address (RFC
-    /// 3927). It is replaced when the network assigns an address.
+    /// A self-assigned address (RFC 3927). The machine uses such an address only until the network
+    /// assigns an address.
     LinkLocal,
 }
 
@@ -78,7 +78,7 @@ impl Candidate {
 /// address detection is still running for it.
 ///
 /// # Errors
-/// If the system does not answer.
+/// If the operating system cannot list the addresses.
 pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
     // Without `/proc`, all addresses count as stable. That is correct for most addresses.
     let flags = ipv6_flags(&std::fs::read_to_string("/proc/net/if_inet6").unwrap_or_default());
@@ -98,8 +98,8 @@ pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
             IpAddr::V4(_) => Rank::Stable,
             IpAddr::V6(v6) => rank(flags.get(&v6).copied().unwrap_or(0))?,
         };
-        // The name may be the label of an IPv4 address, such as `eth0:1`. The part before the colon
-        // is the name of the interface.
+        // `interface_name` can be the label of an IPv4 address, such as `eth0:1`. The part before
+        // the colon is the name of the interface.
         let device = entry.interface_name.split(':').next().unwrap_or_default();
         let link = links.iter().find(|link| link.name == device);
         let link = link.cloned().unwrap_or_else(|| Link {
@@ -120,9 +120,9 @@ pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
     Ok(candidates.collect())
 }
 
-/// An IPv4 and an IPv6 destination, used to find the source address of the default route. No other
-/// route matches these destinations. Both addresses are reserved for documentation (RFC 5737, RFC
-/// 3849).
+/// An IPv4 and an IPv6 destination, used to find the source address of the default route. Both
+/// addresses are reserved for documentation (RFC 5737, RFC 3849), so normally only the default
+/// route matches them.
 const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 const ANYWHERE_V6: SocketAddr = SocketAddr::new(
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
@@ -149,7 +149,7 @@ fn is_for_guests(name: &str) -> bool {
         "vmnet",
         "weave",
     ];
-    // The name of a Docker bridge is `br-` and twelve hex digits of the network's id.
+    // The name of a Docker bridge is `br-` followed by twelve hex digits of the network's id.
     let of_docker = |id: &str| id.len() == 12 && id.bytes().all(|b| b.is_ascii_hexdigit());
     NAMES.iter().any(|prefix| name.starts_with(prefix))
         || name.strip_prefix("br-").is_some_and(of_docker)

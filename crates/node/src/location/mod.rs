@@ -1,14 +1,14 @@
 //! Location: decides which address a node binds, and which address it advertises.
 //!
-//! If the operator has chosen an address, the node uses it. Otherwise, the node tries these rules
-//! in order, starting with the most reliable one:
+//! If the operator has set an address with `--bind`, the node uses that address. Otherwise, the
+//! node tries these rules in order, starting with the most reliable one:
 //!
 //! 1. `--advertise`: an address, a subnet, an interface, or a name.
 //! 2. `POD_IP`, which an orchestrator sets, if this machine has that address.
 //! 3. The DNS name for discovery, if it resolves to exactly one address of this machine.
 //! 4. The source address that the kernel uses to reach a known peer.
-//! 5. The only plausible address. The address of a container bridge is less
-//!    plausible than any other. So this rule also works on a host with Docker.
+//! 5. The machine's most suitable address, if there is exactly one. Addresses of container bridges
+//!    rank last, so this rule also works on a host with Docker.
 //!
 //! If no rule selects an address, the start fails with an error that lists the available addresses.
 //! After each change of the network, the rules apply again: see [`follow`]. The node normally keeps
@@ -123,8 +123,8 @@ impl Rules {
                     if let Host::Name(name) = &place.host {
                         own_names.push(name.clone());
                     }
-                    // The host name of the DNS provider also resolves to other nodes. So use the
-                    // name to find the route to a peer (rule 4 of the module documentation).
+                    // The DNS name for discovery also resolves to other nodes. So use this name to
+                    // find the route to a peer (rule 4 of the module documentation).
                     peers.push((place.host.clone(), place.port));
                 }
                 Provider::Static(places) => {
@@ -294,8 +294,9 @@ impl Rules {
         }
     }
 
-    /// Resolves `--advertise` to an address (rule 1). A host name may resolve to an address
-    /// of another machine, such as a router that forwards packets to this machine.
+    /// Resolves `--advertise` to an address (rule 1 of the module documentation). A host name may
+    /// resolve to an address of another machine, such as a router that forwards packets to this
+    /// machine.
     fn told(
         &self,
         view: &View<'_>,
@@ -446,13 +447,13 @@ impl Rules {
     }
 
     /// Checks whether this node's options allow the location `at`. The location might have been
-    /// selected with different options. This function does not check again whether `at` is the
-    /// broadcast address of a local network.
+    /// selected with different options. This function does not check whether `at` is the broadcast
+    /// address of a local network.
     pub(crate) fn allow(&self, at: &Location) -> Result<(), StartError> {
         self.check(at, &[])
     }
 
-    /// Checks whether a node may use this location.
+    /// Checks whether this node is allowed to use the addresses in `at`.
     fn check(&self, at: &Location, here: &[Candidate]) -> Result<(), StartError> {
         let for_all = |ip| here.iter().any(|candidate| candidate.is_for_all(ip));
         binding::check(at.bind.ip(), at.advertise, for_all, self.beyond_loopback)

@@ -387,7 +387,7 @@ fn a_bridge_for_containers_is_no_choice_where_there_is_another() {
         assert_eq!(at.advertise, ip("10.0.0.7"), "{bind}");
     }
     // The node also prefers an IPv6 address of a real interface over the IPv4 address of the Docker
-    // bridge. By default, Docker assigns no IPv6 addresses.
+    // bridge.
     let six = Scene::bind("auto").has(&[("eth0", "fd00::7"), DOCKER]);
     six.settles("fd00::7", "fd00::7", "only plausible");
     let two = Scene::bind("auto").has(&TWO).has(&[DOCKER]);

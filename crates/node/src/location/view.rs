@@ -117,7 +117,7 @@ impl View<'_> {
         plausible
     }
 
-    /// The addresses that the names resolve to, without duplicates. Loopback addresses are left
+    /// The addresses of the host names in `names`, without duplicates. Loopback addresses are left
     /// out: `/etc/hosts` often has a loopback address for the machine's own name, but other nodes
     /// cannot use such an address.
     pub(super) fn behind<'a>(

@@ -1,9 +1,9 @@
-//! Lead: runs the Raft operations of the leader. Each operation has its own task.
+//! Lead: runs the Raft operations of the leader.
 //!
-//! Such an operation is called a *round*. In a round, the Raft group commits either a log record or
-//! a membership change. Only one round of each kind runs at a time. When a round ends, its task
-//! reports the result to the manager. This module does not repeat a failed round. The manager
-//! decides at its next check whether to try again.
+//! A *round* is one attempt to commit a log record or a membership change. Each round runs in its
+//! own task, and reports its result to the manager's main task. Only one round of each kind runs at
+//! a time. This module does not repeat a failed round: the main task decides later whether to try
+//! again.
 
 use std::time::Duration;
 
@@ -41,13 +41,14 @@ const CLAIM_MAX: Duration = Duration::from_millis(100);
 /// The longest time that the leader works on an operator's request before it returns an
 /// error. If a majority answers, a request takes much less time.
 const ROUND_MAX: Duration = Duration::from_secs(10);
-/// The longest time that a backup waits for a majority of the voters to confirm the leader.
+/// The timeout for the leadership check before a backup. In this check, a majority of the voters
+/// must confirm that this manager is still the leader.
 const CONFIRM_MAX: Duration = Duration::from_secs(2);
 /// The longest time that an operator's command waits until the managers have abandoned a bootstrap
 /// proposal.
 const ABANDON_MAX: Duration = Duration::from_secs(10);
 
-/// Writes a command to the Raft log, and reports the result to the runner.
+/// Writes a command to the Raft log, and reports the result to the manager's main task.
 pub(crate) fn write(
     group: Group,
     command: Command,
@@ -66,7 +67,8 @@ pub(crate) fn write(
             term,
             worked,
         };
-        // Sending fails only if the runner task has ended, and then the report is no longer needed.
+        // Sending fails only if the manager's main task has ended. In that case, the report is no
+        // longer needed.
         let _ = sender.send(Message::Input(input)).await;
     });
 }
@@ -99,7 +101,7 @@ pub(crate) fn take(group: Group, step: Step, term: u64, sender: mpsc::Sender<Mes
 
 /// Carries out an operator's request, and answers it. The request fails if no majority of the
 /// voters answers. If the majority is lost while a change is in progress, the change might never
-/// finish. So the operator gets an error after ten seconds.
+/// finish. To avoid an endless wait, the request times out after ten seconds.
 pub(crate) fn operate(group: Group, operation: Operation, reply: oneshot::Sender<Reply>) {
     tokio::spawn(async move {
         let doing = async {
@@ -159,8 +161,9 @@ fn refused(error: &GroupError) -> Response {
     Response::refused(code, error.to_string())
 }
 
-/// Answers a backup request with a copy of the managers' replicated state. Such a copy is very
-/// cheap to make. A majority must first confirm that the state is up to date.
+/// Answers a backup request with a copy of the managers' replicated state. The copy is cheap.
+/// First, a majority of the voters must confirm that this manager is still the leader. This check
+/// ensures that the copy is up to date.
 pub(crate) fn back_up(
     group: Group,
     name: ClusterName,
@@ -186,9 +189,9 @@ pub(crate) fn back_up(
     });
 }
 
-/// Repeatedly asks the group's leader to hand over leadership to this manager. Stops when the group
-/// has decided on the bootstrap proposal. Later requests would only disturb the leader of the new
-/// cluster.
+/// Repeatedly asks the group's leader to hand over leadership to this manager. Stops as soon as the
+/// Raft group has decided whether to create the cluster. Later requests would only disturb the
+/// leader of the new cluster.
 pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClient) {
     let (mut watch, mut agreed) = (group.watch_status(), group.agreed());
     let asking = async {
@@ -224,8 +227,8 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
 async fn await_successor(group: &Group, term: u64) {
     let mut agreed = group.agreed();
     let is_claimed = |agreed: &Agreed| agreed.state.election().is_some_and(|it| it.term > term);
-    // Wait only for a short time. The successor may be leaving as well, so it might never write its
-    // `Elected` record.
+    // Wait only for a short time. If the new leader is also leaving, it might never write its
+    // `Elected` record to the Raft log.
     let _ = timeout(CLAIM_MAX, agreed.wait_for(is_claimed)).await;
 }
 
@@ -234,8 +237,8 @@ pub(crate) struct Departure {
     pub(crate) group: Group,
     pub(crate) calls: RpcClient,
     pub(crate) me: NodeId,
-    /// Whether the manager will never return with the same id. If so, the other managers must not
-    /// wait for it.
+    /// Whether this manager leaves permanently, so that its id is never used again. If so, the
+    /// other managers must not wait for its return.
     pub(crate) ephemeral: bool,
     /// The other managers that are alive.
     pub(crate) others: Vec<NodeId>,
@@ -253,8 +256,8 @@ impl Departure {
         let going = async {
             if self.group.watch_status().status().leads {
                 if self.ephemeral {
-                    // Another manager must become a voter before this manager hands over
-                    // leadership. Otherwise, the next leader might be the only voter.
+                    // Wait until another manager has replaced this manager as a voter. Otherwise,
+                    // the next leader might be the only voter.
                     let _ = timeout(PREPARE_MAX, &mut self.prepared).await;
                 }
                 self.hand_over(by).await?;
@@ -272,7 +275,8 @@ impl Departure {
                 tracing::debug!(target: "dui", event = "hand_over_timeout");
             }
         }
-        // Sending fails only if the runner has ended. Then nobody waits for this report.
+        // Sending fails only if the manager's main task has ended. In that case, the report is no
+        // longer needed.
         let _ = sender.send(Message::Input(Input::Departed(ticket))).await;
     }
 

@@ -1,15 +1,15 @@
-//! Loopback lock: lets the kernel decide which manager creates the cluster on
-//! loopback.
+//! Loopback lock: lets the kernel decide which manager creates the cluster, if the managers use
+//! loopback addresses.
 //!
-//! Only managers without `--expect` use this lock. An abstract Unix socket has a name that only one
-//! process can bind. Each network namespace has its own names, and its own loopback. The kernel
-//! frees a name when its process ends. So exactly one manager wins, and no decision has to be
-//! corrected later. There are three kinds of names:
+//! Only managers without `--expect` use this lock. The lock is the name of an abstract Unix socket.
+//! Only one process at a time can bind such a name, and the kernel frees the name when that process
+//! ends. Like loopback addresses, the names are local to a network namespace. There are three kinds
+//! of names:
 //!
 //! - The manager that binds `\0dui/CLUSTER/founder` creates the cluster alone. The
 //!   others cannot bind the name, so they join.
-//! - Each member of a formed cluster binds one of the sixteen names `seat/N`. A
-//!   manager creates a cluster only if all of these names are free.
+//! - Each manager that belongs to a cluster binds one of the sixteen names `seat/N`. A manager
+//!   creates a cluster only if all of these names are free.
 //! - If a cluster has lost its majority permanently, the manager that binds `heir/ID` creates a new
 //!   cluster from the old cluster's data.
 
@@ -67,8 +67,8 @@ impl LoopbackLock {
             return Ok(false);
         }
         for number in 0..MEMBER_NAMES {
-            // This `bind` only tests whether the name is free. The socket is dropped at once, which
-            // frees the name again.
+            // This `bind` only tests whether the socket name `seat/N` is free. The socket is
+            // dropped at once, which frees the name again.
             if self.bind(&format!("seat/{number}"))?.is_none() {
                 return Ok(false);
             }

@@ -14,8 +14,8 @@ use super::state::{ManagerRequest, ManagersState, Message};
 use crate::buffer::Buffer;
 use crate::rpc::Service;
 
-/// Answers requests for the Raft library at once, so that heartbeats never wait.
-/// Passes all other requests to the runner.
+/// Answers requests for the Raft library at once, so that heartbeats never wait. Passes all other
+/// requests to the manager's main task (`Runner`).
 pub(crate) struct RaftService(pub(crate) Arc<ManagersState>);
 
 impl Service for RaftService {
@@ -53,8 +53,8 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
             let request = ManagerRequest::Rpc(from, request);
             match managers.request(request).await? {
                 Reply::Response(response) => response,
-                // Do not send the backup, because it may be too large for one message. A remote
-                // caller uses this request only to check whether this leader still has a majority.
+                // Do not send the backup data, which can be too large for one message. Another node
+                // requests a backup only to check whether this leader still has a majority.
                 Reply::Backup(_) => Response::Done,
                 _ => return None,
             }
@@ -66,8 +66,8 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
     Some(response.encode())
 }
 
-/// Returns the Raft group of this cluster. If the group is not running yet, asks the runner task to
-/// start it.
+/// Returns the Raft group of this cluster. If the group is not running yet, asks the manager's main
+/// task to start it.
 async fn group_of(managers: &ManagersState, cluster: ClusterId) -> Option<Group> {
     if let Some(group) = managers.group()
         && group.cluster() == cluster

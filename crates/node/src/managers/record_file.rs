@@ -1,12 +1,11 @@
-//! Record file: stores the promises that a manager has made to other managers while they create the
-//! cluster (the bootstrap).
+//! Record file: stores a manager's bootstrap record. The record contains the promises that this
+//! manager made to other managers during the creation of the cluster.
 //!
 //! The record is one small file next to the node's state file. Each change replaces the whole file.
-//! The file contains the id of the node that wrote it. At startup, two things can be wrong. The
-//! file may contain the id of another node. Or the file may be missing, although the state file
-//! says that a record was written. In both cases, the files in the directory do not belong
-//! together, so the promises of this node are unknown. The node must therefore get a new id, and
-//! start with an empty record.
+//! The file contains the id of the node that wrote it. A starting node might find the id of another
+//! node in the file. Or the file might be missing, although the state file says that a record was
+//! written. In both cases, the promises of this node are unknown. So the node must get a new id,
+//! and start with an empty record.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -42,7 +41,8 @@ struct Proto {
     slot: Vec<u8>,
     #[prost(bytes = "vec", tag = "3")]
     slot_voters: Vec<u8>,
-    /// The concatenated ids, 16 bytes each.
+    /// The ids of the proposals that this manager will never accept. The ids are concatenated, 16
+    /// bytes each.
     #[prost(bytes = "vec", tag = "4")]
     vetoed: Vec<u8>,
     #[prost(bytes = "vec", tag = "5")]
@@ -53,7 +53,7 @@ struct Proto {
     group: Vec<u8>,
 }
 
-/// Why this node cannot use the record in its directory.
+/// Why this node cannot use the bootstrap record in its data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
     /// The record is missing, or another node wrote it.
@@ -78,17 +78,18 @@ impl Lost {
     }
 }
 
-/// The directory of a group's data.
+/// The directory that contains a Raft group's data.
 pub(crate) fn group_dir(dir: &Path, cluster: ClusterId) -> PathBuf {
     dir.join(group_name(cluster))
 }
 
-/// The directory of a group's data, as a `Directory` inside the data directory.
+/// The directory that contains a Raft group's data, as a `Directory` value.
 pub(crate) fn group_directory(store: &Store, cluster: ClusterId) -> Directory {
     Directory::inside(store.root(), group_name(cluster))
 }
 
-/// The directory of a group's data, relative to the data directory.
+/// The directory that contains a Raft group's data. The path is relative to the node's data
+/// directory.
 fn group_name(cluster: ClusterId) -> PathBuf {
     Path::new(RAFT).join(cluster.to_string())
 }
@@ -96,7 +97,8 @@ fn group_name(cluster: ClusterId) -> PathBuf {
 /// Writes the bootstrap record. The record is durable when this function returns.
 ///
 /// # Errors
-/// An error of the file system. The previous record then still exists.
+/// An error of the file system. It is then unknown whether the file contains the old record or the
+/// new record.
 pub(crate) fn write(store: &Store, id: NodeId, written: &Written) -> io::Result<()> {
     let Written { record, group } = written;
     let cluster = |cluster: &ClusterId| cluster.0.to_be_bytes();
@@ -126,7 +128,8 @@ pub(crate) fn write(store: &Store, id: NodeId, written: &Written) -> io::Result<
 /// Reads the record that the node `id` has written.
 ///
 /// # Errors
-/// [`Lost`], if the record cannot be used. The outer error is a file system error.
+/// The outer `Result` has an error if the file system fails. The inner `Result` has the error
+/// [`Lost`] if the record cannot be used.
 pub(crate) fn read(store: &Store, id: NodeId) -> io::Result<Result<Written, Lost>> {
     let Some(bytes) = store.read(FILE, RECORD_BYTES_MAX)? else {
         return Ok(Err(Lost::Record));
@@ -145,8 +148,8 @@ pub(crate) fn read(store: &Store, id: NodeId) -> io::Result<Result<Written, Lost
     Ok(Ok(written))
 }
 
-/// Removes the temporary files that a crash left in the directory of this group. Returns
-/// how many there were. Call this only before the group starts.
+/// Removes the temporary files that a crash left in the directory of this Raft group. Returns how
+/// many there were. Call this only before the group starts.
 ///
 /// # Errors
 /// An error of the file system.
@@ -164,8 +167,8 @@ pub(crate) fn put_aside(dir: &Path, stamp_ms: u64) -> io::Result<()> {
     rename_as_lost(dir, RAFT, stamp_ms)
 }
 
-/// Renames the directory of a group to which this node no longer belongs. Does nothing if
-/// the directory does not exist.
+/// Renames the directory of a Raft group after this node has left the group. Does nothing if the
+/// directory does not exist.
 ///
 /// # Errors
 /// An error of the file system.
@@ -267,7 +270,7 @@ mod tests {
         Store::open(dir).unwrap().0
     }
 
-    /// Creates the log of the group.
+    /// Creates the log of a Raft group.
     fn begin_group(dir: &Path) -> PathBuf {
         let group = group_dir(dir, ClusterId(6));
         std::fs::create_dir_all(&group).unwrap();

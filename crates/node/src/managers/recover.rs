@@ -106,8 +106,8 @@ impl Handle {
     /// already decided on the proposal.
     ///
     /// # Errors
-    /// [`NotDone`]: `not_founding` if there is no proposal, `no_quorum` if too few
-    /// managers of the proposal answer.
+    /// [`NotDone`]: `not_founding` if there is no proposal, `no_quorum` if too few of the proposed
+    /// voters answer.
     pub async fn abandon_bootstrap(&self) -> Result<(), NotDone> {
         let held = |reply| match reply {
             Reply::Abandons(held) => Some(held),

@@ -1,5 +1,5 @@
-//! State: connects the manager's task with the other parts of the node. They read the manager's
-//! state here, and send requests to the manager.
+//! State: connects the manager's task with the other parts of the node. These parts use this module
+//! to read the manager's state, and to send requests to the manager.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,18 +17,18 @@ use tokio::sync::{mpsc, oneshot};
 use super::view_history::ViewHistory;
 use crate::consistent::{self, Replica, Seen};
 
-/// The maximum number of messages in the runner's queue.
+/// The maximum number of queued messages for the manager's main task.
 const INPUTS_MAX: usize = 256;
 
-/// A message to the runner.
+/// A message to the manager's main task (`Runner`).
 pub(crate) enum Message {
-    /// The result of a task that the runner has started.
+    /// The result of a background task of the manager.
     Input(Input),
     /// A request, and the sender for its answer.
     Request(ManagerRequest, oneshot::Sender<Reply>),
     /// Another manager has sent a Raft request for this cluster. So the sender expects this manager
-    /// to be in the cluster's Raft group. If the group is running, the runner task returns it
-    /// through the channel.
+    /// to be in the cluster's Raft group. If the group is running, the manager's main task returns
+    /// the group through the channel.
     Group(ClusterId, oneshot::Sender<Option<Group>>),
 }
 
@@ -47,9 +47,9 @@ pub(crate) enum ManagerRequest {
 pub enum LeaderState {
     /// The cluster has a leader.
     Led,
-    /// The cluster is formed, but has no leader now.
+    /// The cluster exists, but has no leader now.
     Electing,
-    /// There is no formed cluster.
+    /// The managers have not created the cluster yet.
     Unformed,
 }
 
@@ -77,7 +77,7 @@ pub struct LeaderStatus {
     pub why: Option<String>,
 }
 
-/// The numbered views of this cluster.
+/// The views of this cluster. A view is a numbered member list that the managers have agreed on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Views {
     /// The id of the cluster. The cluster's id and the number of a view together
@@ -92,15 +92,15 @@ pub struct Views {
 /// The state of a Raft group in which this node takes part.
 #[derive(Clone, Debug)]
 pub struct GroupInfo {
-    /// The cluster of the group.
+    /// The cluster to which the Raft group belongs.
     pub cluster: ClusterId,
-    /// The state, as the Raft library reports it.
+    /// The status that the Raft library reports.
     pub status: RaftStatus,
-    /// The metrics of the group's log.
+    /// The metrics of the Raft log.
     pub store: StoreMetrics,
 }
 
-/// The state that the runner shares with the rest of the node.
+/// The state that the manager's main task shares with the rest of the node.
 #[derive(Debug)]
 pub(crate) struct ManagersState {
     pub(super) messages: mpsc::Sender<Message>,
@@ -126,9 +126,9 @@ pub(crate) struct Waits {
 
 impl Waits {
     /// Whether the manager is ready. There must be a leader. A manager without a data directory
-    /// must also be a voter, unless there are enough other voters. A rolling restart stops the next
-    /// manager only after this manager is ready. So these conditions keep a majority of the voters
-    /// running.
+    /// must also be a voter, unless there are enough other voters. These conditions protect the
+    /// majority during a rolling restart, in which the next manager is stopped as soon as this
+    /// manager is ready.
     pub(crate) fn is_over(self, leader: &LeaderStatus) -> bool {
         let voters = leader.news.iter().flat_map(|news| &news.voters);
         let full = voters.clone().count() >= self.expect as usize;
@@ -159,8 +159,8 @@ impl ManagersState {
         lock(&self.group).clone()
     }
 
-    /// Removes the group from the shared state, and notifies the replica of the consistent
-    /// entries. Called when the group has stopped, or is about to stop.
+    /// Removes the Raft group from `self`, and reports this change to `replica`. Called when the
+    /// group has stopped, or is about to stop.
     pub(super) fn drop_group(&self) {
         *lock(&self.group) = None;
         self.replica.lose_group();

@@ -3,7 +3,7 @@
 //! Voters and learners read the views from their Raft log. The other nodes learn by gossip that
 //! there is a newer view. Then they ask a voter for the views that they have missed. So every node
 //! gets the same views in the same order. If a node was offline for a long time, the node first
-//! receives a complete member list, and continues from there.
+//! receives a complete member list, and then the views that follow this list.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,7 +12,7 @@ use dui_managers::ids::ClusterId;
 use dui_managers::rpc::Views;
 use dui_managers::state::{VIEWS_MAX, View, ViewMember};
 
-/// Views in their order, without gaps.
+/// The latest views (numbered member lists), in order and without gaps.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ViewHistory {
     cluster: Option<ClusterId>,
@@ -22,12 +22,12 @@ pub(crate) struct ViewHistory {
 }
 
 impl ViewHistory {
-    /// The cluster of these views, and the number of the newest view.
+    /// The cluster to which the stored views belong, and the number of the newest view.
     pub(crate) fn newest(&self) -> Option<(ClusterId, u64)> {
         self.cluster.map(|cluster| (cluster, self.number))
     }
 
-    /// The cluster of these views.
+    /// The cluster to which the stored views belong.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }

@@ -19,7 +19,7 @@ const WAITING_MAX: usize = 64;
 pub struct Query {
     /// The name of the query.
     pub name: String,
-    /// Any data of up to 8 KiB.
+    /// The content of the query: arbitrary bytes, at most 8 KiB.
     pub payload: Vec<u8>,
     /// The node that has sent the query.
     pub from: NodeId,
@@ -61,13 +61,13 @@ impl Desk {
         received
     }
 
-    /// Removes the program that receives these queries, and frees its memory.
+    /// Unregisters the program that reads its queries from `received`.
     pub(super) fn close(&self, received: &mut mpsc::Receiver<Query>) {
         received.close();
         self.programs().retain(|it| !it.queries.is_closed());
     }
 
-    /// Passes a query to its program, and returns the program's answer.
+    /// Passes a query to the program that has registered for it, and returns the program's answer.
     pub(super) async fn ask(&self, question: Question) -> Reply {
         let Question {
             from,

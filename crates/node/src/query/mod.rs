@@ -17,9 +17,9 @@ pub(crate) use desk::Desk;
 pub use desk::Query;
 pub(crate) use service::QueryService;
 
-/// The highest number of bytes in a query or in an answer.
+/// The maximum payload size of a query or an answer, in bytes.
 pub const QUERY_BYTES_MAX: usize = 8 << 10;
-/// The highest number of bytes in the name of a query.
+/// The maximum length of a query's name, in bytes.
 const NAME_BYTES_MAX: usize = 128;
 /// The longest time that a node waits for answers.
 pub const QUERY_TIME_MAX: Duration = Duration::from_secs(60);

@@ -42,7 +42,7 @@ struct Answered {
     payload: Vec<u8>,
 }
 
-/// A query, as another node receives it.
+/// A query that this node has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Question {
     pub(super) from: NodeId,
@@ -62,8 +62,8 @@ impl Question {
         Request { query: Some(query) }.encode_to_vec()
     }
 
-    /// Reads a query from a request. Returns `None` if this is another kind of request, or if it is
-    /// too large.
+    /// Reads a query from a request. Returns `None` if the request is not a query, or if the query
+    /// is too large.
     pub(super) fn decode(from: NodeId, request: &[u8]) -> Option<Self> {
         let Asked {
             name,

@@ -36,8 +36,8 @@ const FILE_BYTES_MAX: u64 = 32 << 20;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const ATTEMPTS: usize = 2;
 
-/// The addresses of a host name. IPv4 addresses come first. This also works in a
-/// static binary, because the C library is not used.
+/// The addresses of a host name. IPv4 addresses come first. The lookup does not use the C library,
+/// so it also works in a static binary.
 ///
 /// # Errors
 /// A message that explains why the lookup failed and how to fix the problem.

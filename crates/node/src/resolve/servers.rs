@@ -1,7 +1,7 @@
 //! Servers: reads the name servers and search domains from `/etc/resolv.conf`.
 //!
-//! The crate `resolv-conf` reads the lines. Invalid lines are ignored, as in the C library. Such a
-//! line is reported only if the file contains no valid server.
+//! The crate `resolv-conf` reads the lines. Invalid lines are ignored, as in the C library. But if
+//! the file contains no valid server, the error message quotes the first invalid line.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -12,13 +12,13 @@ use resolv_conf::{Config, ParseError, ScopedIp};
 
 use crate::interfaces::link_local_on;
 
-/// The largest number of search domains that are tried. The C library has a lower limit.
+/// The largest number of search domains that are tried. The C library tries fewer domains.
 const SEARCH_MAX: usize = 32;
 
 /// The largest number of bytes of an invalid line that are quoted in an error message.
 const LINE_SHOWN: usize = 60;
 
-/// The contents of the file.
+/// The parsed contents of `/etc/resolv.conf`.
 pub(super) struct Servers {
     config: Config,
 }

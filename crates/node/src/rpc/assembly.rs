@@ -15,8 +15,8 @@ use crate::budget::{Account, Budget};
 use crate::buffer::Buffer;
 use crate::pace::Pace;
 
-/// The longest time that one MiB of a message may take to arrive. The same limit applies to the
-/// last part of the message, which can be shorter than 1 MiB.
+/// The longest time that a connection waits for the next MiB of a message. The same limit applies
+/// to the last part of the message, which can be shorter than 1 MiB.
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The incomplete messages of one connection.

@@ -156,8 +156,8 @@ impl Drop for Asked<'_> {
         if self.is_partial {
             self.shared.broken_off.store(true, Ordering::Relaxed);
         }
-        // If the request is still in `waiting`, its response has not arrived. Then count the
-        // request as unanswered.
+        // If the request is still in `waiting`, its response has not arrived. In that case, count
+        // the request as unanswered.
         let unanswered = lock(&self.shared.waiting).remove(&self.number).is_some();
         if unanswered {
             lock(&self.shared.silence).note_unanswered(self.began, Instant::now());

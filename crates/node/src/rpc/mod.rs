@@ -4,8 +4,8 @@
 //! a zero byte. No packet of the peer protocol begins with this byte, so the receiver can tell the
 //! two protocols apart.
 //!
-//! The first frame contains the ids of the caller and of the called node. If the receiver is not
-//! the called node, the receiver closes the connection. The frames have these formats, with sizes
+//! The first frame contains the ids of the caller and of the called node. If any other node
+//! receives this frame, that node closes the connection. The frames have these formats, with sizes
 //! in bytes:
 //!
 //! ```text
@@ -65,7 +65,7 @@ enum Kind {
     Tunnel = 2,
 }
 
-/// The contents of the first frame.
+/// The contents of the first frame of a connection.
 #[derive(Clone, PartialEq, Message)]
 struct Hello {
     #[prost(string, tag = "1")]
@@ -141,7 +141,8 @@ mod tests {
             assert_eq!(caller(&frame, &green, ANN), None);
             assert_eq!(caller(&frame, &blue, BO), None);
             assert_eq!(caller(&frame[..9], &green, BO), None);
-            // A later version may have more kinds. A frame with an unknown kind must be refused.
+            // A later version of dui might have more kinds of connections. A frame with an unknown
+            // kind must be refused.
             frame[1] = 3;
             assert_eq!(caller(&frame, &green, BO), None);
         }

@@ -17,8 +17,8 @@ use crate::buffer::Buffer;
 use crate::query::QUERY_TIME_MAX;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry};
 
-/// The longest time that an answer waits for room in the node's memory budget. This equals the
-/// longest query timeout, so no answer is dropped while the caller of a query still waits.
+/// The longest time that an answer waits for room in the node's memory budget. The value equals the
+/// longest query timeout, so an answer is never dropped while the querying node is still waiting.
 const BUDGET_WAIT_MAX: Duration = QUERY_TIME_MAX;
 
 /// Answers requests. If the answer is `None`, no response is sent.
@@ -128,7 +128,7 @@ impl std::fmt::Debug for RpcServer {
     }
 }
 
-/// Whether this is the first frame of a connection for requests or for a tunnel.
+/// Whether `frame` opens an RPC connection or a tunnel.
 pub(crate) fn is_hello(frame: &[u8]) -> bool {
     frame.first() == Some(&MARK)
 }

@@ -31,8 +31,8 @@ pub(super) enum Standing {
 }
 
 impl Silence {
-    /// Creates a counter that starts at zero. Each time that data arrives, the connection replaces
-    /// its counter with a new counter.
+    /// Creates a counter that starts at zero. Whenever data arrives, the connection replaces its
+    /// counter with a new counter.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             unanswered: 0,

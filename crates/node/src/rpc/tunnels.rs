@@ -33,7 +33,7 @@ impl Tunnels {
         }
     }
 
-    /// Passes a tunnel to the program, and waits until the tunnel is closed.
+    /// Queues a tunnel for the program that accepts tunnels, and waits until the tunnel is closed.
     pub(super) async fn carry(&self, (tunnel, dropped): (Tunnel, oneshot::Receiver<()>)) {
         if let Some(waiting) = lock(&self.waiting).as_mut()
             && waiting.len() < WAITING_MAX

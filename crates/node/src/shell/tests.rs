@@ -1,4 +1,4 @@
-//! Tests: what the shell reports when the disk fails in the middle of a request.
+//! Tests: what `Shell` reports when the disk fails in the middle of a request.
 
 #![allow(clippy::unwrap_used)]
 
@@ -25,7 +25,7 @@ fn known(number: u16) -> Known {
     }
 }
 
-/// Creates a core that has one entry. Its last contact with `other` was in 1970.
+/// Creates a `Peer` that has one entry. Its last contact with `other` was in 1970.
 fn peer(me: Known, other: Known) -> Peer {
     let name = format!("node-{}", me.address.port());
     let config = Config {
@@ -81,8 +81,8 @@ fn relay(peer: &mut Peer, other: &mut Peer) {
     }
 }
 
-/// Returns a core that was separated from its peer for too long. An operator must decide which
-/// entries to keep.
+/// Returns a `Peer` that was separated from another node for too long. An operator must decide
+/// which entries to keep.
 fn parted_peer() -> Peer {
     let (mut ann, mut bo) = (peer(known(1), known(2)), peer(known(2), known(1)));
     let deadline = Instant::now() + PATIENCE;

@@ -1,10 +1,9 @@
 //! Format: the contents of the state file. The first line has a version and a checksum. The
 //! rest is JSON.
 //!
-//! The checksum covers the bytes of the JSON text. So a reader can check these bytes before it
-//! decodes anything, and can distinguish a newer version from damage. Unknown JSON fields are
-//! ignored. So an older dui can read a file that a newer dui has written, if the format version is
-//! the same.
+//! The checksum covers the bytes of the JSON text. So a reader can detect damage before it decodes
+//! the JSON, and does not mistake a newer format for damage. Unknown JSON fields are ignored. So an
+//! older dui can read a file that a newer dui has written, if the format version is the same.
 
 use dui_core::{Incarnation, Known, NodeId};
 use serde::{Deserialize, Serialize};
@@ -19,7 +18,7 @@ const MAGIC: &str = "dui-node";
 /// Why the bytes are not a valid state.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FormatError {
-    /// A newer dui has written the file.
+    /// A newer version of dui has written the file.
     Newer { found: u32 },
     /// The file is incomplete, damaged, or not a state file.
     Damaged(String),
@@ -35,8 +34,8 @@ struct Body {
     founding: bool,
     known: Vec<KnownLine>,
     forgotten: Vec<String>,
-    /// When this node last exchanged shared entries with each other node. Files that were written
-    /// before dui had shared entries do not have this field.
+    /// For each other node: the time when this node last exchanged shared entries with it. Files
+    /// that were written before dui had shared entries do not have this field.
     #[serde(default)]
     contacts: Vec<ContactLine>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,9 +2,9 @@
 //!
 //! The state is one small file. To change it, the node writes a new file, syncs it, renames it, and
 //! syncs the directory. So if the process is killed or the disk is full, the file contains either
-//! the complete old state or the complete new state. A separate lock file is locked while the node
-//! runs. So no second node can use the directory. Two nodes with the same id would accuse each
-//! other of being dead.
+//! the complete old state or the complete new state. A running node holds a lock on a separate lock
+//! file, so that no second node can use the directory. Otherwise, both nodes would have the same
+//! id, and each would report the other as failed.
 //!
 //! Another process may remove, move or replace the directory while the node runs. In that case, all
 //! syncs still succeed, but the data would be missing after a restart. [`Store::heal`] detects this
@@ -45,8 +45,8 @@ const LOCK_FILE: &str = "lock";
 /// The subdirectories of the data directory that other modules use.
 const DIRECTORIES: [&str; 2] = ["entries", "raft"];
 
-/// The largest size of a state file that is read, in bytes. A state with 1,024 peers and 10,000
-/// forgotten ids takes half a MiB.
+/// The size limit for reading a state file, in bytes. A state with 1,024 peers and 10,000 forgotten
+/// ids takes half a MiB.
 const STATE_BYTES_MAX: u64 = 16 << 20;
 
 /// Why a data directory cannot be used. The directory was not changed.
@@ -88,7 +88,7 @@ pub enum StorageError {
     OutOfFiles {
         /// The directory.
         dir: PathBuf,
-        /// The error of the system.
+        /// The error from the operating system.
         source: io::Error,
     },
     /// The directory belongs to another user.
@@ -103,7 +103,7 @@ pub enum StorageError {
         /// The id of the user that runs this process.
         user: u32,
     },
-    /// A newer dui has written the file.
+    /// A newer version of dui has written the file.
     #[error(
         "{} has format {found}, this dui reads up to {supported}: upgrade it, or choose another \
          data directory", file.display()
@@ -111,7 +111,7 @@ pub enum StorageError {
     Newer {
         /// The file.
         file: PathBuf,
-        /// The format of the file.
+        /// The format version of the file.
         found: u32,
         /// The newest format version that this build of dui can read.
         supported: u32,
@@ -149,21 +149,21 @@ pub enum StorageError {
     Io {
         /// The directory.
         dir: PathBuf,
-        /// The error of the system.
+        /// The error from the operating system.
         source: io::Error,
     },
 }
 
-/// A data directory that this process has locked. The kernel unlocks it when this
-/// value is dropped, and when the process ends.
+/// A data directory that this process has locked. The lock is released when this value is dropped,
+/// or when the process ends.
 #[derive(Debug)]
 pub(crate) struct Store {
     /// The data directory itself. This value keeps the lock file open.
     root: Arc<Directory>,
     /// The device number of the directory's file system.
     device: u64,
-    /// The last contents of the small files in the data directory (such as the state file), by file
-    /// name.
+    /// The most recent contents of the small files in the data directory (such as the state file),
+    /// by file name.
     kept: Mutex<BTreeMap<&'static str, Vec<u8>>>,
 }
 
@@ -202,8 +202,8 @@ impl Store {
         self.root.path()
     }
 
-    /// The data directory as a `Directory`. A check for missing files in a subdirectory also checks
-    /// the files in this directory.
+    /// The data directory as a `Directory`. If a subdirectory is opened inside this value, its
+    /// checks for missing files also cover the files of the data directory.
     pub(crate) fn root(&self) -> &Arc<Directory> {
         &self.root
     }
@@ -211,7 +211,8 @@ impl Store {
     /// Replaces the state. The new state is durable when this function returns.
     ///
     /// # Errors
-    /// An error of the file system. The previous state then stays.
+    /// An error of the file system. It is then unknown whether the file contains the old state or
+    /// the new state.
     pub(crate) fn save(&self, state: &State) -> io::Result<()> {
         self.replace(STATE_FILE, format::encode(state))
     }
@@ -229,7 +230,8 @@ impl Store {
     /// Replaces a small file. The new file is durable when this function returns.
     ///
     /// # Errors
-    /// An error of the file system. The previous file then stays.
+    /// An error of the file system. It is then unknown whether the file has the old contents or the
+    /// new contents.
     pub(crate) fn replace(&self, name: &'static str, bytes: Vec<u8>) -> io::Result<()> {
         let mut kept = self.kept();
         // Do not write if our lock file is gone, because the directory may belong to another node
@@ -267,8 +269,8 @@ impl Store {
     }
 
     /// Recreates the small files of the data directory, such as the state file, if they were
-    /// removed. The directory itself must exist. While this function fails, none of the node's data
-    /// is durable.
+    /// removed. The directory itself must exist. If this function fails, none of the node's data is
+    /// durable.
     ///
     /// # Errors
     /// An error of the file system. If the directory is missing, the error contains [`Missing`].
@@ -391,7 +393,7 @@ fn read(root: &Directory) -> Result<Option<State>, StorageError> {
 /// Reads the last known peer addresses from a data directory, most recent first.
 ///
 /// # Errors
-/// Every [`StorageError`].
+/// Any [`StorageError`].
 pub(crate) fn peers_of(dir: &Path) -> Result<Vec<SocketAddr>, StorageError> {
     let kept = read(&Directory::new(dir))?;
     let known = kept.map(|state| state.known).unwrap_or_default();
@@ -416,11 +418,10 @@ where
     done.unwrap_or_else(|gone| Err(StorageError::of(dir, io::Error::other(gone)).into()))
 }
 
-/// Locks the directory, and writes the name of this process to the lock file.
+/// Locks the directory, and writes the identity of this process to the lock file.
 fn lock(dir: &Path) -> Result<File, StorageError> {
     let failed = |source| StorageError::of(dir, source);
-    // Only the owner gets access to the file, because the ids and addresses of a cluster are
-    // private.
+    // Like the other files of the data directory, the lock file is accessible only to its owner.
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).mode(0o600);
     let mut file = open_own(&dir.join(LOCK_FILE), &mut options).map_err(failed)?;

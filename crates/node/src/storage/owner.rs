@@ -1,9 +1,9 @@
 //! Owner: identifies the process that uses a data directory, for error messages.
 //!
-//! The kernel manages the lock itself. The contents of the lock file only describe the process that
-//! holds the lock. A process id alone is not enough: every container numbers its processes from 1,
-//! and several hosts can share a directory. So the file also contains the PID namespace and the
-//! host name, such as `42 pid:[4026531836] grace`.
+//! A node locks a file in its data directory, and writes a description of its process to this file.
+//! The locking does not depend on this description. A process id alone is not enough: every
+//! container numbers its processes from 1, and several hosts can share a directory. So the file
+//! also contains the PID namespace and the host name, such as `42 pid:[4026531836] grace`.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};

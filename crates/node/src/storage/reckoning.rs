@@ -1,9 +1,9 @@
 //! Reckoning: estimates the current time without the wall clock. The estimate shows whether the
 //! wall clock has jumped while the node was stopped.
 //!
-//! `CLOCK_BOOTTIME` counts the time since the machine has booted. Unlike the wall clock, it cannot
-//! be set. The node stores the value of this clock together with the Unix time. So if the node
-//! starts again and the machine has not rebooted, the node can calculate the right Unix time.
+//! `CLOCK_BOOTTIME` counts the time since the machine booted. Unlike the wall clock, it cannot be
+//! set. The node stores the value of this clock together with the Unix time. So if the node starts
+//! again and the machine has not rebooted, the node can calculate the right Unix time.
 
 use serde::{Deserialize, Serialize};
 
@@ -41,8 +41,8 @@ impl Reckoning {
 
     fn at(&self, boot: &str, now: Mono) -> Option<u64> {
         let now_ms = now.as_millis() as u64;
-        // The difference can be negative if this process is in another time namespace, where the
-        // clock has another offset. Then the result is `None`.
+        // `now_ms` can be less than `at_ms` if this process runs in a different time namespace,
+        // where the clock has a different offset. In that case, the result is `None`.
         let elapsed_ms = now_ms.checked_sub(self.at_ms).filter(|_| self.boot == boot);
         elapsed_ms.map(|elapsed_ms| self.ms.saturating_add(elapsed_ms))
     }

@@ -17,7 +17,7 @@ pub(crate) struct State {
     pub(crate) known: Vec<Known>,
     /// The ids of the members that an operator has removed permanently.
     pub(crate) forgotten: Vec<NodeId>,
-    /// When this node last exchanged shared entries with each other node.
+    /// For each other node: the time when this node last exchanged shared entries with it.
     pub(crate) contacts: Vec<(NodeId, u64)>,
     /// A value of `CLOCK_BOOTTIME`, and the Unix time at that moment.
     pub(crate) reckoning: Option<Reckoning>,

@@ -1,11 +1,12 @@
-//! Writer: writes the state to disk, so that the driver need not wait.
+//! Writer: writes the node's state file in a separate task, so that the node's main task need not
+//! wait for the disk.
 //!
-//! A *record* is a copy of the state, which the core passes to the writer. Only the latest record
-//! is written, and only one write runs at a time. Normally, there are at least five seconds between
-//! two writes.
+//! The core passes copies of the node's state to the writer. Such a copy is called a *record*. Only
+//! the latest record is written, and only one write runs at a time. Normally, there are at least
+//! five seconds between two writes.
 //!
-//! An urgent record must be durable before the core's later outputs reach other nodes. So it is
-//! written at once, and the driver waits for the write.
+//! The core can mark a record as urgent. Such a record must be durable before the node sends
+//! anything else. So the record is written at once, and the main task waits for the write.
 //!
 //! If a write fails, the error is logged once, and the node continues. A failed write is retried
 //! every second. The writer also checks every second that the files still exist, and recreates
@@ -23,8 +24,8 @@ use tokio::time::{Instant, sleep_until};
 use super::{GONE_REMEDY, Reckoning, State, Store};
 
 const LAZY_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between two checks that the files exist. Each check takes five calls of
-/// `stat`.
+/// Time between two checks that the files of the data directory still exist. Each check takes five
+/// calls of `stat`.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The latest record and its sequence number. The sequence numbers begin at 1.
@@ -38,7 +39,7 @@ pub(crate) struct Writer {
     task: JoinHandle<()>,
 }
 
-/// The last record that the task has tried to write.
+/// The result of the most recent attempt to write a record.
 #[derive(Debug, Default)]
 struct Tried {
     number: u64,
@@ -47,7 +48,7 @@ struct Tried {
 }
 
 impl Writer {
-    /// Starts the task on the current runtime.
+    /// Starts the writer task on the current runtime.
     pub(crate) fn start(store: Arc<Store>, state: &State) -> Self {
         let (jobs, incoming) = watch::channel(None);
         let (outgoing, tried) = watch::channel(Tried::default());

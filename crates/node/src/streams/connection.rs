@@ -56,30 +56,32 @@ pub(crate) async fn connect(source: HostIp, to: SocketAddr) -> Result<TcpStream,
     }
 }
 
-/// Reports a failed handshake to the driver. The report includes the reason, if the reason is
-/// known.
+/// Reports a failed handshake to the node's main task. The report includes the reason, if the
+/// reason is known.
 pub(super) async fn report_unsecured(
     stream: StreamId,
     why: Unsecured,
     events: &mpsc::Sender<StreamEvent>,
 ) {
     if let Unsecured::Refused(refusal, stranger) = why {
-        // Sending fails only if the driver task has ended. The report is then no longer needed.
+        // Sending fails only if the node's main task has ended. The report is then no longer
+        // needed.
         let refused = StreamEvent::Refused(stream, refusal, stranger);
         let _ = events.send(refused).await;
     }
     report(stream, Some(EndOfStream::Silent), events).await;
 }
 
-/// Reports the end of a stream to the driver task. Nothing is reported if this node has closed the
-/// stream itself.
+/// Reports the end of a stream to the node's main task. Nothing is reported if this node has closed
+/// the stream itself.
 pub(super) async fn report(
     stream: StreamId,
     how: Option<EndOfStream>,
     events: &mpsc::Sender<StreamEvent>,
 ) {
     if let Some(how) = how {
-        // Sending fails only if the driver task has ended. The report is then no longer needed.
+        // Sending fails only if the node's main task has ended. The report is then no longer
+        // needed.
         let _ = events.send(StreamEvent::Ended(stream, how)).await;
     }
 }

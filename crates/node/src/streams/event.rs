@@ -1,4 +1,4 @@
-//! Event: what the task of a stream reports to the driver.
+//! Event: what the task of a stream reports to the node's main task.
 
 use dui_core::{EndOfStream, Refusal, Stranger, StreamId};
 

@@ -6,11 +6,11 @@
 
 use std::io;
 
-/// The highest number of bytes in an encrypted frame, without its length prefix. A frame is one
-/// Noise message.
+/// The maximum size of an encrypted frame in bytes, without its length prefix. A frame is one Noise
+/// message.
 pub(super) const WIRE_BYTES_MAX: usize = 65_535;
 
-/// The highest number of bytes in a frame before it is encrypted, without its length prefix.
+/// The maximum size of a frame in bytes before encryption, without its length prefix.
 pub(super) const FRAME_BYTES_MAX: usize = dui_core::wire::FRAME_BYTES_MAX;
 
 const LENGTH_BYTES: usize = 4;
@@ -29,7 +29,7 @@ pub(super) enum Step {
     TooLarge([u8; LENGTH_BYTES]),
 }
 
-/// Reads frames. No buffer is allocated between two frames.
+/// Reads frames. Each frame gets its own buffer, so an idle reader holds no buffer.
 #[derive(Debug, Default)]
 pub(super) struct Incoming {
     length: [u8; LENGTH_BYTES],
@@ -83,7 +83,7 @@ pub(super) struct Outgoing {
 }
 
 impl Outgoing {
-    /// Puts the length before `frame`, which has at most [`WIRE_BYTES_MAX`] bytes.
+    /// Adds the length prefix to `frame`. `frame` must have at most [`WIRE_BYTES_MAX`] bytes.
     pub(super) fn new(frame: &[u8]) -> Self {
         let length = u32::try_from(frame.len()).expect("the sender checked the frame's length");
         let mut bytes = Vec::with_capacity(LENGTH_BYTES + frame.len());

@@ -1,9 +1,10 @@
 //! Streams: TCP connections between nodes, which carry length-prefixed frames. Each stream
 //! has its own task.
 //!
-//! The driver never waits for a stream. Outgoing frames are put into a bounded queue. If the queue
-//! of a stream is full, the stream is closed. Received frames wait for the driver in a channel. If
-//! that channel is full, the streams stop reading, and so the other nodes stop sending.
+//! The node's main task never waits for a stream. Outgoing frames are put into a bounded queue. If
+//! the queue of a stream is full, the stream is closed. Received frames are passed to the main task
+//! through a channel. If that channel is full, the streams stop reading, and so the other nodes
+//! stop sending.
 
 mod connection;
 mod event;
@@ -42,11 +43,11 @@ pub use tunnel::Tunnel;
 /// stream is closed.
 const QUEUE_FRAMES_MAX: usize = 64;
 
-/// The limit for accepted streams from one address. A node needs only a few streams: to its
-/// neighbours, and for large transfers.
+/// The maximum number of open incoming streams from one address. A node needs only a few streams:
+/// to its neighbours, and for large transfers.
 const PER_ADDRESS_MAX: usize = 64;
 
-/// The capacity of the queue that carries the events of all streams to the driver task.
+/// The capacity of the queue that carries the events of all streams to the node's main task.
 const EVENTS_MAX: usize = 64;
 
 /// How long the node waits after `accept` has failed. The usual cause is that the process has no
@@ -64,8 +65,8 @@ pub(crate) struct Streams {
     rates: Rates,
     /// The id of the next accepted stream. Accepted streams have odd ids.
     next_accepted: u64,
-    /// The source address of outgoing streams. It must be the address under which other nodes know
-    /// this node.
+    /// The source address of outgoing streams. Other nodes must be able to recognize this node by
+    /// this address.
     source: HostIp,
     security: Arc<Security>,
     /// Serves the accepted streams that carry RPC requests or tunnels.
@@ -89,12 +90,12 @@ impl Streams {
         let total = Descriptors::of_process().peers;
         let bounds = Bounds {
             total,
-            // `unnamed` limits the connections that have not authenticated with a client name.
-            // Peers never have such a name, so set `unnamed` to the total limit.
+            // `unnamed` applies to connections without an authenticated client name. No peer has
+            // such a name, so `unnamed` must equal `total`.
             unnamed: total,
             per_address: PER_ADDRESS_MAX.min(total.div_ceil(4)),
-            // All nodes of a host share the loopback address, so this address may use the whole
-            // limit.
+            // All nodes of a host share the loopback address, so the only limit for this address is
+            // `total`.
             per_loopback_address: total,
         };
         let streams = Self {
@@ -185,8 +186,8 @@ impl Streams {
                 }
                 match events.send(StreamEvent::Frame(stream, first)).await {
                     Ok(()) => connection::run(stream, socket, sealing, queue, &events).await,
-                    // Sending fails only if the driver task has ended, and then the event is no
-                    // longer needed.
+                    // Sending fails only if the node's main task has ended, and then the event is
+                    // no longer needed.
                     Err(_) => None,
                 }
             };

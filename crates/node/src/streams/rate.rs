@@ -22,10 +22,10 @@ const LOOPBACK_PER_SECOND: f64 = 1_024.0;
 const ADDRESSES_MAX: usize = 4_096;
 
 /// The shortest time between two scans that remove inactive addresses. Scans must be rare, because
-/// a scan reads all stored addresses and blocks the driver task.
+/// a scan reads all stored addresses and blocks the node's main task.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How many streams each address can open now.
+/// A rate limiter that tracks how many more streams each address can open now.
 #[derive(Debug, Default)]
 pub(super) struct Rates {
     tokens: HashMap<IpAddr, Tokens>,

@@ -49,8 +49,8 @@ const ACCEPTED: u8 = 1;
 const REFUSED: u8 = 2;
 const SAME_CLUSTER: u8 = 0;
 const OTHER_CLUSTER: u8 = 1;
-/// The size limit for a handshake message. It is more than enough for two keys, two authentication
-/// tags and the longest cluster name.
+/// The size limit for a handshake message, in bytes. It is more than enough for two public keys,
+/// two authentication tags and the longest cluster name.
 const MESSAGE_BYTES_MAX: usize = 256;
 
 /// The keys for the streams of a node.
@@ -64,9 +64,9 @@ pub(crate) struct Security {
 /// Why a stream could not be encrypted.
 #[derive(Debug)]
 pub(crate) enum Unsecured {
-    /// The other side does not belong to the cluster. The second field contains the details that
-    /// the other side has sent about itself, if any: the fingerprint of its key, its clock time,
-    /// and a check value for its cluster name.
+    /// The other side does not belong to the cluster. If that side has sent details about itself,
+    /// they are in the second field: the fingerprint of its key, its clock time, and a check value
+    /// for its cluster name.
     Refused(Refusal, Option<Stranger>),
     /// The other side has closed the stream, was too slow, or has sent invalid
     /// data.
@@ -90,8 +90,8 @@ impl From<snow::Error> for Unsecured {
 pub(crate) enum Sealing {
     /// There is no key, so frames are not encrypted.
     Clear,
-    /// The cluster key of the handshake, and the state of the encryption. The state
-    /// is in a box to save memory, because many streams are idle.
+    /// The fingerprint of the cluster key that was used in the handshake, and the encryption state.
+    /// The state is in a box to save memory, because many streams are idle.
     Sealed(KeyFingerprint, Box<TransportState>),
 }
 
@@ -268,7 +268,8 @@ impl Sealing {
         Ok(Self::Sealed(key.fingerprint(), state))
     }
 
-    /// The cluster key of the handshake; `None` if the stream is not encrypted.
+    /// The fingerprint of the cluster key that was used in the handshake; `None` if the stream is
+    /// not encrypted.
     pub(crate) fn key(&self) -> Option<KeyFingerprint> {
         match self {
             Self::Clear => None,

@@ -211,7 +211,7 @@ async fn a_peer_that_does_not_read_breaks_its_stream_alone() {
         .expect("a stream that is gone is ignored");
 }
 
-/// Opens a stream from one side to the other. Returns the event on each side.
+/// Opens a stream from `ann` to `bo`. Returns the first event that each of them receives.
 async fn meet(ann: &mut Side, bo: &mut Side) -> (StreamEvent, StreamEvent) {
     ann.streams.open(OURS, bo.address);
     ann.streams.send(OURS, b"hello").unwrap();

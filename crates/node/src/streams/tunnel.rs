@@ -85,7 +85,7 @@ impl Tunnel {
         }
     }
 
-    /// Sends the rest of the last frame.
+    /// If a frame is not completely sent yet, sends its remaining bytes.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while let Some(frame) = &mut self.outgoing {
             ready!(self.socket.poll_write_ready(context))?;

@@ -28,7 +28,7 @@ pub(crate) async fn id(node: &Node) -> NodeId {
     node.handle().this().await.unwrap().member.id
 }
 
-/// Waits until this node has a leader, and `wanted` accepts the leader news.
+/// Waits until this node has a leader, and `wanted` returns `true` for the node's `LeaderNews`.
 pub(crate) async fn leads(
     handle: &Handle,
     what: &str,
@@ -44,7 +44,8 @@ pub(crate) async fn leads(
     .await
 }
 
-/// Waits until all of these nodes have the same leader news, and `wanted` accepts this news.
+/// Waits until all `nodes` report the same `LeaderNews`, and `wanted` returns `true` for this
+/// value.
 pub(crate) async fn agree(
     nodes: &[&Node],
     what: &str,

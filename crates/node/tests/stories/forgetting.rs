@@ -1,5 +1,4 @@
-//! Forgetting: when `forget` returns, the removal is durable, or nothing has
-//! changed.
+//! Forgetting: tests that `forget` either removes a member durably, or fails and changes nothing.
 
 use std::fs;
 use std::path::Path;
@@ -47,7 +46,8 @@ async fn what_the_disk_does_not_take_is_refused_and_changes_nothing() {
     );
     sees(&ann.handle(), "bo", MemberState::Alive).await;
 
-    // Put the directory back. The refused removal of Bo must not be written to disk now either.
+    // Put the directory back. Writes succeed again, but the refused removal of Bo must not reach
+    // the disk.
     fs::rename(&away, &dir).unwrap();
     assert_eq!(ann.handle().forget(NodeId(7), true).await, Ok(None));
     assert!(keeps(&dir, NodeId(7)));

@@ -31,7 +31,7 @@ async fn cookie(socket: &UdpSocket, of: &Member, cluster: &ClusterName) -> Optio
     answer.challenge
 }
 
-/// Sends forged leader news to each of these nodes.
+/// Sends a forged gossip message about the leader to each of these nodes.
 async fn gossip(nodes: &[&Node], lie: &LeaderNews, counter: u64) {
     for node in nodes {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -69,9 +69,9 @@ async fn news_of_a_leader_that_never_was_leave_the_leader_and_recovery_as_they_a
     };
     gossip(&nodes, &far, 1).await;
     gossip(&nodes, &stranger, 2).await;
-    // Now forge leader news with a revision that is only a little too high. The nodes accept this
-    // news, so the real leader moves to an even higher revision. This proves that the nodes receive
-    // forged packets. So they have also received the two packets above.
+    // Now forge messages whose revision is only a little too high. The nodes accept such a message,
+    // and the real leader reacts by moving to an even higher revision. This reaction proves that
+    // forged packets reach the nodes, including the two packets above.
     let mut above = before.revision;
     for counter in 3..6 {
         let near = LeaderNews {

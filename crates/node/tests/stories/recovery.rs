@@ -14,7 +14,8 @@ use dui_node::consensus::state::RAISE;
 use dui_node::core::{Acks, EntryKey, LeaderNews, MemberState};
 use dui_node::{Node, Options, SharedWrite};
 
-/// How long a recovery waits before it begins, so that the live managers can elect a leader.
+/// The delay before the recovery of a cluster begins. It gives the live managers time to elect a
+/// leader.
 const ELECTION: Duration = Duration::from_secs(3);
 
 /// The names of the Raft groups in a manager's data directory.
@@ -128,8 +129,8 @@ async fn after_a_majority_is_lost_for_good_the_last_one_founds_anew_with_what_it
     let led_by = grown.leader;
     let after = agree(&[&di, &ed], "another leads", |news| news.leader != led_by).await;
     assert_eq!(after.cluster_id, refounded.cluster.0);
-    // Restore the directory of the old group. This simulates a crash of Cy just after Cy has stored
-    // that it belongs to the new cluster.
+    // Restore the directory of the old cluster's Raft group. This simulates a crash of Cy just
+    // after Cy has stored that it belongs to the new cluster.
     let raft = dirs.path().join("cy/raft");
     let kept = groups(&dirs.path().join("cy"));
     let lost = kept.iter().find(|name| name.starts_with(&aside)).unwrap();

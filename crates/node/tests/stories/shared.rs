@@ -113,8 +113,7 @@ async fn what_is_written_over_and_over_does_not_fill_the_disk() {
     let dir = tempfile::tempdir().unwrap();
     let node = self::node(dir.path()).await;
     let ann = node.handle();
-    // Write 80 MiB in total. The writes overwrite five keys, so the remaining entries have only 5
-    // MiB.
+    // Write 80 MiB in total. The writes overwrite five keys, so the final entries take only 5 MiB.
     for round in 0..16_u8 {
         for name in ["a", "b", "c", "d", "e"] {
             write(&ann, put(name, &vec![round; 1 << 20])).await.unwrap();

@@ -21,13 +21,14 @@ use tokio::task::JoinHandle;
 /// limit is shorter than five seconds, so the test passes only if the command works.
 const AT_ONCE: Duration = Duration::from_secs(4);
 
-/// The id of the manager that made the proposal and is lost. This id is lower than all other ids.
+/// The id of the permanently lost manager, which proposed to create the cluster. This id is lower
+/// than all other ids.
 const LOST: NodeId = NodeId(1);
 
 /// The proposal that the managers have accepted.
 const PROPOSAL: ClusterId = ClusterId(7);
 
-/// The record of a manager on disk, as `managers/record_file.rs` writes it.
+/// A manager's bootstrap record on disk, as `managers/record_file.rs` writes it.
 #[derive(Clone, PartialEq, Message)]
 struct Record {
     #[prost(bytes = "vec", tag = "1")]

@@ -22,8 +22,8 @@ pub(crate) struct Town {
 
 impl Town {
     pub(crate) fn new() -> Self {
-        // Use a free port for discovery, and put the port number into the cluster name. So the
-        // nodes of other tests do not find the nodes of this test.
+        // Use a free port for discovery, and put the port number into the cluster name. This
+        // ensures that the nodes of other tests do not find the nodes of this test.
         let free = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr();
         let port = free.unwrap().port();
         Self {
@@ -54,8 +54,7 @@ impl Town {
         Node::start(self.options(name)).await.unwrap()
     }
 
-    /// Starts nodes with these names. Waits until each of them sees all others
-    /// alive.
+    /// Starts nodes with these names. Waits until each of them lists all the others as alive.
     pub(crate) async fn of<const N: usize>(&self, names: [&str; N]) -> [Node; N] {
         let mut nodes = Vec::new();
         for name in names {

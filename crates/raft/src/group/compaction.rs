@@ -15,18 +15,20 @@ use tokio::time::{Instant, sleep_until};
 use crate::state_machine::Raft;
 use crate::store::Opened;
 
-/// The thresholds for a snapshot: the number of new log records, and their size in bytes. It is
-/// enough to reach one threshold.
+/// The thresholds for a snapshot: the number of new log records, and their size in bytes. Only one
+/// of the two thresholds has to be reached.
 ///
 /// A snapshot contains the whole state, and a large state must not be written too often. So there
-/// is a second condition: the new records must be at least half as large as the last snapshot.
-/// Waiting for even more records would slow down a restart, because the manager has to apply these
-/// records again. Simulations are short but also need snapshots, so they use a lower record limit.
+/// is a second condition: the new records must be at least half as large as the last snapshot. A
+/// higher fraction would slow down restarts, because a restarted manager applies all records after
+/// the snapshot again. Simulations are short but also need snapshots, so they use a lower record
+/// limit.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
 /// How many old records stay in the log after a snapshot, and their largest total size in bytes. A
 /// manager that was offline briefly can catch up from these records, and needs no snapshot. More
-/// than [`KEPT_RECORDS`] records can stay if their total size is smaller than the snapshot.
+/// than [`KEPT_RECORDS`] records can stay if their total size is smaller than the size of the
+/// snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
 
@@ -36,7 +38,7 @@ const IS_SIMULATED: bool = cfg!(feature = "simulation");
 struct Asked {
     /// The snapshot will contain at least all records below this index.
     next: u64,
-    /// The value of `appended_bytes` at the time when the snapshot was requested.
+    /// The total number of bytes that had been appended to the log when the snapshot was requested.
     appended: u64,
 }
 
@@ -45,7 +47,7 @@ pub(super) async fn run(raft: Raft, Opened { log, snapshots }: Opened) {
     let mut metrics = raft.data_metrics();
     let attempts = snapshots.attempts();
     let mut asked: Option<Asked> = None;
-    // The value of `appended_bytes` at the time when the last successful snapshot was requested.
+    // The value of `log.appended_bytes()` when the last successful snapshot was requested.
     let mut appended = 0;
     // The index after the last purged record.
     let mut purged = 0;

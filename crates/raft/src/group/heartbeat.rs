@@ -5,8 +5,9 @@
 //! that it has lost its majority.
 //!
 //! But a heartbeat contains no records, and checks only two things. Does this manager still follow
-//! the leader? Does its log have the record `prev_log_id`? If that record is already on disk, the
-//! answer does not have to wait for later records.
+//! the leader? Does this manager's log contain the record that the heartbeat refers to
+//! (`prev_log_id`)? If that record is already on disk, the answer does not have to wait for later
+//! records.
 
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -22,8 +23,8 @@ pub(super) async fn answer(
 ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
     let (vote, before) = (append.vote, append.prev_log_id);
     let on_disk = raft.watch_log_progress().get();
-    // Check whether the record `prev_log_id` is already on disk. If the last write to the
-    // log came from this leader, the log on disk is a prefix of the leader's log. So
+    // Check whether the record `prev_log_id` is already on disk. If the last write to the log came
+    // from the leader that sent this request, the log on disk is a prefix of the leader's log. So
     // comparing the last log id is enough.
     let has_all = append.entries.is_empty()
         && on_disk.is_some_and(|end| end.vote == vote && end.last_log_id >= before);
@@ -45,8 +46,8 @@ pub(super) async fn answer(
 async fn follows(raft: &Raft, leader: Vote) -> bool {
     let (reply, answer) = oneshot::channel();
     let question = raft.external_request(move |state| {
-        // The receiver is gone if the append request was answered first. So ignore a send
-        // error.
+        // Ignore a send error. It means that openraft has already answered the append request, so
+        // this result is no longer needed.
         let _ = reply.send(*state.vote_ref() == leader);
     });
     question.await.is_ok() && answer.await.unwrap_or(false)

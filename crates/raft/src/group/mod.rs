@@ -1,4 +1,4 @@
-//! Group: one manager's part in the Raft group of a cluster.
+//! Group: runs one manager as a member of its cluster's Raft group.
 //!
 //! The Raft library makes the decisions. This module provides the library with timeouts, storage
 //! and a network. It also passes the [`Request`]s of other managers to the library.
@@ -58,7 +58,8 @@ const HEARTBEAT_MS: u64 = 300;
 /// The timeout for sending one part of a snapshot, in ms. It is long, because the receiver
 /// answers the last part only when the snapshot is on disk.
 const SNAPSHOT_MS: u64 = 10_000;
-/// The maximum number of records in one request. A request also has a limit in bytes.
+/// The maximum number of log records in one append request. The request's size in bytes is limited
+/// separately.
 const PAYLOAD_MAX: u64 = 256;
 /// The capacity of the queue for batches of log records that are not applied yet. The queue grows
 /// while the state is being loaded. If this queue is full, openraft no longer answers other
@@ -84,8 +85,8 @@ pub enum GroupError {
          the network between them"
     )]
     NoMajority,
-    /// The outcome of a write is unknown. The record was already in this manager's log when the
-    /// manager lost leadership or its Raft log stopped. The other managers might have committed the
+    /// The outcome of a write is unknown. This manager appended the record to its log, but then
+    /// lost leadership, or its Raft instance stopped. The other managers might have committed the
     /// record, or might commit it later. So a retry can apply the record twice.
     #[error(
         "it is unknown whether this was done: {0} while it was being agreed on. Check the result \
@@ -106,7 +107,7 @@ impl GroupError {
 /// Why the group could not handle a request of another manager.
 type Unanswered = Box<dyn Error + Send + Sync>;
 
-/// One manager's part in a group. Clones are cheap.
+/// This manager's instance of a Raft group. Clones are cheap.
 #[derive(Clone)]
 pub struct Group {
     raft: Raft,
@@ -117,7 +118,7 @@ pub struct Group {
     network: Network,
     /// Snapshots that are arriving.
     parts: Parts,
-    /// Locked while a received snapshot is installed.
+    /// Locked during the installation of a received snapshot.
     installing: Arc<Mutex<()>>,
 }
 
@@ -200,8 +201,8 @@ impl Group {
         })
     }
 
-    /// Waits until the state is in memory. The loaded state includes every record that this manager
-    /// knew was committed when it last stopped.
+    /// Waits until the state is in memory. If this manager knew before its last stop that a record
+    /// was committed, the loaded state includes that record.
     ///
     /// # Errors
     /// [`GroupError::Stopped`], if the state cannot be read. After this error, the group is
@@ -289,8 +290,8 @@ impl Group {
     }
 
     /// The state of the group's elections. `outpaced` is set if the disk has become too slow for
-    /// the election timeout, so that elections cannot succeed. A restart of the group adapts the
-    /// timeout to the disk.
+    /// the election timeout, so that elections cannot succeed. Restarting the group fixes this,
+    /// because the timeout is then recalculated from the speed of the disk.
     pub fn elections(&self) -> Elections {
         let store = self.store.log.metrics();
         let ms = |timeout: ElectionTimeout| Duration::from_millis(timeout.min_ms());
@@ -410,8 +411,8 @@ impl Group {
     }
 
     /// Starts an election at once, even if the leader's lease has not expired. Call this when there
-    /// is evidence that the leader's process died. A wrong call is harmless: another manager
-    /// replaces the live leader, and no data is lost.
+    /// is evidence that the leader's process died. If the leader is in fact alive, the call is
+    /// harmless: another manager becomes the leader, and no data is lost.
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
@@ -458,10 +459,9 @@ impl Group {
     /// Returns all data of this manager: the applied state, plus all log records that are not
     /// applied yet. This also works after [`Self::stop`].
     ///
-    /// The unapplied records are included because they might already have been acknowledged to a
-    /// client. An acknowledged record is in the logs of a majority, and this manager may be the
-    /// only survivor of that majority. This manager might not know that the record was committed,
-    /// because the leader reports a commit together with the next record.
+    /// The unapplied records are included, because the leader might already have committed them and
+    /// answered the client. A follower learns about a commit only later. After a failure, this
+    /// manager might be the only surviving manager that has these records.
     ///
     /// # Errors
     /// [`GroupError::Stopped`]: the log cannot be read.
@@ -567,7 +567,8 @@ impl Group {
         };
         let answer = self.raft.install_full_snapshot(vote, snapshot).await;
         // If openraft already has a newer state, it does not install the snapshot. In that case,
-        // the prepared file must be removed, and the received state must be freed here.
+        // the snapshot file that was saved above must be removed, and the received state must be
+        // freed here.
         let index = state.index();
         let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
         state_machine::free(state).await;
@@ -633,15 +634,16 @@ fn config(election_timeout: ElectionTimeout) -> Config {
         install_snapshot_timeout: SNAPSHOT_MS,
         max_payload_entries: PAYLOAD_MAX,
         state_machine_channel_size: Some(BATCHES_MAX),
-        // Turn off openraft's own snapshot policy. The module `compaction` decides when to
-        // make a snapshot, because it also limits the size of the log in bytes.
+        // Turn off openraft's own snapshot policy. Instead, the module `compaction` decides when to
+        // make a snapshot. Unlike openraft, that module also limits the size of the log in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
         // A restarted leader must not continue in its old term. The commit index is written to disk
-        // only together with the next record. So the leader might not know that its last record was
-        // committed, and would allow stale reads. A new election solves this: the elected leader
-        // appends a record, and committing that record also commits all earlier records.
+        // only together with the next record. So after a restart, the leader might not know that
+        // its last record was committed, and could answer reads with stale data. A new election
+        // solves this: the elected leader appends a record, and committing that record also commits
+        // all earlier records.
         enable_leader_restore: Some(Bug::LeaderRestore.is_made()),
         // The pauses between attempts to reach a follower are short. So a follower gets the missing
         // records soon after it becomes reachable again.

@@ -56,8 +56,8 @@ pub(super) struct Network {
     pub(super) election_timeout: ElectionTimeout,
     /// The longest election timeout that a voter has reported, in ms.
     pub(super) reported: Arc<AtomicU64>,
-    /// The number of attempts to send a snapshot so far. All parts of one attempt carry this
-    /// number as their id.
+    /// Counts the attempts to send a snapshot. Each attempt uses the current count as its id, and
+    /// sends this id with each part of the snapshot.
     pub(super) sendings: Arc<AtomicU64>,
 }
 
@@ -93,7 +93,8 @@ impl Network {
         APPEND_TIMEOUT_MIN.max(Duration::from_millis(longest.min_ms()))
     }
 
-    /// How long the slowest disk may need to save a snapshot of this size.
+    /// The longest time that the slowest disk is expected to need for saving a snapshot of this
+    /// size.
     fn save_timeout(&self, bytes: u64) -> Duration {
         // The snapshot is synced once for every `SYNC_BYTES`. `append_timeout` is long enough for
         // four syncs, so a quarter of this timeout is long enough for one sync.
@@ -161,7 +162,7 @@ impl Link {
         pieces: Box<dyn Iterator<Item = Vec<u8>> + Send>,
         option: &RPCOption,
     ) -> RpcResult<SnapshotResponse<Types>> {
-        // An upper bound for the encoded size of the numeric fields of a part.
+        // An upper bound for the encoded size of the numeric fields of a `SnapshotPart`.
         const REST_BYTES: usize = 64;
         let empty = Request::Snapshot(vote, meta.clone(), Vec::new());
         let head = empty.encode(self.network.cluster).len() + REST_BYTES;
@@ -224,7 +225,7 @@ impl Link {
     }
 }
 
-/// The rest of a snapshot, which is encoded while it is sent.
+/// The data of a snapshot that has not been sent yet. Each piece is encoded only when it is needed.
 struct Unsent {
     bytes: Vec<u8>,
     pieces: Box<dyn Iterator<Item = Vec<u8>> + Send>,

@@ -37,8 +37,8 @@ pub(super) mod tests {
     use super::*;
     use crate::types::{Entry, LogId, RaftId, Vote};
 
-    /// A request from the leader of `term` that contains the first records of a
-    /// log. `terms` has the term of each record.
+    /// Builds a request from the leader of `term`. The request contains the first records of a log.
+    /// `terms` has the term of each record.
     pub(in crate::group) fn request(term: u64, terms: &[u64]) -> AppendEntriesRequest<Types> {
         let vote = |term| Vote::new_committed(term, RaftId(NodeId(1)));
         let entry = |(index, &term)| Entry {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 
-/// The category of a request, which selects its connection. Each lane has its own
-/// connection, so a request never waits for requests of another lane.
+/// The category of a request. Each lane has its own connection, so a request never waits for
+/// requests of another lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
     /// Heartbeats and votes.
@@ -16,8 +16,8 @@ pub enum Lane {
     Log,
     /// Snapshots.
     Bulk,
-    /// Queries. Their responses can be slow, because programs on other nodes must answer first.
-    /// Raft does not use this lane.
+    /// Queries (`dui query`). Their responses can be slow, because programs on other nodes must
+    /// answer first. Raft does not use this lane.
     Program,
 }
 

@@ -36,8 +36,7 @@ pub enum Request {
     Append(AppendEntriesRequest<Types>),
     /// A candidate asks for a vote.
     Vote(VoteRequest<Types>),
-    /// Asks whether the manager would vote for the candidate, before an
-    /// election.
+    /// Before it starts an election, a candidate asks whether the receiver would vote for it.
     PreVote(VoteRequest<Types>),
     /// A whole snapshot of the state, in one message.
     Snapshot(Vote, SnapshotMeta, Vec<u8>),
@@ -50,11 +49,11 @@ pub enum Request {
 /// A part of a snapshot. If the sender restarts the transfer, it sends all parts again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotPart {
-    /// Identifies one attempt of the sender to send a snapshot.
+    /// The id of the transfer. Each attempt to send a snapshot has a new id.
     pub sending: u64,
     /// The position of `bytes` in the snapshot.
     pub offset: u64,
-    /// The snapshot ends with this part.
+    /// Whether this is the last part of the snapshot.
     pub last: bool,
     /// The contents.
     pub bytes: Vec<u8>,
@@ -77,8 +76,8 @@ impl Request {
                 let mut last = append.prev_log_id.as_ref();
                 for entry in &append.entries {
                     let next = last.map_or(0, |id| id.index.saturating_add(1));
-                    // If there is no previous record, the first record may have any index,
-                    // because the log may begin at this index.
+                    // If there is no previous record, accept any index for the first record,
+                    // because a log can begin at any index.
                     let follows = last.is_none() || entry.log_id.index == next;
                     if !follows || last.is_some_and(|id| *id > entry.log_id) {
                         return Err("its records do not follow one another");

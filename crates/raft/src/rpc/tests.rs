@@ -244,8 +244,8 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// These bytes must not change. A cluster may mix two versions, and a data
-/// directory may have been written by another version.
+/// These bytes must not change. The nodes of a cluster can run different versions of dui, and a
+/// node can read a data directory that another version has written.
 #[test]
 fn the_bytes_on_the_wire_and_on_disk_stay_the_same() {
     let mut all: Vec<Vec<u8>> = rafts()

@@ -60,7 +60,7 @@ pub(super) struct Snapshot {
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SnapshotPart {
-    /// The snapshot's metadata and data. The field `bytes` contains only the data of this part.
+    /// The metadata of the whole snapshot, and the data of this part (in `snapshot.bytes`).
     #[prost(message, optional, tag = "1")]
     pub(super) snapshot: Option<Snapshot>,
     #[prost(uint64, tag = "2")]

@@ -1,7 +1,8 @@
 //! Watch: a channel that wakes its receivers in the order in which they began to wait.
 //!
-//! In tokio's `watch` channel, each receiver chooses one of eight wait queues at random. So this
-//! channel uses tokio's channel only to check for a new value, and has its own wait queue.
+//! In tokio's `watch` channel, each receiver chooses one of eight wait queues at random, so the
+//! wake-up order is not reproducible. The channel in this module has a single wait queue. It uses
+//! tokio's channel only to check for a new value.
 
 use std::sync::Arc;
 
@@ -19,8 +20,8 @@ pub struct Ordered;
 #[derive(Debug)]
 pub struct Sender<T> {
     value: watch::Sender<T>,
-    // `queue` is dropped after `value`. So when dropping `queue` wakes the receivers, they
-    // already see that the sender is gone.
+    // Dropping `queue` wakes the receivers. `value` is dropped first, so the receivers then see
+    // that the sender is gone.
     queue: Queue,
 }
 

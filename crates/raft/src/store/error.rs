@@ -13,7 +13,7 @@ pub enum StoreError {
     Io {
         /// The path that was opened, read or written.
         path: PathBuf,
-        /// The error of the system.
+        /// The error from the operating system.
         source: io::Error,
     },
     /// A newer version of dui has written the file.

@@ -1,17 +1,17 @@
 //! File: one file of a Raft log on disk. It consists of frames with checksums.
 //!
 //! Each frame is synced before the next one is written. So a crash leaves at most one incomplete
-//! frame, at the end of the newest file. That frame was never acknowledged, so it is ignored. Any
-//! other unreadable frame is damaged, and then the store refuses to open the log. Skipping the
-//! frame would be unsafe: a manager that has lost a vote could vote twice. A manager that has lost
-//! an entry could help to elect a leader that also lacks this entry.
+//! frame, at the end of the newest file. That frame was never acknowledged, so it is ignored. But
+//! if a frame is damaged, the store refuses to open the log. Skipping a damaged frame would be
+//! unsafe: a manager that has lost a vote could vote twice. A manager that has lost an entry could
+//! help to elect a leader that also lacks this entry.
 //!
-//! An incomplete frame and a damaged frame look the same. An unreadable frame counts as damaged if
-//! a good frame or another file follows it. The frame also counts as damaged if it lies before the
-//! offset that is stored in the header field `mark`. All bytes before this offset were synced
-//! before the file got its final name.
+//! An incomplete frame and a damaged frame are both unreadable, so only the position distinguishes
+//! them. An unreadable frame is treated as damaged if a valid frame or another file follows it. It
+//! is also treated as damaged if it lies before the offset in the header field `mark`. All bytes
+//! before this offset were synced before the file got its final name.
 //!
-//! When the log is closed, an extra frame is appended, so that a good frame follows the last real
+//! When the log is closed, an extra frame is appended, so that a valid frame follows the last real
 //! frame. After a crash there is no extra frame, so damage to the last frame can go undetected.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -36,8 +36,8 @@ pub(super) const WHOLE: u32 = 0;
 /// The value of the header field `kind` in a file that continues the previous file.
 pub(super) const NEXT: u32 = 1;
 
-/// The suffix that is added to the name of a log file when a newer file exists. If the
-/// last file has this suffix at startup, the store knows that the newest file is missing.
+/// The suffix that is added to the name of a log file when a newer file exists. If the file with
+/// the highest number has this suffix at startup, a newer file has been lost.
 const FOLLOWED: &str = ".full";
 
 /// The number of bytes that are preallocated after the last frame of a log file.
@@ -103,8 +103,8 @@ impl Prepared {
     }
 }
 
-/// Returns a random salt, so that no two files have the same salt. The random keys of a
-/// hash map come from the system's entropy, and are good enough for this purpose.
+/// Returns a random salt, so that no two files have the same salt. `RandomState` gets its keys from
+/// the operating system, and is random enough for this purpose.
 pub(super) fn salt() -> u128 {
     let half = || RandomState::new().build_hasher().finish();
     u128::from(half()) << 64 | u128::from(half())

@@ -5,9 +5,9 @@
 //!
 //! A log file is removed when all of its entries are purged. So the oldest remaining file might not
 //! be the first file of the log. Each file except the first starts with the id of the last entry in
-//! the earlier files ([`Change::Begin`]). If the earlier files are gone, all entries up to the
-//! index in this id count as purged. Any later change that replaces one of these entries is
-//! ignored.
+//! the earlier files ([`Change::Begin`]). If the earlier files are gone, all entries up to that
+//! entry's index are treated as purged. If a later change replaces one of these purged entries, the
+//! change is ignored.
 //!
 //! ```text
 //!   frame body   change · change · …
@@ -64,7 +64,7 @@ impl Change {
         out.extend_from_slice(&bytes);
     }
 
-    /// Passes each change of a frame to `take`, with its size in bytes.
+    /// Decodes a frame. For each change, calls `take` with the change and its size in bytes.
     pub(super) fn decode_each(
         mut body: &[u8],
         mut take: impl FnMut(Self, usize) -> Result<(), &'static str>,
@@ -116,7 +116,7 @@ pub(super) struct Held {
     purged: Option<LogId>,
     /// All entries after the purged ones, without a gap.
     entries: VecDeque<Kept>,
-    /// The total size in bytes that the entries have on disk.
+    /// The total size of the entries on disk, in bytes.
     entry_bytes: u64,
     /// The total size in bytes of all entries that this process has read or added,
     /// including entries that were removed later.
@@ -210,7 +210,7 @@ impl Held {
         entries
     }
 
-    /// The total size in bytes that the entries have on disk.
+    /// The total size of the entries on disk, in bytes.
     pub(super) fn entry_bytes(&self) -> u64 {
         self.entry_bytes
     }
@@ -226,9 +226,9 @@ impl Held {
         }
     }
 
-    /// Applies the change. `bytes` is the size of the change on disk. Returns the removed
-    /// entries, so that the caller can free them later. This matters because one change can
-    /// remove a million entries.
+    /// Applies the change. `bytes` is the size of the change on disk. Returns the removed entries,
+    /// so that the caller can free them later. One change can remove a million entries, and freeing
+    /// so many is slow.
     pub(super) fn apply(
         &mut self,
         change: Change,

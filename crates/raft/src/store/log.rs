@@ -21,8 +21,8 @@ use crate::lock::lock;
 use crate::rpc::REQUEST_BYTES;
 use crate::types::{Entry, LogId, Types, Vote};
 
-/// The maximum size in bytes of all records in one request, unless a single record is larger.
-/// The limit leaves space for the other fields of the request.
+/// The maximum total size of the records in one request, in bytes. The limit leaves space for the
+/// other fields of the request. If a single record is larger, it is sent alone.
 const RECORDS_BYTES: usize = REQUEST_BYTES - 1024;
 
 /// A group's log and vote. Clones are handles of the same store. When the last handle is dropped,
@@ -90,7 +90,8 @@ impl LogStore {
         self.0.shared.look(committed).unwrap_or_default()
     }
 
-    /// The size of all records that this process has read from its log or added to it.
+    /// The total size in bytes of all records that this process has read from its log or added to
+    /// it.
     pub(crate) fn appended_bytes(&self) -> u64 {
         self.0.shared.look(Held::appended_bytes)
     }

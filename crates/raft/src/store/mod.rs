@@ -1,8 +1,8 @@
 //! Store: the durable log and vote of a manager in a Raft group.
 //!
-//! Entries that are not in a snapshot yet are kept in memory, and all reads use the memory. The
-//! disk is only needed to restore these entries after a crash. So the files are just a sequence of
-//! changes, without an index:
+//! The log entries are kept in memory, and all reads use this copy. The disk is needed only to
+//! restore the entries after a restart. So the files are just a sequence of changes, without an
+//! index:
 //!
 //! ```text
 //!   log-0000000007.full   changes. The file is removed when all of its entries are purged
@@ -13,9 +13,10 @@
 //! One thread writes all queued changes, and then syncs them together. No change is acknowledged
 //! before it is synced. After a failed sync, the contents of the disk are unknown, and the page
 //! cache may have data that is not on the disk. So after a disk error, the store refuses all
-//! further operations. For the same reason, the store rewrites the newest file at startup, instead
-//! of appending to it (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC
-//! 2020). The other files were synced before the newest one was created.
+//! further operations. At startup, the store rewrites the newest file, because an earlier sync of
+//! this file might have failed (Rebello et al., "Can Applications Recover from fsync Failures?",
+//! USENIX ATC 2020). The older files need no rewrite: they were synced before the newest file was
+//! created.
 //!
 //! A sync succeeds even if the file was deleted or renamed. So after each sync, the store checks
 //! that all its files still exist. If a file is missing, the store fails and does not acknowledge
@@ -237,8 +238,8 @@ fn go_on(
     };
     let mut sync = measure()?;
     if ElectionTimeout::of(sync).is_stretched() {
-        // A sync this slow would increase the election timeout, so measure again. The disk may have
-        // been busy only for a moment, which often happens when a machine starts.
+        // The sync was so slow that the election timeout would increase. Measure again. The disk
+        // may have been busy only for a moment, which often happens when a machine starts.
         sync = sync.min(measure()?);
     }
     // Rewrite the newest file. `publish` also syncs the directory, because an earlier crash may

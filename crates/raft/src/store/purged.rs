@@ -10,7 +10,7 @@ use super::held::Kept;
 /// The number of bytes that `free` frees before it yields to other tasks.
 const SLICE_BYTES: usize = 32 << 10;
 
-/// Frees the entries in a task of their own.
+/// Frees the entries in a separate task.
 pub(super) fn free(entries: VecDeque<Kept>) {
     if entries.is_empty() {
         return;

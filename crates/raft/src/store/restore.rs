@@ -14,8 +14,8 @@ use super::file::{self, FORMAT, WHOLE};
 use super::held::{Change, Held};
 use super::writer::{Older, bodies_of};
 
-/// A log that was read from disk, and the contents of its newest file. The store rewrites
-/// this file before it uses the log.
+/// A log that was read from disk, and the contents of its newest file. The store rewrites the
+/// newest file before it uses the log.
 #[derive(Debug)]
 pub(super) struct Restored {
     pub(super) held: Held,

@@ -115,7 +115,7 @@ pub(super) struct Work {
     /// The initial contents of the next log file. `None` if the writer keeps using the current file
     /// after it has written `frames`.
     pub(super) next_file: Option<Held>,
-    /// The index of the last purged entry, including the purges in `frames`.
+    /// The index of the last entry that is purged once `frames` has been written.
     pub(super) purged: Option<u64>,
     /// Whether this is the writer's last task.
     pub(super) last: bool,

@@ -1,13 +1,13 @@
 //! Snapshots: stores the latest snapshot of a group's state machine in one file
 //! with checksums.
 //!
-//! The state machine defines the meaning of the bytes. It writes and reads a snapshot in pieces, so
+//! The state machine defines the meaning of the bytes. A snapshot is written and read in pieces, so
 //! the encoded snapshot is never in memory as a whole. Each piece is stored in its own frames. A
 //! snapshot replaces the previous one only after the new file is complete and synced.
 //!
-//! A snapshot from another manager is [prepared](Snapshots::prepare) first. This step writes a
-//! temporary file. If the disk is full, the previous snapshot stays in use, and the group keeps
-//! running.
+//! A snapshot from another manager is first written to a temporary file (it is
+//! [prepared](Snapshots::prepare)). If the disk is too full for this file, the previous snapshot
+//! stays in use, and the group keeps running.
 //!
 //! In version 1 of the format, the file has one checksum and is read as a single piece:
 //!
@@ -54,9 +54,8 @@ const FRAME_BYTES: usize = 1 << 20;
 /// snapshot is synced, a sync of the log has to wait. So several short syncs are better than
 /// one long sync.
 pub(crate) const SYNC_BYTES: u64 = 4 << 20;
-/// The maximum size of a snapshot from another manager, in bytes. A snapshot contains all
-/// consistent entries. These entries must fit into memory, so any realistic storage quota
-/// is far below this limit.
+/// The maximum size of a snapshot from another manager, in bytes. Real snapshots are far smaller,
+/// because their contents must fit into memory.
 pub(crate) const SNAPSHOT_BYTES_MAX: u64 = 64 << 30;
 
 /// The pieces of a saved snapshot, from first to last.
@@ -66,11 +65,11 @@ pub(crate) type Pieces = Box<dyn Iterator<Item = Result<Vec<u8>, StoreError>> + 
 #[derive(Clone, Debug)]
 pub struct Snapshots {
     place: Arc<Place>,
-    /// The index of the last record in the latest snapshot that was saved here. The value
-    /// is `None` after `close`. The mutex is held during a save, because two concurrent
-    /// saves would write to the same file.
+    /// The index of the last record in the latest snapshot that `save` has stored. The value is
+    /// `None` after `close`. The mutex is held during a save, because two concurrent saves would
+    /// write to the same file.
     latest: Arc<Mutex<Option<u64>>>,
-    /// The snapshot from another manager that is on disk but not in use yet. The mutex is
+    /// A snapshot that another manager has sent. It is on disk, but not in use yet. The mutex is
     /// held while a snapshot is written.
     prepared: Arc<Mutex<Option<Prepared>>>,
     /// Set when `close` begins. A running save then fails at once.
@@ -170,8 +169,9 @@ impl Snapshots {
     }
 
     /// Replaces the snapshot with these pieces, which contain the records up to `index`. The new
-    /// snapshot is durable on return. Does nothing if a snapshot with a higher index was already
-    /// saved, because the log may no longer contain the records between the two snapshots.
+    /// snapshot is durable when this method returns. Does nothing if a newer snapshot was already
+    /// saved. Going back to an older snapshot could lose records that were already purged from the
+    /// log.
     ///
     /// # Errors
     /// An error of the disk. After an error, the disk has either the complete old snapshot or the
@@ -271,7 +271,7 @@ impl Snapshots {
         })
     }
 
-    /// Notes the result of an attempt to save a snapshot.
+    /// Records the result of an attempt to save a snapshot.
     fn note(&self, dir: &Path, saved: &io::Result<u64>) {
         self.attempts.note(match saved {
             // The save was stopped by `close`, and not by a disk error. So do not record a
@@ -282,8 +282,8 @@ impl Snapshots {
         });
     }
 
-    /// Stops a running save, and refuses later saves. Otherwise, a save of this closed
-    /// store could overwrite a newer snapshot that the restarted group has saved.
+    /// Stops a running save, and refuses later saves. Otherwise, after a restart of the group, the
+    /// old store could overwrite a snapshot that the new store has saved.
     pub(crate) fn close(&self) {
         self.is_closing.store(true, Ordering::Relaxed);
         *lock(&self.latest) = None;
@@ -295,8 +295,8 @@ fn closed() -> io::Error {
     io::Error::other("the managers' log is closed")
 }
 
-/// Extends a disk-full error with the space that a snapshot needs. `bytes` is a
-/// lower bound for the size of the snapshot.
+/// Extends the message of a disk-full error, so that it says how much space a snapshot needs.
+/// `bytes` is a lower bound for the size of the snapshot.
 fn with_needed_space(error: &io::Error, disk: &dyn Disk, bytes: u64) -> io::Error {
     const MIB: u64 = 1 << 20;
     let spare = if bytes < SYNC_BYTES { 0 } else { SPARE_BYTES };

@@ -19,15 +19,14 @@ use super::file::{self, NEXT, Prepared};
 use super::held::Held;
 use super::shared::{Frame, Shared};
 
-/// The maximum size in bytes of a frame that `bodies_of` creates, unless a single change is
-/// larger.
+/// The maximum size in bytes of a frame that `bodies_of` creates. A frame can be larger only if a
+/// single change exceeds this size.
 const SEALED_BYTES: usize = 1 << 20;
 /// The approximate number of files into which a large log is split.
 ///
-/// The writer divides the total size of all entries by `FILES`, and a file is full only if it
-/// exceeds this size. This value is a compromise. The writer checks after each sync that all files
-/// exist, so there must be few files. The newest file is rewritten at startup, so each file must be
-/// small.
+/// A file is full only if it is larger than the total size of all entries divided by `FILES`. The
+/// value of `FILES` is a compromise. The writer checks after each sync that all files exist, so
+/// there must be few files. The newest file is rewritten at startup, so each file must be small.
 const FILES: u64 = 8;
 /// The pause before the writer checks again that its files exist, after a failed check.
 const CHECK_AGAIN: Duration = Duration::from_millis(100);
@@ -45,8 +44,8 @@ pub(super) struct Writer {
     file: Appender,
     /// The size in bytes that a file must exceed before the writer begins the next file.
     file_bytes_min: u64,
-    /// If the writer could not create the next file, it tries again when the current file reaches
-    /// this size. The value is 0 unless an attempt has failed for lack of space or file
+    /// The size in bytes that the current file must exceed before the writer tries again to create
+    /// the next file. Normally 0. It is set when an attempt fails for lack of space or file
     /// descriptors.
     next_attempt: u64,
 }
@@ -175,9 +174,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Checks that the synced files still exist. If the error may be temporary, the check is
-    /// retried for two seconds. Two kinds of errors may be temporary: an I/O error, and a missing
-    /// file that does not belong to the store. The node soon recreates such a file.
+    /// Checks that the synced files still exist. After an I/O error, the check is retried for two
+    /// seconds, because the error can be temporary. The check is also retried if a file is missing
+    /// in a parent directory of the store, because the node soon recreates such a file.
     fn check(&self) -> Result<(), Failed> {
         let mut tries = CHECKS_MAX;
         loop {
@@ -198,8 +197,8 @@ impl Writer {
         }
     }
 
-    /// Continues in a new file, which begins with `held`. If there is no space or
-    /// no file descriptor for the new file, the log continues in the current file.
+    /// Starts a new log file, which begins with `held`. If there is no space or no file descriptor
+    /// for the new file, the log continues in the current file.
     fn begin_next(&mut self, held: &Held) -> Result<(), Failed> {
         let what = "the next file of the log cannot be made";
         let (number, bodies) = (self.number + 1, bodies_of(held));

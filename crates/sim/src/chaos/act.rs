@@ -348,7 +348,7 @@ impl Stage {
     }
 
     /// Returns the hosts through which new nodes join: three hosts of the main cluster, and one
-    /// host of the second cluster that shares the network.
+    /// host of the second cluster, if there is such a cluster.
     pub(super) fn first(&self) -> impl Iterator<Item = Place> + use<> {
         let strangers = self.plan.nodes..self.plan.nodes + self.plan.strangers;
         (0..3.min(self.plan.nodes)).chain(strangers.take(1))

@@ -33,16 +33,16 @@ pub enum Fault {
     Stop(u64, Duration),
     /// The machine sleeps for this duration.
     Sleep(u64, Duration),
-    /// Each input takes more CPU time. The first duration is the CPU time per
-    /// input. The second duration is how long the fault lasts.
+    /// The node becomes slow. The first duration is the CPU time that it needs for each input, such
+    /// as a packet. The second duration is how long the fault lasts.
     Slow(u64, Duration, Duration),
-    /// No packet and no frame passes from the first host to the second.
+    /// No UDP packet and no stream frame passes from the first host to the second.
     CutOneWay(u64, u64),
-    /// No packet and no frame passes between the two hosts.
+    /// No UDP packet and no stream frame passes between the two hosts.
     Cut(u64, u64),
-    /// No packet leaves this host. Streams still work.
+    /// No UDP packet leaves this host. Streams still work.
     BlockUdpOut(u64),
-    /// No packet reaches this host. Streams still work.
+    /// No UDP packet reaches this host. Streams still work.
     BlockUdpIn(u64),
     /// Splits the hosts into up to four groups. The value has two bits per host, and these bits
     /// select the group. Hosts in different groups cannot reach each other.

@@ -27,13 +27,13 @@ pub use stage::{Played, Stage};
 pub struct Tally {
     /// Number of runs.
     pub seeds: u64,
-    /// Nodes of all runs together.
+    /// The total number of nodes in all runs.
     pub nodes: u64,
-    /// Faults of all runs together.
+    /// The total number of faults in all runs.
     pub faults: u64,
-    /// Virtual time of all runs together.
+    /// The total virtual time of all runs.
     pub virtual_time: Duration,
-    /// Inputs that all nodes handled.
+    /// The total number of inputs that the nodes handled.
     pub inputs: u64,
     /// The longest time, over all runs, from the last fault until all nodes agreed.
     pub agreed_after_max: Duration,

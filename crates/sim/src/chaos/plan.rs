@@ -19,8 +19,8 @@ pub struct Plan {
     pub strangers: usize,
     /// Whether packets are encrypted.
     pub keyed: bool,
-    /// Whether the other cluster has the same key as the main cluster. If `true`, only the
-    /// cluster names differ.
+    /// Whether the second cluster (see `strangers`) has the same key as the main cluster. If
+    /// `true`, only the cluster names differ.
     pub same_key: bool,
     /// Percentage of nodes with a data directory.
     pub durable_percent: u64,
@@ -100,7 +100,7 @@ impl Plan {
         let count = dice.below(2) * (1 + dice.below(12));
         for number in first..first + count as usize {
             // Two thirds of the `Fault::Lead` faults announce a leader with a new revision. The
-            // other faults use a revision that is one or two below the newest revision.
+            // remaining third use a revision that is one or two below the newest revision.
             let before = dice.below(6).saturating_sub(3);
             let fault = Fault::Lead(dice.draw(), before);
             let place = dice.below(self.faults.len() as u64 + 1) as usize;

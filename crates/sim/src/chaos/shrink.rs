@@ -10,7 +10,7 @@ use crate::check::Violation;
 /// The maximum number of smaller cases that one call of `shrink` runs.
 const TRIES_MAX: u32 = 400;
 
-/// Returns a smaller case that breaks the same rule, and the violation in that case.
+/// Finds a smaller case that breaks the same rule. Returns this case and its violation.
 pub fn shrink(case: &Case, broken: Violation) -> (Case, Violation) {
     let mut search = Search {
         case: case.clone(),

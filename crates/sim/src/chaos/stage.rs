@@ -31,7 +31,7 @@ pub struct Played {
     pub agreed_after: Duration,
     /// Length of the run in virtual time.
     pub virtual_time: Duration,
-    /// Inputs that nodes handled.
+    /// The total number of inputs that the nodes handled.
     pub inputs: u64,
     /// Fingerprint of all inputs and outputs, if the world recorded them.
     pub fingerprint: Option<String>,

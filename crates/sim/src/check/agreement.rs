@@ -13,20 +13,20 @@ use dui_core::{Incarnation, MemberState, NodeId, Peer, UserEvent};
 use crate::host::Host;
 use crate::world::World;
 
-/// The number of probe rounds until at least one node has probed a dead member. If all nodes have
-/// the same member list, one round is enough. If the lists differ, each of N nodes probes a random
-/// member in each round. The chance that nobody has probed the dead member after r rounds is e^-r:
-/// 1 in 160,000 for 12 rounds. If only one node lists the member, that node probes it within 2N - 1
-/// rounds (SWIM, section 4.3).
+/// The checker waits at least this many probe rounds, so that some node probes a dead member. If
+/// each node probes a random member in each round, the dead member is missed for r rounds with
+/// probability e^-r. For 12 rounds, this is 1 in 160,000. With N members, `agreed_within` also
+/// waits at least 2N - 1 rounds. In that many rounds, a single node probes every member (SWIM,
+/// section 4.3).
 const ROUNDS_MIN: u32 = 12;
 /// The longest time until a probe fails. On a slow network, the probe timeout is 5 × 400 ms. A node
 /// that considers itself very unhealthy (awareness score 8) waits nine times as long.
 pub const VERDICT: Duration = Duration::from_millis(5 * 400 * 9);
 /// The maximum suspicion timeout for up to 1,000 members. It is twice the minimum timeout.
 const SUSPICION: Duration = Duration::from_millis(6_400);
-/// The time that separated groups of nodes are given to find each other again. On average, some
-/// node tries to contact each lost peer once a second. So the probability that a group is still
-/// isolated after this time is at most e^-12.
+/// The time limit for separated groups of nodes to find each other again. On average, each lost
+/// peer is contacted once a second by some node. So the probability that a group is still isolated
+/// after this time is at most e^-12.
 const LOST: Duration = Duration::from_secs(12);
 /// The time that two nodes need to make their member lists equal. The nodes notice a difference at
 /// their next probe, and reconcile if the difference still exists 200 ms later. If a message is
@@ -36,11 +36,11 @@ const RECONCILED: Duration = Duration::from_secs(5);
 /// switches to a TCP stream (a *detour*) when its UDP packets do not reach the peer.
 const DETOUR: Duration = Duration::from_secs(30);
 
-/// The longest time from the last fault until all members agree. In this time, nodes must detect
-/// the dead members, and separated groups must find each other and reconcile. Each of these steps
-/// can delay the other steps, so the limit is the sum of their durations. After a network cut, TCP
-/// also needs time to retransmit the delayed frames. `DETOUR` is an upper bound for this time, so
-/// the sum includes `DETOUR`.
+/// The longest time from the last fault until all members agree. Nodes must detect the dead
+/// members, and separated groups must find each other and reconcile. Each of these steps can delay
+/// the other steps, so the limit is the sum of their durations. After a network cut, TCP also needs
+/// time to retransmit the delayed frames. The sum includes `DETOUR` as an upper bound for this
+/// retransmission time.
 pub fn agreed_within(members: usize) -> Duration {
     let by_size = Duration::from_secs_f64((members.max(1) as f64).log10());
     let rounds = (2 * members as u32).saturating_sub(1).max(ROUNDS_MIN);

@@ -1,10 +1,10 @@
-//! Answering: checks that no node declares a reachable member failed. Also
-//! checks that no node replaces ("supersedes") a member that still runs at its listed address.
+//! Answering: checks that a reachable member is never reported as failed. Also checks that no node
+//! replaces ("supersedes") a member that still runs at its listed address.
 //!
-//! The first check applies only if no fault has been active for the duration `SETTLED`. After this
-//! time, earlier suspicions have either timed out or been refuted. A suspicion with only one
-//! accuser can last longer. But this accuser probes the suspect in every round, so a reachable
-//! suspect soon learns of the suspicion and refutes it.
+//! The first check applies only if no fault has been active for the duration `SETTLED`. By then,
+//! earlier suspicions have either timed out or been refuted. If only one node suspects a member,
+//! the suspicion timeout can be longer than `SETTLED`. But this node probes the member in every
+//! round, so a reachable member soon learns of the suspicion and refutes it.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ use crate::world::{News, World};
 /// is the maximum suspicion timeout for up to 1,000 members, plus the time for three probes.
 const SETTLED: Duration = Duration::from_millis(6_400 + 3_000);
 /// How long a node remembers that a member has claimed an address. If another member takes the
-/// address during this time, the node may wrongly remove this new owner as superseded. So the
-/// checker allows `Superseded` for this time after a member starts or moves.
+/// address during this time, the node might wrongly remove the new owner as superseded. So after a
+/// member starts or moves, the checker tolerates `Superseded` until `CLAIM_KEPT` has passed.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl Check for Answering {
     }
 }
 
-/// Returns how long the process that has this incarnation of `member` has been running.
+/// Finds the process for this incarnation of `member`, and returns the time since its start.
 /// Returns zero if this process is not running.
 fn lived_for(world: &World, truth: &Truth, member: &Member) -> Duration {
     let hosts = world.hosts().iter().enumerate();

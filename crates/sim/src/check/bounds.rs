@@ -13,14 +13,15 @@ const RUMOR_BYTES_MAX: usize = 8 << 20;
 const WINDOWS_MAX: usize = 16_384;
 const EVENTS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 1_024;
-/// The largest number of open streams that one node may have. A node opens two idle streams to its
-/// ring neighbours, and up to 64 short-lived streams. Each peer can also open as many streams to
-/// this node. So this value is only an estimate that is high enough for these tests.
+/// The largest number of open streams that one node is allowed to have. A node opens two idle
+/// streams to its ring neighbours, and up to 64 short-lived streams. The node also accepts streams
+/// from its peers, and their number varies. So this limit is only an estimate that is high enough
+/// for these tests.
 const STREAMS_MAX: usize = 66 * 4;
 
-/// The limit for the average number of inputs per node and second. The limit assumes that
-/// each of 64 members sends three rumors in a second. Each rumor arrives from six
-/// neighbours, and its id arrives six more times: 64 × 3 × 12 = 2,304.
+/// The limit for the average number of inputs that one node handles per second. The limit assumes
+/// that each of 64 members sends three rumors in a second. Each rumor arrives from six neighbours,
+/// and its id arrives six more times: 64 × 3 × 12 = 2,304.
 const INPUTS_MAX: u64 = 2_304;
 
 #[derive(Debug, Default)]
@@ -54,8 +55,9 @@ impl Check for Bounds {
     }
 
     /// Checks that nodes have dropped their old rumors. Near the end of a run, no rumors are sent
-    /// for five seconds. Then each node sends one last rumor. So a node must not store more than
-    /// two rumors from each node: this last rumor, and one refutation.
+    /// for five seconds. Then each node sends one last rumor. All earlier rumors have expired by
+    /// then. The check allows two stored rumors per sender: the last rumor, and a possible
+    /// refutation.
     fn end(&mut self, world: &World, _: &Truth) -> Result<(), String> {
         for host in world.hosts() {
             if let Some(peer) = host.peer() {

@@ -13,8 +13,8 @@ use crate::world::{News, World};
 
 #[derive(Debug, Default)]
 pub(super) struct Resurrection {
-    /// The last incarnation of each member that has left. For a forgotten member, the value
-    /// is `u64::MAX`, so that every incarnation violates the rule.
+    /// The last incarnation of each member that has left. For a forgotten member, the value is
+    /// `u64::MAX`, so that the member cannot come back with any incarnation.
     gone: PerLife<BTreeMap<NodeId, Incarnation>>,
 }
 

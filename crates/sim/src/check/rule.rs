@@ -1,4 +1,4 @@
-//! Rule: the interface of all checkers, and the facts that they may use.
+//! Rule: the interface of all checkers, and the facts that are available to them.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ pub struct Truth {
 }
 
 impl Truth {
-    /// How long no fault has been active.
+    /// The time since the last fault ended. Zero while a fault is active.
     pub fn calm_for(&self, now: Mono) -> Mono {
         self.calm_since.map_or(Mono::ZERO, |since| now - since)
     }

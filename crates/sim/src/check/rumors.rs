@@ -8,10 +8,10 @@ use dui_core::{Event, NodeId, Timestamp};
 use super::rule::{Check, PerLife, Truth};
 use crate::world::{News, World};
 
-/// The longest time until an event has reached all nodes without the help of probes. Gossip sends
-/// the last repair message for a rumor after 10·(1 + 2 + … + 32) ms. If a node has missed the
-/// rumor, this message makes the node request the rumor. The digests in probes would also reveal
-/// the missing event, but only after a second, which is above this limit.
+/// The time limit for gossip to deliver an event to all nodes. If a node has missed the event, a
+/// repair message makes the node request it. Gossip sends the last repair message after 630 ms.
+/// Probes also reveal a missed event, but only after a second. The limit lies between these two
+/// times, so that it tests gossip alone.
 pub const PROMPT: Duration = Duration::from_millis(900);
 
 #[derive(Debug, Default)]

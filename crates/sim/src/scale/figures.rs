@@ -12,15 +12,15 @@ pub struct Figures {
     pub nodes: usize,
     /// The seed.
     pub seed: u64,
-    /// Virtual length of the simulation.
+    /// The duration of the simulation, in virtual time.
     pub virtual_time: Duration,
-    /// Time from the start of the cluster until each node saw all others.
+    /// For each node: the time from the start of the cluster until this node saw all others.
     pub join: Vec<Duration>,
     /// For each node that joined in the last stage: the time from its start
     /// until it saw all others.
     pub newcomers: Vec<Duration>,
-    /// For each event and each other node: the time from the publication until this node received
-    /// the event.
+    /// For each event and each receiving node: the time from the publication until this node
+    /// received the event.
     pub spread: Vec<Duration>,
     /// For each event: the time from its publication until all nodes had received it.
     pub spread_last: Vec<Duration>,
@@ -39,7 +39,8 @@ pub struct Figures {
     /// The number of healthy members that some node wrongly suspected. Each incarnation of a member
     /// counts separately.
     pub false_suspected: usize,
-    /// Overloaded members that a node suspected.
+    /// The number of overloaded members that some node suspected. Each incarnation of a member
+    /// counts separately.
     pub stalled_suspected: usize,
     /// The number of times that a node sent an event with its payload. There is one count per node
     /// and event.

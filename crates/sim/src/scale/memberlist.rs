@@ -115,8 +115,8 @@ impl Model {
         model
     }
 
-    /// Returns the time at which each other node received `wanted`, in
-    /// ascending order. The dead node is not included.
+    /// Returns the times at which the nodes received `wanted`, in ascending order. The publisher of
+    /// an event and the dead node are not included.
     fn run(&mut self, wanted: Message, dead: Option<usize>) -> Vec<Duration> {
         let others = self.nodes.len() - 1;
         if let Some(dead) = dead {

@@ -270,9 +270,8 @@ mod tests {
         assert_eq!(figures.detect.len(), 29 + 28);
     }
 
-    /// Proves that the simulation counts wrong failure reports. The test sets a very short
-    /// suspicion timeout. So if a node stalls for a few seconds, other nodes report it as
-    /// failed.
+    /// Checks that false failure reports appear in the results. The test sets a very short
+    /// suspicion timeout. So if a node stalls for a few seconds, other nodes report it as failed.
     #[test]
     fn whoever_is_called_dead_and_lives_is_counted() {
         let mut hasty = Scale {

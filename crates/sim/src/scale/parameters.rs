@@ -43,7 +43,7 @@ pub struct Scale {
     pub merge_cost: Duration,
     /// Time between two probes.
     pub probe_interval: Duration,
-    /// Other constants of the protocol.
+    /// The tuning constants of the protocol.
     pub tuning: Tuning,
 }
 

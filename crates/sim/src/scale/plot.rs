@@ -21,7 +21,7 @@ const COLOURS: [&str; 5] = ["#0072b2", "#56b4e9", "#009e73", "#d55e00", "#cc79a7
 /// The maximum number of points in a curve. More points would make no visible difference.
 const POINTS_MAX: usize = 400;
 
-/// Draws all distributions in these figures.
+/// Returns an SVG image that shows the distributions of the durations in `figures`.
 pub fn plot(figures: &Figures) -> String {
     let curves = [
         ("all start", &figures.join),

@@ -119,7 +119,7 @@ impl Run<'_> {
         }
     }
 
-    /// Lets members leave, one after another.
+    /// Makes members leave the cluster, one after another.
     pub(super) fn leave(&mut self) {
         for number in 0..self.scale.leave {
             self.begin("leave");

@@ -146,8 +146,7 @@ impl World {
         self.end_process(place, false);
     }
 
-    /// Gives the host power again. No process runs yet, so the host answers
-    /// packets with ICMP errors.
+    /// Turns the host on again. No process runs yet, so the host answers packets with ICMP errors.
     pub fn power_on(&mut self, place: Place) {
         self.hosts[place].on = true;
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::queue::Ns;
 
-/// The cores that all processes of a world share.
+/// The CPU cores that all processes of a world share.
 #[derive(Clone, Debug)]
 pub struct Cores {
     /// For each CPU core, the time at which it becomes free.
@@ -21,7 +21,7 @@ pub struct Cores {
 }
 
 impl Cores {
-    /// Creates this many free cores. Each switch to another process costs `switch`.
+    /// Creates `count` idle CPU cores. `switch` is the CPU time for one switch to another process.
     pub fn new(count: usize, switch: Duration) -> Self {
         assert!(count > 0, "somebody has to compute");
         Self {

@@ -15,7 +15,7 @@ use crate::disk::SYNC;
 use crate::host::{Arrival, Pause, Place, Process};
 use crate::queue::Ns;
 
-/// The number of inputs that a process handles before it checks its timer again.
+/// The largest number of inputs that a process handles before it checks its timer again.
 const BATCH_MAX: usize = 64;
 
 impl World {
@@ -120,9 +120,9 @@ impl World {
         self.pause_reading(to);
     }
 
-    /// Makes the process stop reading input for a short time. This pause begins only if the process
-    /// has read all input, and `Peer::pause` allows it. In the simulator, all input waits until the
-    /// pause is over. A real node delays only the packets on its peer socket.
+    /// Makes the process stop reading input for a short time. The pause begins only if no input is
+    /// waiting and `Peer::pause` returns a duration. In the simulator, the pause delays every kind
+    /// of input. A real node delays only the packets on its peer socket.
     fn pause_reading(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let mono = host.clock.now(self.now).mono;
@@ -235,7 +235,7 @@ impl World {
         self.do_what_is_due(place);
     }
 
-    /// Calls the core if its timer is due. Otherwise, schedules a wake-up.
+    /// Calls the `Peer` if its timer is due. Otherwise, schedules a wake-up.
     fn do_what_is_due(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let mono = host.clock.now(self.now).mono;
@@ -256,7 +256,7 @@ impl World {
         }
     }
 
-    /// Schedules a wake-up for the timer of the core, unless an earlier wake-up is already
+    /// Schedules a wake-up for the timer of the `Peer`, unless an earlier wake-up is already
     /// scheduled.
     fn arm(&mut self, place: Place) {
         let host = &mut self.hosts[place];
@@ -274,7 +274,7 @@ impl World {
         }
     }
 
-    /// Passes one input from the network or the system to the core.
+    /// Passes one input from the network or the system to the `Peer`.
     fn feed(&mut self, place: Place, arrival: Arrival) {
         match &arrival {
             Arrival::Datagram { from, bytes } => {
@@ -339,7 +339,7 @@ impl World {
         }
     }
 
-    /// Passes one input to the core, and carries out the outputs.
+    /// Passes one input to the `Peer`, and carries out the outputs.
     pub(super) fn handle(&mut self, place: Place, input: Input<'_>) {
         if self.trace.is_on() {
             self.trace_input(place, &input);
@@ -348,8 +348,8 @@ impl World {
         self.call(place, |peer, now| peer.handle(now, input));
     }
 
-    /// Calls the core, and carries out the outputs. If the process was
-    /// suspended, the core first gets `Input::Thawed`.
+    /// Calls the `Peer`, and carries out the outputs. If the process was suspended, the `Peer`
+    /// first gets `Input::Thawed`.
     pub(super) fn call<T>(
         &mut self,
         place: Place,
@@ -382,7 +382,7 @@ impl World {
         Some(told)
     }
 
-    /// Carries out all outputs of the core.
+    /// Carries out all outputs of the `Peer`.
     pub(super) fn carry_out(&mut self, place: Place) {
         let mut ends = false;
         while let Some(process) = &mut self.hosts[place].process

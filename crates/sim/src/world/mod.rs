@@ -66,7 +66,8 @@ pub struct News {
     pub at: Mono,
     /// The host.
     pub place: Place,
-    /// Identifies the process on that host: 1 for the first process, 2 for the second, and so on.
+    /// Identifies the process on the host `place`: 1 for the first process, 2 for the second, and
+    /// so on.
     pub life: u32,
     /// The event.
     pub event: Event,
@@ -77,7 +78,8 @@ pub struct News {
 pub struct Deed {
     /// The host that made the write.
     pub place: Place,
-    /// Identifies the process on that host: 1 for the first process, 2 for the second, and so on.
+    /// Identifies the process on the host `place`: 1 for the first process, 2 for the second, and
+    /// so on.
     pub life: u32,
     /// The ticket of the write.
     pub ticket: Ticket,
@@ -108,7 +110,7 @@ pub struct Traffic {
     pub frame_bytes_max: usize,
     /// Inputs passed to nodes.
     pub inputs: u64,
-    /// How often a node paused, so that it could read its packets in a batch.
+    /// The number of times that a node paused, so that it could read its packets in a batch.
     pub pauses: u64,
 }
 
@@ -301,7 +303,7 @@ impl World {
         .count()
     }
 
-    /// Records in the trace a command that the caller has given to the world.
+    /// Adds one of the caller's commands to the trace.
     pub(crate) fn note(&mut self, kind: &str, what: &dyn std::fmt::Debug) {
         self.trace.note(self.now, "", kind, what, &[]);
     }

@@ -356,7 +356,7 @@ impl World {
     }
 
     /// Compares the keys and the cluster names of two hosts. Returns `None` if they match.
-    /// Otherwise returns, for each host, the input which reports that the stream was refused.
+    /// Otherwise returns two refusals: the first for `opener`, and the second for `acceptor`.
     fn strangers(&self, opener: Place, acceptor: Place) -> Option<(Arrival, Arrival)> {
         let (one, other) = (&self.hosts[opener], &self.hosts[acceptor]);
         let (ours, theirs) = (one.keys.fingerprint(), other.keys.fingerprint());

@@ -31,12 +31,12 @@ type Spared = BTreeMap<Key, u64>;
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Store {
-    /// All entries, by name. The tree also tracks when each value expires, and when each
-    /// tombstone or stub must be dropped.
+    /// All entries, by name. The tree also tracks when each value expires, and when each tombstone
+    /// or stub (the marker of an expired value) must be dropped.
     by_name: Tree<Held>,
     /// The keys of values.
     keys: BTreeSet<Box<str>>,
-    /// The nodes that wrote tombstones and stubs.
+    /// The ids of the nodes that wrote the deleted and expired entries.
     origins: Origins,
     cost: Cost,
     /// Values whose expiry was postponed because of a clock jump; see
@@ -86,7 +86,7 @@ pub(crate) enum Merged {
 pub(crate) enum Due {
     /// A value has expired, and was replaced with this stub (a marker similar to a tombstone).
     Expired(Entry),
-    /// This tombstone or stub was dropped.
+    /// This marker of a deleted or expired value was dropped.
     Gone(Entry),
 }
 
@@ -232,7 +232,7 @@ impl Store {
         self.keys.len()
     }
 
-    /// Number of entries, including tombstones and stubs.
+    /// Number of entries, including the markers of deleted and expired values.
     pub(crate) fn len(&self) -> usize {
         self.by_name.len()
     }
@@ -290,12 +290,12 @@ impl Store {
         self.place(found, entry);
     }
 
-    /// Replaces expired values with stubs, and drops old tombstones and stubs. Makes at most `most`
-    /// changes. `at_ms` is the current time.
+    /// Replaces each expired value with a marker (a stub), and drops old tombstones and stubs.
+    /// Makes at most `most` changes. `at_ms` is the current time.
     pub(crate) fn tend(&mut self, at_ms: u64, most: usize) -> VecDeque<Due> {
         let mut done = VecDeque::new();
-        // Repeat until nothing is due. If a value expired long ago, its stub is due at
-        // once, and is dropped in the same call.
+        // Repeat until nothing is due. If a value expired long ago, the stub that replaces the
+        // value is already too old. The next iteration then drops the stub.
         while let due = self.due_by(at_ms, most - done.len())
             && !due.is_empty()
         {
@@ -355,8 +355,8 @@ impl Store {
 
     // --- helpers ---
 
-    /// Handles an entry whose time has run out. A value becomes a stub, and a tombstone or stub is
-    /// removed.
+    /// Handles an entry whose time has run out. A value is replaced with an expiry marker (a stub).
+    /// A tombstone or stub is removed.
     fn pass(&mut self, name: Key) -> Option<Due> {
         if let Some(Held::Value(entry)) = self.by_name.get(&name) {
             let stub = entry.expired();
@@ -426,8 +426,8 @@ impl Store {
         self.end_of(entry).is_some_and(|end_ms| end_ms <= at_ms)
     }
 
-    /// The time in ms at which the entry's tombstone or stub is dropped. `None` for a value without
-    /// a ttl.
+    /// The time in ms at which the entry is dropped completely, including its deletion or expiry
+    /// marker. `None` for a value without a ttl.
     fn end_of(&self, entry: &Entry) -> Option<u64> {
         let expires_ms = entry.expires_ms();
         let ends_ms = match entry.kind() {

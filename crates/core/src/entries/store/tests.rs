@@ -13,7 +13,7 @@ use crate::reconcile::Fingerprint;
 
 const LIFE: Duration = Duration::from_secs(60);
 
-/// A write: key, time in ms, origin, and result.
+/// A write: its key, its time in ms, the writing node, and the kind of entry that it creates.
 type Deed = (u8, u64, u8, Left);
 
 #[derive(Clone, Copy, Debug)]

@@ -15,8 +15,8 @@ pub(in crate::peer) enum Act {
         examination: Option<u64>,
         examined: Option<u64>,
     },
-    /// Send this request in a packet. Pad the packet to the length that `question.way`
-    /// requires. `cookie` is the cookie of the receiver, if it is known.
+    /// Send this request in a packet. Pad the packet to the length that `question.way` requires.
+    /// `cookie` is the receiver's cookie, or `None` if that cookie is unknown.
     Ask {
         to: SocketAddr,
         question: Examine,
@@ -51,7 +51,7 @@ pub(in crate::peer) struct Answer {
 /// How to send an answer.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::peer) enum By {
-    /// In a packet to this address.
+    /// Send the answer in a packet to this address.
     Packet(SocketAddr),
     /// Send the answer on the path on which the request came. The `NodeId` is the sender of the
     /// request. The answer also lists some members.

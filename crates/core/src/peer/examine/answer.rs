@@ -47,7 +47,7 @@ fn once_more(count: &mut u32, max: u32) -> bool {
     more
 }
 
-/// The examinations of other nodes, by examination id.
+/// The examinations that other nodes have started, by examination id.
 #[derive(Debug, Default)]
 pub(super) struct Others {
     by_number: BTreeMap<u64, Other>,
@@ -73,9 +73,9 @@ impl Others {
         }))
     }
 
-    /// Handles a request of a node that examines this node. Records which message has
-    /// arrived, answers it, and sends the extra messages that the other node wants.
-    /// `padding` is the number of padding bytes in the request.
+    /// Handles a request from a node that examines this node. Records which test message has
+    /// arrived, sends an answer, and sends the extra messages that the other node wants. `padding`
+    /// is the number of padding bytes in the request.
     pub(super) fn handle_question(
         &mut self,
         own: Asker,

@@ -14,8 +14,8 @@
 //!
 //! Every message contains the random id of the examination. An examined node also answers unknown
 //! nodes, but does not add them to its member list. An answer in a packet is never longer than the
-//! request. The usual cookie check applies to these packets, too. A node limits the memory and the
-//! number of messages that it uses for other nodes' examinations.
+//! request. Test packets go through the usual checks against replays and forged addresses. A node
+//! limits the memory and the number of messages that it uses for other nodes' examinations.
 
 mod act;
 mod answer;
@@ -40,7 +40,8 @@ use own::{Asker, Own};
 pub use own::{LASTS_MAX, SUBJECTS_MAX};
 pub(super) use subject::Subject;
 
-/// The examination id in a beacon that only asks the receivers to send hellos.
+/// A special examination id. A beacon with this id belongs to no examination, and only asks its
+/// receivers to send hellos.
 pub(super) const CALL: u64 = 0;
 /// Maximum number of addresses in `overheard`.
 const OVERHEARD_MAX: usize = 64;
@@ -50,11 +51,11 @@ const OVERHEARD_MAX: usize = 64;
 pub struct ExamineAlso {
     /// Addresses at which a node is expected to run.
     pub expected: Vec<SocketAddr>,
-    /// Addresses at which a node might run, but is not expected.
+    /// Addresses at which a node might run. It is not an error if no node runs there.
     pub possible: Vec<SocketAddr>,
 }
 
-/// This node's own examination, and those of other nodes.
+/// The examination that this node has started, and the examinations that other nodes have started.
 #[derive(Debug)]
 pub(super) struct Examinations {
     /// Whether this process is an examiner and not a running node. An examiner
@@ -87,8 +88,8 @@ impl Examinations {
         self.own.as_ref()?.deadline()
     }
 
-    /// Whether our own examination is running. If so, the caller must pass all refusals
-    /// to `handle_refusal`.
+    /// Whether our own examination is running. If so, the caller must call `handle_refusal` for
+    /// each refused packet or stream.
     pub(super) fn is_open(&self) -> bool {
         self.own.as_ref().is_some_and(Own::is_open)
     }
@@ -160,9 +161,9 @@ impl Examinations {
         let Some(from) = refusal.from() else {
             return;
         };
-        // A beacon does not come from the port on which its sender listens. So a refusal can also
-        // match a peer by IP address alone. Exclude peers that have answered or are alive members.
-        // In their case, the refusal must concern another node on the same host.
+        // The refused message may be a beacon, whose source port is not the sender's listening
+        // port. So also match peers by IP address alone. Skip a peer that has answered or is an
+        // alive member: the refused message must then come from another node on the same host.
         let fits = |subject: &Subject| {
             let alone = !from.ip().is_loopback() && subject.seen.state != Some(MemberState::Alive);
             subject.id.is_none()
@@ -245,7 +246,7 @@ impl Examinations {
         }
     }
 
-    /// Handles a request of a node that examines this node; see [`Others::handle_question`].
+    /// Handles a request from a node that examines this node; see [`Others::handle_question`].
     pub(super) fn handle_question(
         &mut self,
         now: Now,

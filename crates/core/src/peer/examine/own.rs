@@ -22,13 +22,13 @@ pub const SUBJECTS_MAX: usize = 64;
 /// The time between two attempts to send an unanswered request. Even if a path loses a third of its
 /// packets in each direction, the chance that all attempts fail is only 1 in 40,000.
 const TRY_EVERY: Duration = Duration::from_millis(150);
-/// From the attempt with this number on, each attempt asks the peer which test messages have
-/// arrived so far.
+/// The index of the first attempt that always asks the peer which test messages have arrived. All
+/// later attempts ask, too.
 const ROLL_CALL: u32 = 6;
 /// The value of `tries` when an examination is over.
 const OVER: u32 = u32::MAX;
-/// The normal time limit of an examination. It applies even if some peers have not
-/// answered.
+/// The normal time limit of an examination. The examination ends after this time even if some peers
+/// have not answered.
 const LASTS: Duration = Duration::from_millis(2_800);
 /// The extended time limit of an examination. It applies if packets reach a peer, but the
 /// stream tests have no result yet. If a third of the packets is lost, TCP can take this
@@ -56,7 +56,7 @@ pub(super) struct Own {
     pub(super) heard: Ways,
 }
 
-/// The data about this node that each request needs.
+/// Data about this node. Each request needs this data.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asker {
     pub(super) now: Now,
@@ -125,14 +125,14 @@ impl Own {
         let peers = self.subjects.iter().map(|subject| {
             let mut seen = subject.seen.clone();
             if seen.stream == StreamSeen::Untried && subject.stream.is_some() {
-                // The stream has connected, but got no answer. If the connection had
-                // failed, the shell would have reported the failure.
+                // The stream has connected, but got no answer. If the connection had failed, the
+                // I/O layer would have reported the failure.
                 seen.stream = StreamSeen::Silent;
             }
             if !seen.answered() && seen.stream == StreamSeen::Silent {
-                // A node without a cluster key does not say why it refuses a stream. But if this
-                // node has refused that node's beacons, the reason is known. So look for a refusal
-                // with the same IP address.
+                // A peer without a cluster key does not say why it refuses a stream. But this node
+                // may have refused the peer's beacons for the same reason. So look for a refusal
+                // with the peer's IP address.
                 let from_there =
                     |it: &&Refusal| it.from().is_some_and(|from| from.ip() == seen.address.ip());
                 let refusal = refusals.iter().find(from_there).cloned();

@@ -60,7 +60,7 @@ impl Subject {
             || self.seen.turned_away.is_some_and(turned_away)
     }
 
-    /// Whether packets get through, and the stream tests have no final result yet.
+    /// Returns `true` if packets reach the peer, but the stream tests have no final result yet.
     pub(super) fn waits_for_streams(&self) -> bool {
         let packets = self.seen.back.contains(Way::Packet)
             || self

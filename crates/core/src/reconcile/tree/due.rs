@@ -45,8 +45,8 @@ impl<V> Tree<V> {
 }
 
 impl<V> Node<V> {
-    /// Adds the items that are due to `found`. Returns a lower bound for the due times of
-    /// the remaining items.
+    /// Appends each due item to the list `found`. Returns a lower bound for the due times of the
+    /// remaining items.
     fn due_by(
         &mut self,
         at_ms: u64,

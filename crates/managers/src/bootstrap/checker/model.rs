@@ -43,9 +43,8 @@ pub(super) struct Bounds {
     ids: usize,
     /// The maximum number of proposals.
     proposals: usize,
-    /// `crashes` is the largest number of crashes after which a manager still has its
-    /// data directory. `losses` is the largest number of crashes that destroy the data
-    /// directory.
+    /// `crashes` is the largest number of crashes that leave the data directory intact. `losses` is
+    /// the largest number of crashes that destroy the data directory.
     crashes: usize,
     losses: usize,
 }

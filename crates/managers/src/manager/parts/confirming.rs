@@ -34,7 +34,8 @@ impl Confirming {
         wait
     }
 
-    /// Logs news that no manager confirms, at most once a minute.
+    /// Logs that no manager has confirmed the leader news `claim`. Logs at most one such message
+    /// per minute.
     pub(crate) fn report(&mut self, now: Duration, claim: &LeaderNews) {
         if self.reported.is_some_and(|at| now < at + REPORT_AGAIN) {
             return;

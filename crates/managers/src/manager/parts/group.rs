@@ -11,8 +11,8 @@ use crate::ids::ClusterId;
 use crate::join::Observed;
 use crate::status::RaftStatus;
 
-/// The delay between the campaigns of two voters. When the leader is dead, the voters
-/// campaign one after the other, in the order of their ids.
+/// The delay between the elections that two voters start. When the leader is dead, the voters start
+/// elections one after the other, in the order of their ids.
 const CAMPAIGN_STEP: Duration = Duration::from_millis(80);
 
 /// What the manager knows about its part in a group.
@@ -37,9 +37,9 @@ pub(crate) struct GroupPart {
     /// Set when the leader has died: its id, and the time at which this manager will start an
     /// election. The time is `None` until it has been computed.
     pub(crate) lost: Option<(NodeId, Option<Duration>)>,
-    /// Whether this manager campaigns when it has no contact with a leader.
+    /// Whether this manager starts an election when it has no contact with a leader.
     pub(crate) campaigns: Option<bool>,
-    /// Whether this manager's Raft status contradicts the news that there is a leader.
+    /// Whether this manager is a voter, and its Raft status shows no working leader.
     pub(crate) doubts: bool,
     /// The problems of the Raft log that were already reported.
     pub(crate) trouble: Trouble,
@@ -86,8 +86,8 @@ impl GroupPart {
         self.unusable.extend(self.runs);
     }
 
-    /// Handles the loss of the member `id`. If this member was the leader and `me` is a
-    /// voter, prepares a campaign and returns `true`.
+    /// Handles the loss of the member `id`. If this member was the leader and `me` is a voter,
+    /// prepares an election and returns `true`.
     pub(crate) fn lost_leader(&mut self, id: NodeId, me: NodeId) -> bool {
         let led = self
             .last_status
@@ -100,8 +100,9 @@ impl GroupPart {
         lost
     }
 
-    /// If `me` must start an election now, returns the id of the dead leader. The voters campaign
-    /// one after the other, so the result is `None` until the turn of `me` comes.
+    /// If `me` must start an election now, returns the id of the dead leader. The voters start
+    /// their elections one after the other. The result is `None` while `me` is waiting for its
+    /// turn.
     pub(crate) fn campaign(
         &mut self,
         now: Duration,

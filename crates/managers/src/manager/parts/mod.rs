@@ -1,4 +1,4 @@
-//! Parts: the state that a manager keeps only in memory between two inputs.
+//! Parts: the in-memory state of a manager. This state is not stored on disk.
 //!
 //! The [`Manager`](super::Manager) combines these parts. No part uses another
 //! part's data.
@@ -23,8 +23,8 @@ pub(super) use trouble::RETRY;
 /// The progress of a manager that is leaving or was reset.
 #[derive(Debug, Default)]
 pub(super) struct Leaving {
-    /// Whether this manager is leaving. If so, it does not become a voter, makes no
-    /// proposal and does not campaign.
+    /// Whether this manager is leaving. If so, it does not become a voter, makes no proposal and
+    /// starts no election.
     pub(super) departing: bool,
     /// Whether this manager was reset. If so, it becomes a new node at its next
     /// start.
@@ -38,13 +38,13 @@ pub(super) struct Leaving {
 pub(super) struct Reported {
     /// The reason why there is no leader.
     pub(super) why: String,
-    /// The news that this leader published last.
+    /// The leader news that this leader published most recently.
     pub(super) news: Option<LeaderNews>,
-    /// The news that was logged last.
+    /// The leader news that was logged most recently.
     pub(super) logged: Option<LeaderNews>,
 }
 
-/// The requests to other managers that have no answer yet.
+/// This manager's unanswered requests to other managers.
 #[derive(Debug, Default)]
 pub(super) struct Asked {
     pub(super) statuses: BTreeSet<NodeId>,

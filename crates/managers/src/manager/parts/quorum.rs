@@ -14,8 +14,8 @@ use crate::status::RaftStatus;
 /// waits for at least `ELECTION_TIMEOUTS` times the election timeout.
 const ELECTION_MAX: Duration = Duration::from_secs(3);
 const ELECTION_TIMEOUTS: u32 = 4;
-/// How long a manager remembers the time of an operator's first recovery request. A later request
-/// counts as a new first request, so the recovery must wait for an election again.
+/// How long a manager remembers the time of an operator's first recovery request. After this time,
+/// the next request counts as a first request, so the recovery must wait for an election again.
 const ASKED_MAX: Duration = Duration::from_secs(600);
 
 /// Evidence that a majority of the voters is alive, according to this manager's member list.

@@ -56,9 +56,9 @@ impl Trouble {
         self.reported.insert(what.into())
     }
 
-    /// Whether this message was already logged during the current failure. Returns
-    /// `false` if there is no failure. All messages of a failure are remembered, because
-    /// several messages may alternate.
+    /// Whether this message was already logged during the current failure. Returns `false` if there
+    /// is no failure. Remembering only the last message would not be enough, because a failure can
+    /// alternate between several messages.
     pub(crate) fn repeats(&mut self, what: &str) -> bool {
         !self.reported.is_empty() && !self.is_new(what)
     }

@@ -2,10 +2,12 @@
 //! majority.
 //!
 //! An operator must normally confirm that the missing managers are lost. If the managers decided
-//! this themselves, both sides of a partition would create a new cluster. The only exception is an
-//! in-memory cluster on loopback: it has no partitions, and its managers lose their data when they
-//! exit. In a recovery, a single write of the bootstrap record moves the manager from the old
-//! cluster to the new one. These are the steps:
+//! this themselves, both sides of a partition would create a new cluster. Only an in-memory cluster
+//! on loopback needs no operator. Loopback has no partitions, and an in-memory manager loses its
+//! data when it exits. So the remaining managers can be sure of the loss.
+//!
+//! In a recovery, a single write of the bootstrap record moves the manager from the old cluster to
+//! the new one. These are the steps:
 //!
 //! ```text
 //!   the old group stops        it no longer votes or appends records
@@ -63,7 +65,7 @@ impl Manager {
         }
     }
 
-    /// Handles the result of an output for which this manager waits.
+    /// Handles the result of an `Output` that the caller has just carried out.
     pub(super) fn handle_done(&mut self, done: Done) {
         match done {
             Done::Started(cluster, started) => self.handle_started(cluster, started),
@@ -125,8 +127,8 @@ impl Manager {
     }
 
     /// Tries to create a successor of this cluster, with this manager as the only voter. Called
-    /// when most voters of an in-memory cluster have exited. Their data is lost, so the old cluster
-    /// can never elect a leader again.
+    /// when an in-memory cluster has lost its majority because voters have exited. The data of
+    /// these voters is lost, so the old cluster can never elect a leader again.
     pub(super) fn continue_alone(&mut self) {
         if let Some(group) = &self.facts.group
             && group.state.decision() == Some(Decision::Created)
@@ -153,8 +155,9 @@ impl Manager {
                        another voter (\"dui managers\")";
             return Err(NotDone::new("no_copy", why));
         }
-        // The group still ran while this manager took the lock and read its data. Meanwhile, a
-        // new leader may have replaced the voters in this manager's log.
+        // The Raft group kept running while this manager took the kernel lock and read the log.
+        // Meanwhile, a new leader might have changed the voters. So check again that the majority
+        // is lost.
         let (own, observed) = (self.facts.own_group(None), &self.facts.observed);
         if matches!(by, By::Itself) && !self.join.has_lost_its_majority(origin, own, observed) {
             return Err(NotDone::new("not_done", "the cluster has a majority again"));
@@ -177,8 +180,8 @@ impl Manager {
             return self.recover_from(by, source);
         };
         if raft.is_none() {
-            // This manager runs no Raft group, so no leader would answer its request. Rely on the
-            // leader news instead.
+            // This manager runs no Raft group, so it cannot ask a leader about the majority. Assume
+            // that the cluster works if the leader in the leader news is alive.
             let led = !quorum.leaders.is_empty();
             return self.judge(by, &quorum, led, source);
         }

@@ -25,8 +25,8 @@ impl Manager {
         Ok(())
     }
 
-    /// Begins the reset by marking the data directory. After the reset, this node must be
-    /// restarted.
+    /// Begins to reset this node: marks the data directory, so that the node gets a new id at its
+    /// next start. After the reset, the node must be restarted.
     pub(super) fn mark_reset(&mut self, reset: Reset) {
         self.recovery.step = Some(Step::Mark(reset));
         self.push(Output::MarkReset);
@@ -70,7 +70,7 @@ impl Manager {
 
     // --- a proposal ---
 
-    /// Gives up the proposal that this manager holds or makes.
+    /// Gives up the proposal that this manager has accepted or made.
     pub(super) fn abandon(&mut self) -> Result<Option<ClusterId>, NotDone> {
         if !self.setup.manager {
             let why =

@@ -1,4 +1,5 @@
-//! Last copy: a manager checks again before it stops its group to continue alone.
+//! Last copy: tests the recovery of a cluster by a single manager. Before the manager stops its
+//! Raft group, it must check again that the majority is lost.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

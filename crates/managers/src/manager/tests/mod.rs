@@ -15,9 +15,9 @@ fn seeds() -> std::ops::Range<u64> {
     0..lives.map_or(150, |lives| lives.parse().unwrap())
 }
 
-/// Runs one simulated cluster for each seed, and checks the final states. At most a quarter
-/// of the clusters may need an operator in the end. A cluster on loopback never needs an
-/// operator.
+/// Runs one simulated cluster for each seed, and checks the final states. The test fails if more
+/// than a quarter of the clusters need an operator in the end. A cluster on loopback must never
+/// need an operator.
 fn live(town: fn(u64, Option<Mistake>) -> Town) {
     let ends: Vec<_> = seeds().map(|seed| town(seed, None).live()).collect();
     let wrongs: Vec<String> = ends.iter().filter_map(|end| end.clone().err()).collect();

@@ -1,4 +1,4 @@
-//! Act: carries out the manager's outputs that concern its Raft group.
+//! Act: executes the actions that the manager requests for its Raft group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,13 +41,13 @@ impl Runner {
         };
         let group = group.map_err(|error| error.to_string())?;
         // The group is running again and can vote, so the copy of its data in `stopped` is
-        // outdated. Drop the copy only now, because a failed start needs it for the next attempt.
-        // For example, a start fails while the data directory is missing.
+        // outdated. Do not drop the copy earlier: if the start fails, the next attempt needs the
+        // copy.
         self.groups.stopped = None;
         self.run_group(group).await
     }
 
-    /// Stops the group, and starts it again with the same data.
+    /// Stops the Raft group, and starts it again with the same data.
     pub(super) async fn restart(&mut self, floor: Duration) -> Option<Done> {
         let cluster = self.groups.group()?.cluster();
         self.managers.drop_group();
@@ -64,8 +64,9 @@ impl Runner {
         Some(Done::Started(cluster, started))
     }
 
-    /// Waits until the group has loaded its state, and then runs the group. While the group is
-    /// loading, it already answers requests, because other managers might need this manager's vote.
+    /// Waits until the Raft group has loaded its state, and then registers the group as running.
+    /// The group answers requests even while it is loading, because other managers might need this
+    /// manager's vote.
     async fn run_group(&mut self, group: Group) -> Result<(), String> {
         *lock(&self.managers.group) = Some(group.clone());
         let following = follow_news(&self.managers.replica, &self.core, &self.history);
@@ -83,7 +84,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Applies `output`, a command from the manager's state machine, to the running Raft group.
+    /// Executes `output`, an action that the manager has requested for the running Raft group.
     pub(super) async fn act(&mut self, output: Output) {
         let Some(group) = self.groups.group().cloned() else {
             return;
@@ -102,7 +103,7 @@ impl Runner {
             }
             Output::SetCampaigning(campaigns) => group.set_campaigning(campaigns),
             Output::Campaign(leader) => {
-                // Ignore the result, because the group reports its errors itself.
+                // Ignore the result, because the Raft group reports its errors itself.
                 let _ = group.leader_died(leader).await;
             }
             Output::Record(round, term, command) => {

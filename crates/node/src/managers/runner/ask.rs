@@ -109,12 +109,12 @@ async fn call(calls: &RpcClient, to: NodeId, call: &Request) -> Option<Response>
     bytes.ok().and_then(|bytes| Response::decode(&bytes).ok())
 }
 
-/// Asks the managers in `asked` whether the manager that claims to be the leader really is the
-/// leader. Returns the first answer that confirms the claim.
+/// Asks the managers in `asked` whether `claim.leader` really is the leader. Returns the first
+/// answer that confirms this.
 ///
-/// Older versions of dui do not support this request. If the claimed leader runs such a version,
-/// this function requests a backup instead. A manager sends a backup only after a majority has
-/// confirmed its leadership, so a backup also proves the claim.
+/// Older versions of dui do not support this request. If `claim.leader` runs such a version, this
+/// function requests a backup from that manager instead. A manager sends a backup only after a
+/// majority has confirmed its leadership, so a backup is also a valid proof.
 async fn confirm(
     calls: &RpcClient,
     asked: &[NodeId],

@@ -19,8 +19,8 @@ use crate::storage::{GONE_REMEDY, remedy};
 const WRITE_AGAIN: Duration = Duration::from_secs(1);
 
 impl Runner {
-    /// Writes the bootstrap record to disk, and retries until the write succeeds. Later outputs of
-    /// the manager depend on the record, so they must wait. Returns `false` if the node stops
+    /// Writes the bootstrap record to disk, and retries until the write succeeds. The manager's
+    /// later actions depend on the record, so they must wait. Returns `false` if the node stops
     /// before the record is written.
     pub(super) async fn write(&mut self, written: Written) -> bool {
         let Some(store) = self.store.clone() else {
@@ -46,7 +46,8 @@ impl Runner {
         false
     }
 
-    /// The directory of a group's data. Returns `None` if the data is only in memory.
+    /// The directory that contains a Raft group's data. Returns `None` if the data is only in
+    /// memory.
     pub(super) fn place(&self, cluster: ClusterId) -> Option<Directory> {
         let store = self.store.as_ref()?;
         Some(record_file::group_directory(store, cluster))
@@ -61,8 +62,8 @@ impl Runner {
             .map_err(|error| format!("the managers' log cannot be made: {error}"))
     }
 
-    /// Deletes the data of a group. Errors are ignored, because remaining files are never used
-    /// again.
+    /// Deletes the data of a Raft group. Errors are ignored: a file that cannot be deleted is never
+    /// used again.
     pub(super) async fn remove(&self, cluster: ClusterId) {
         if let Some(store) = &self.store {
             let dir = record_file::group_dir(store.dir(), cluster);
@@ -94,8 +95,9 @@ impl Runner {
         cluster: ClusterId,
         state: State,
     ) -> Result<(), String> {
-        // Drop the runner's copy of the state now. The thread that writes the state then has the
-        // last copy. Freeing the entries is slow, and will happen on that thread.
+        // Freeing the entries of the state is slow, and must not block this task. So drop this copy
+        // of the state now. The thread that writes the state will drop the last copy, and free the
+        // entries.
         self.groups.restoring = None;
         let me = self.setup.me;
         let created = match self.place(cluster) {
@@ -119,7 +121,7 @@ impl Runner {
         marked.map_err(|error| error.to_string())
     }
 
-    /// Checks that the files of the group still exist. Without this check, a group that writes
+    /// Checks that the files of the Raft group still exist. Without this check, a group that writes
     /// nothing would not notice that its files were removed.
     pub(super) async fn look_for_files(&mut self) {
         self.files_at = Instant::now() + FILES_INTERVAL;

@@ -14,24 +14,24 @@ use tokio::sync::{oneshot, watch};
 #[derive(Default)]
 pub(super) struct Groups {
     pub(super) running: Option<Running>,
-    /// The last group that has stopped. Its log can still be read.
+    /// The most recently stopped Raft group. Its log can still be read.
     last: Option<Group>,
-    /// The data of a group that has stopped. The group needs this data for its next start. With
-    /// this data, the group remembers its votes even if its files have been deleted.
+    /// The data of a stopped Raft group. The group needs this data for its next start. With this
+    /// data, the group remembers its votes even if its files have been deleted.
     pub(super) stopped: Option<(ClusterId, StoppedGroup)>,
-    /// The in-memory store of a group that was created but has not started yet. It is
-    /// used only if there is no data directory.
+    /// The in-memory store of a Raft group that was created but has not started yet. It is used
+    /// only if there is no data directory.
     pub(super) created: Option<(ClusterId, Opened)>,
-    /// The state from a backup. The state is kept until the new group is created, or until the
-    /// manager refuses the backup. After that, the runner passes the state to another thread,
-    /// because freeing a large state is slow.
+    /// The replicated state from a backup that is being restored. It is kept here until the new
+    /// Raft group is created, or until the manager refuses the backup. In both cases, another
+    /// thread frees the state, because freeing a large state is slow.
     pub(super) restoring: Option<State>,
     /// Used while this manager is the leader and is leaving. The channel notifies the departure
     /// task when another manager has replaced this manager as a voter.
     pub(super) prepared: Option<oneshot::Sender<()>>,
 }
 
-/// A group that is running.
+/// A running Raft group.
 pub(super) struct Running {
     pub(super) group: Group,
     watch: StatusWatch,
@@ -49,13 +49,13 @@ impl Groups {
         self.running.as_ref().map(|running| &running.group)
     }
 
-    /// The running group, if it belongs to this cluster.
+    /// The running Raft group, if it belongs to this cluster.
     pub(super) fn of(&self, cluster: ClusterId) -> Option<Group> {
         let group = self.group().filter(|group| group.cluster() == cluster);
         group.cloned()
     }
 
-    /// The current state of the group.
+    /// The current status of the Raft group; `None` if no group is running.
     pub(super) fn status(&self) -> Option<RaftStatus> {
         let running = self.running.as_ref()?;
         let mut status = running.group.watch_status().status();
@@ -101,8 +101,8 @@ impl Groups {
         }
     }
 
-    /// Returns a full copy of the data of the running group. If no group runs, uses the last group
-    /// that has stopped.
+    /// Returns a full copy of the data of the running Raft group. If no group is running, copies
+    /// the data of the most recently stopped group.
     pub(super) async fn read_all(&self) -> Result<FullCopy, String> {
         let Some(group) = self.group().or(self.last.as_ref()) else {
             return Err("this manager runs no group".into());
@@ -110,7 +110,7 @@ impl Groups {
         group.full_copy().await.map_err(|error| error.to_string())
     }
 
-    /// Stops the group, if there is one.
+    /// Stops the Raft group, if it is running.
     pub(super) async fn stop(&mut self) {
         if let Some(Running { group, .. }) = self.running.take() {
             self.stopped = Some((group.cluster(), group.stopped()));

@@ -1,7 +1,8 @@
-//! Runner: passes events to this node's [`Manager`], and carries out its outputs.
+//! Runner: passes events to this node's [`Manager`], and executes the actions (`Output` values)
+//! that the manager requests.
 //!
-//! Some outputs need a fixed order, such as writing the bootstrap record, and starting and stopping
-//! Raft groups. The runner carries out these outputs one after the other. If an output has to wait
+//! Some actions must run in order, so the runner executes them one after the other. Examples are
+//! writing the bootstrap record, and starting or stopping a Raft group. If an action has to wait
 //! for other nodes, the runner usually starts a separate task, which reports its result later.
 
 mod act;
@@ -32,7 +33,7 @@ use crate::rpc::RpcClient;
 use crate::storage::Store;
 use groups::Groups;
 
-/// Time between two checks that the files of a group exist.
+/// Time between two checks that the files of the Raft group still exist.
 const FILES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The task that runs a manager.
@@ -53,7 +54,7 @@ pub(crate) struct Runner {
     open: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: Ticket,
     began: Instant,
-    /// The time of the next check that the files of the group exist.
+    /// The time of the next check that the files of the Raft group still exist.
     files_at: Instant,
 }
 
@@ -67,8 +68,8 @@ impl Runner {
         (managers, messages): (Arc<ManagersState>, mpsc::Receiver<Message>),
         history: Arc<History>,
     ) -> Self {
-        // Every manager on loopback gets a `LoopbackLock`, even if its cluster is created without
-        // this lock. Through the lock, other processes on this host can see that this manager
+        // Every manager on loopback gets a `LoopbackLock`, even if the lock is not needed to create
+        // the cluster. The lock also lets other processes on this host see that this manager
         // belongs to a cluster.
         let is_member = setup.manager && setup.loopback;
         let wanted: fn(&NodeEvent) -> bool = if setup.manager {
@@ -109,8 +110,8 @@ impl Runner {
         while !self.core.is_stopped() {
             let at = self.manager.deadline().map(|at| self.began + at);
             let durable = self.store.is_some() && self.groups.runs();
-            // `select!` picks a ready source at random, so that a busy source cannot block the
-            // other sources. After a branch is selected, its handler always runs to completion.
+            // `select!` picks a ready branch at random, so that a busy branch cannot starve the
+            // other branches. After a branch is selected, its handler always runs to completion.
             tokio::select! {
                 () = self.core.stopped() => break,
                 Some(message) = self.messages.recv() => self.take_message(message).await,
@@ -126,8 +127,8 @@ impl Runner {
         self.groups.stop().await;
     }
 
-    /// Handles a change in the group. `agreed` is `true` if the replicated state has changed, and
-    /// `false` if the Raft status has changed.
+    /// Handles a change in the Raft group. `agreed` is `true` if the replicated state has changed,
+    /// and `false` if the Raft status has changed.
     async fn take_change(&mut self, agreed: bool) {
         let must_handle = |status| self.manager.must_handle(&status);
         if agreed {
@@ -190,7 +191,8 @@ impl Runner {
         }
     }
 
-    /// Passes an input to the manager, and carries out all outputs that it causes.
+    /// Passes `input` to the manager, and executes all actions (`Output` values) that the manager
+    /// then requests.
     async fn take(&mut self, input: Input) {
         let mut next = Some(input);
         while let Some(input) = next.take() {
@@ -201,8 +203,8 @@ impl Runner {
             while next.is_none()
                 && let Some(output) = self.manager.poll_output()
             {
-                // Box this future, because it is large and rarely needed. Most inputs cause no
-                // output.
+                // Box this future, because it is large and rarely needed. For most inputs, the
+                // manager requests no action.
                 next = Box::pin(self.carry_out(output)).await.map(Input::Done);
             }
         }
@@ -215,8 +217,8 @@ impl Runner {
         }
     }
 
-    /// Collects the current facts that the manager needs to handle `input`: the members, the leader
-    /// news and the state of the Raft group.
+    /// Collects the current facts that the manager needs to handle `input`: the members, the latest
+    /// gossip about the leader, and the state of the Raft group.
     async fn facts(&self, input: &Input) -> Facts {
         let mut named = self.manager.concerned();
         if let Input::News(news) = input {
@@ -254,14 +256,14 @@ impl Runner {
         }
     }
 
-    /// Carries out one output. If the manager waits for the result of this output, returns that
-    /// result.
+    /// Executes one action that the manager has requested. Returns the result of the action if the
+    /// manager needs it.
     async fn carry_out(&mut self, output: Output) -> Option<Done> {
         match output {
             Output::Write(written) => {
                 if !self.write(written).await {
-                    // The write has failed because the node is stopping. All later outputs depend
-                    // on this write, so discard them.
+                    // The write has failed because the node is stopping. All further actions that
+                    // the manager has requested depend on this write, so discard them.
                     while self.manager.poll_output().is_some() {}
                 }
             }
@@ -322,8 +324,8 @@ impl Runner {
             | Output::AskViews(..)
             | Output::AskWitnesses(..)
             | Output::AskOrigins(..) => self.ask(output),
-            // The next three outputs are passed to `dui-core`. `ask` fails only if the node has
-            // stopped, so its errors are ignored.
+            // The next three match arms call `dui-core`. `ask` fails only if the node has stopped,
+            // so its errors are ignored.
             Output::PublishLeader(news) => {
                 let reported = self.core.ask(|peer, now| peer.tell_leader(now, news));
                 let _ = reported.await;
@@ -385,8 +387,8 @@ impl Runner {
 fn is_wanted(event: &NodeEvent, manager: bool) -> bool {
     match event {
         NodeEvent::Core(Event::LeaderNews(_) | Event::LeaderClaimed(_)) | NodeEvent::Reset => true,
-        // A worker also needs this event if the member is a manager, because that manager may be
-        // the leader.
+        // A manager always needs this event. A worker needs it only if `member` is a manager,
+        // because `member` might then be the leader.
         NodeEvent::Core(Event::MemberAlive(member)) => manager || member.role == Role::Manager,
         NodeEvent::Core(event) => Manager::handles(event, manager),
         NodeEvent::View(..) | NodeEvent::Leaving => false,

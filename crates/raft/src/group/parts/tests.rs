@@ -1,4 +1,4 @@
-//! Tests that send snapshots in parts, over a transport that loses some parts.
+//! These tests send snapshots in parts, over a transport that loses some parts.
 
 #![allow(clippy::unwrap_used)]
 
@@ -20,7 +20,7 @@ use crate::types::{RaftId, Types};
 const ANN: NodeId = NodeId(1);
 const BO: NodeId = NodeId(2);
 const CLUSTER: ClusterId = ClusterId(7);
-/// How long each part may take.
+/// The timeout for sending one part of a snapshot.
 const PART_MAX: Duration = Duration::from_secs(10);
 
 fn vote() -> Vote {
@@ -53,7 +53,7 @@ struct Follower {
     /// The number of the request that is lost. The first request has the number 1.
     lost: usize,
     calls: AtomicUsize,
-    /// How long each call may take.
+    /// The timeout of each call so far, in order.
     limits: Mutex<Vec<Duration>>,
     /// The requests that have reached this follower.
     requests: Mutex<Vec<Vec<u8>>>,

@@ -29,8 +29,8 @@ pub(super) struct Cluster {
     disks: Arc<Mutex<BTreeMap<NodeId, Memory>>>,
     /// These managers are cut off from all other managers.
     cut: Arc<Mutex<BTreeSet<NodeId>>>,
-    /// A manager that is cut off during a change of the voters. After it has sent the first record
-    /// of the change to another manager, it can no longer reach that receiver.
+    /// The manager to disconnect during a change of the voters. Its requests are dropped if the
+    /// receiver already has the first record of the change.
     cut_once_changing: Arc<Mutex<Option<NodeId>>>,
     /// How long a request takes, unless it is a heartbeat or a vote.
     log_call_takes: Arc<Mutex<Duration>>,
@@ -184,8 +184,8 @@ impl Cluster {
         group.unwrap().stop().await;
     }
 
-    /// Simulates that a manager's process is killed. Only the data that the manager has
-    /// written to its disk remains.
+    /// Simulates a crash of a manager. Only the data that the manager has written to its disk
+    /// remains.
     pub(super) async fn kill(&self, id: NodeId) {
         let left = self.disk(id).after_crash(|choices| choices - 1);
         self.disks.lock().unwrap().insert(id, left);

@@ -1,5 +1,4 @@
-//! Tests that every acknowledged change survives if the disk crashes or its syncs
-//! fail.
+//! Tests that every acknowledged change survives, even if the disk crashes or its syncs fail.
 
 use dui_disk::HEADER_BYTES;
 use dui_disk::memory::{Memory, dice};

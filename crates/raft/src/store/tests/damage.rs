@@ -15,8 +15,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     /// The store must detect a flipped bit anywhere, except in the last frame. A damaged last frame
-    /// can look like a write that a crash interrupted. After a clean close, the last frame has no
-    /// data that could be lost.
+    /// can look like a write that a crash interrupted. This log was closed cleanly, so its last
+    /// frame contains no entry and no vote.
     #[test]
     fn a_flipped_bit_is_reported_and_never_served(at in any::<prop::sample::Index>(), bit in 0..8_u8) {
         let (disk, history) = closed();

@@ -86,8 +86,8 @@ fn entries_that_were_replaced_in_a_later_file_do_not_come_back() {
         for step in [
             Step::Vote(1),
             Step::Append(4, 400),
-            // The first file is now full. The next vote becomes the last frame of this
-            // file.
+            // The first file now exceeds its size limit. The writer appends the next vote to this
+            // file, and then starts the second file.
             Step::Vote(2),
             Step::Truncate(3),
             Step::Append(5, 10),

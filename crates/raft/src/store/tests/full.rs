@@ -1,5 +1,5 @@
-//! Tests that the store keeps everything that it has acknowledged if the disk is
-//! full, or if the process runs out of file descriptors.
+//! Tests with a full disk, or with no free file descriptors. The store must not lose any
+//! acknowledged change.
 
 use std::time::Duration;
 use std::{io, thread};

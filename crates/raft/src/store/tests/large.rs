@@ -1,4 +1,4 @@
-//! Tests that the requests and the log stay small if there are many records or large records.
+//! Tests that the requests and the log stay small, even if there are many records or large records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::rpc::REQUEST_BYTES;
 
 const NEW: NodeId = NodeId(4);
 
-/// Writes records that each change the same member.
+/// Writes `count` records of about `bytes` bytes each. All of them change the same member.
 pub(super) async fn write(leader: &Group, count: usize, bytes: usize) {
     for number in 0..count {
         let member = ViewMember {

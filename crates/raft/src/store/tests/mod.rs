@@ -1,4 +1,4 @@
-//! Tests that compare a group's store with a simple model.
+//! These tests compare a group's store with a simple model.
 //!
 //! This file has the steps that the tests use, the Raft library's own test suite for stores, and
 //! the tests of writing. The tests for each kind of disk failure are in a separate file.
@@ -172,7 +172,7 @@ fn story() -> Vec<Step> {
     (0..4).flat_map(|year| season(1 + 2 * year)).collect()
 }
 
-// --- taking the steps ---
+// --- helpers that run the steps ---
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -286,7 +286,7 @@ fn closed() -> (Memory, History) {
     (disk, history)
 }
 
-// --- the library's own suite ---
+// --- openraft's test suite for stores ---
 
 struct OnDisk;
 struct InMemory;
@@ -343,7 +343,7 @@ fn a_directory_is_created_for_its_owner_alone_and_opened_again() {
     });
 }
 
-// --- writing at once ---
+// --- tests of writing ---
 
 #[test]
 fn changes_that_arrive_during_a_sync_are_synced_together() {

@@ -73,7 +73,7 @@ async fn a_manager_without_space_for_a_snapshot_goes_on_and_saves_one_later() {
 async fn a_manager_without_space_for_a_received_snapshot_goes_on_and_gets_it_later() {
     let (cluster, leader) = Cluster::led().await;
     let leader = cluster.group(leader).unwrap();
-    // These records change the state, so a snapshot has more than 10 MB.
+    // These records change the state, so a snapshot is larger than 10 MB.
     write(&leader, 10, 1_000_000).await;
     // These records only make the log longer.
     for _ in 0..30 {

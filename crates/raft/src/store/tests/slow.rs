@@ -41,7 +41,8 @@ async fn a_dead_leader_is_replaced_although_a_vote_takes_longer_than_the_shortes
     let outpaced = || cluster.groups().iter().all(is_outpaced).then_some(());
     until("a sync that was measured", outpaced).await;
 
-    // Restart the groups, as real managers do. The new timeouts then allow for the slow disks.
+    // Restart the groups, as real managers do. After the restart, the timeouts are long enough for
+    // the slow disks.
     each(&rest, |id| {
         let cluster = cluster.clone();
         async move {

@@ -1,4 +1,4 @@
-//! Tests that remove the files of a store while the store is open.
+//! These tests remove the files of a store while the store is open.
 
 use std::path::Path;
 

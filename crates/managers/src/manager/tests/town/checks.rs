@@ -16,7 +16,8 @@ impl Town {
     /// it has a successor and has lost its majority.
     pub(super) fn check_that_there_is_one(&mut self) {
         let over = |cluster: &ClusterId| {
-            // During a change of the voters, Raft needs a majority of both sets.
+            // During a change of the voters, Raft needs a majority of the old voters and a majority
+            // of the new voters.
             let raft = self.groups[cluster].raft();
             let decides = raft.can_decide(|id| self.nodes.contains_key(&id));
             self.successors.contains_key(cluster) && !decides
@@ -52,8 +53,8 @@ impl Town {
         let group = &self.groups[&cluster];
         let alive = group.voters.iter().filter(|id| self.nodes.contains_key(id));
         let lost = alive.count() <= group.voters.len() / 2;
-        // Also count a removed voter that still believes that it votes. If all nodes that knew of
-        // the removal are lost, this voter never learns of it.
+        // Also count a removed voter if its own leader news still lists it as a voter. If all nodes
+        // that knew of the removal are lost, this voter never learns of the removal.
         let votes = |(id, node): (&NodeId, &Node)| {
             let news = node.manager.join.own_news();
             let news = news.filter(|news| news.cluster_id == cluster.0);

@@ -12,10 +12,10 @@
 //! object, which can change only while a majority is running. Each manager has a
 //! copy of the group's state, and this copy may be stale.
 //!
-//! The simulation checks these rules. Two formed clusters must never have voters at the same time.
-//! Fencing tokens must never decrease. Managers with a disk and managers without one must not
-//! bootstrap together. When there are no more faults, all managers must belong to one cluster that
-//! has a leader.
+//! The simulation checks these rules. Two clusters must never have voters at the same time. Fencing
+//! tokens must never decrease. Managers with a disk and managers without one must not bootstrap
+//! together. When there are no more faults, all managers must belong to one cluster that has a
+//! leader.
 
 mod checks;
 mod disks;
@@ -101,8 +101,8 @@ pub(super) struct Town {
     tickets: Ticket,
     /// The node that has the kernel's lock for the bootstrap.
     lock_holder: Option<NodeId>,
-    /// For each cluster, the node that holds the kernel lock to continue this
-    /// cluster. The lock is released when the node exits.
+    /// For each cluster, the node that holds the kernel lock for the recovery of this cluster. The
+    /// lock is released when the node exits.
     successors: BTreeMap<ClusterId, NodeId>,
     /// The newest fencing token.
     token: u64,
@@ -149,7 +149,7 @@ struct Disk {
 enum Mail {
     /// A request to another node.
     Request(Request),
-    /// An input that the node itself causes later.
+    /// An input that a node receives later, such as the result of its own request.
     Input(Input),
 }
 
@@ -301,7 +301,7 @@ impl Town {
     /// Crashes a process. This can happen at any moment, even between two outputs.
     fn crash(&mut self, id: NodeId) {
         if self.unlike && is_ephemeral(id) {
-            // In a simulation with mixed disks, never crash a manager that has no disk. Its votes
+            // If only some managers have a disk, never crash a manager that has no disk. Its votes
             // would be lost, and the cluster could not continue without an operator.
             return;
         }
@@ -587,7 +587,8 @@ impl Town {
 
     // --- random numbers ---
 
-    /// SplitMix64 (Steele et al., OOPSLA 2014).
+    /// Returns a random number below `of`. The generator is SplitMix64 (Steele et al., OOPSLA
+    /// 2014).
     fn chance(&mut self, of: usize) -> usize {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.random;

@@ -33,7 +33,8 @@ impl Town {
                 if !self.calm && self.chance(20_000) == 0 {
                     self.crash(id);
                 }
-                // Some managers never crash. Such a manager must not lose its output.
+                // `crash` does nothing to some managers. If the manager is still running, its
+                // output must be carried out.
                 if self.nodes.contains_key(&id) {
                     next = self.carry_out(id, output).map(Input::Done);
                 }
@@ -157,8 +158,8 @@ impl Town {
         });
     }
 
-    /// Returns the request as the receiver gets it. With `Mistake::HidesItsKind`, the
-    /// request loses the kind of its sender.
+    /// Returns the request as the receiver gets it. With `Mistake::HidesItsKind`, the request no
+    /// longer says whether its sender has a data directory.
     pub(super) fn on_the_way(&self, request: Request) -> Request {
         match request {
             Request::Proposal(proposal, message, _)
