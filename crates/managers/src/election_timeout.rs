@@ -295,8 +295,8 @@ mod tests {
             let lead = [Lead::Other, Lead::Wanted, Lead::Wanted][now as usize % 3];
             assert!(!floor.update(secs(now), lead, running), "{now}");
         }
-        // Only this manager's disk is slow. The Raft instance restarts and measures the
-        // disk again, so the minimum timeout stays at zero.
+        // Only this manager's disk is slow. When the Raft instance restarts, it measures the disk
+        // again and chooses a longer timeout. So `floor` does not need to rise.
         let outpaced = Elections {
             outpaced: true,
             ..running

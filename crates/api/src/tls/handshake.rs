@@ -24,7 +24,8 @@ pub(crate) const RECORD: u8 = 22;
 /// The longest wait for the client's first byte, and for the handshake after it.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a client has to read the reason why its certificate was refused.
+/// How long the connection stays open after a certificate is refused, so that the client can read
+/// the reason.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// What is known about a connection after the handshake.

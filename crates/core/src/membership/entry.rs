@@ -25,9 +25,9 @@ pub(crate) struct Entry {
     /// [`GUESSED`] is set, the value is an estimate and can be far too high. This happens if
     /// several pings were sent and it is unknown which ping was answered.
     rtt_us: u32,
-    /// Identifies which of our encryption salts this member already knows. The value is 0 if the
-    /// member knows none of them. A member knows a salt if it tracks our packets with that salt for
-    /// replay protection. The `peer` module assigns the ids of the salts.
+    /// The id of our encryption salt that this member already knows, or 0 if it knows none. A
+    /// member knows a salt if the member's replay protection tracks this salt. The `peer` module
+    /// assigns the ids of the salts.
     pub(crate) introduced: u16,
     pub(crate) state: MemberState,
     mark: Mark,

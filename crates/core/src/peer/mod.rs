@@ -169,9 +169,8 @@ impl Peer {
         Self::begin(config, &Tuning::default(), now, seed, true)
     }
 
-    /// Whether the process was suspended since the last call, for example by
-    /// SIGSTOP, a paused VM or a closed laptop. If so, pass [`Input::Thawed`]
-    /// first.
+    /// Whether the process was suspended since the last input, for example by SIGSTOP, a paused VM
+    /// or a closed laptop. If so, pass [`Input::Thawed`] to `handle` before any other input.
     pub fn slept(&self, now: Now) -> bool {
         self.late(now) > SLEPT_AFTER
     }

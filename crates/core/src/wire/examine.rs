@@ -68,7 +68,7 @@ pub enum Way {
 }
 
 impl Way {
-    /// The packet transports, the shortest packet first.
+    /// The variants that send a packet, sorted by packet size, smallest first.
     pub const PACKETS: [Way; 5] = [
         Way::Packet,
         Way::Packet500,

@@ -42,8 +42,8 @@ impl Join {
             self.copies.clear();
             return None;
         }
-        // Another manager might already have created a successor of the cluster `own`.
-        // `other_cluster` does not return a successor that is already dead.
+        // Another manager might already have created a new cluster to replace `own`. If that new
+        // cluster is alive, do not create another one.
         if let Some(other) = self.other_cluster(own, observed) {
             let met = self.handle_other_cluster(own, other, group, observed);
             return Some([met, vec![JoinAction::WakeIn(CHECK_AGAIN)]].concat());
