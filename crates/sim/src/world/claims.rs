@@ -34,6 +34,10 @@ impl World {
         if !waits.is_some_and(|peer| peer.leader_claims().any(|waiting| *waiting == claim)) {
             return;
         }
+        // A paused process cannot read the answer. It gets the answer after it has resumed.
+        if !self.hosts[place].runs() {
+            return self.hear_claim(place, claim);
+        }
         if let Some(told) = self.confirmed(place, &claim) {
             self.call(place, |peer, now| peer.confirm_leader(now, told));
             return;
