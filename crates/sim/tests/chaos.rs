@@ -48,7 +48,7 @@ fn play_share(share: u64) {
 /// only as long as the simulator generates the same random numbers.
 #[test]
 fn what_was_found_once_is_not_there_again() {
-    for seed in [44, 107, 775, 2655, 2768, 2850, 3857] {
+    for seed in [44, 107, 775, 2655, 2768, 2850, 3259, 3857] {
         assert_eq!(Case::of(seed).play().err(), None, "seed {seed}");
     }
 }

@@ -111,7 +111,9 @@ impl Peer {
         self.handle_forgotten_ids(now, path, from, &packet.members);
         self.handle_reconciliation(now, path, packet);
         if packet.meeting.forgotten == Some(self.config.id) {
-            self.handle_own_end(now, path);
+            // Send no correction. The sender would answer each correction with the same claim, so
+            // the two nodes would exchange packets without a pause.
+            return self.handle_own_end(now, path);
         }
         let members = &self.membership;
         self.entries
