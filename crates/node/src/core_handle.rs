@@ -44,11 +44,13 @@ pub enum HandleError {
     /// write. If the node restarts before a write succeeds, the change may be lost.
     #[error(
         "the change is in effect, but the data directory has not stored it: {reason}; do not \
-         restart the node before it logs storage_recovered"
+         restart the node before it logs {event}"
     )]
     NotDurable {
         /// The error of the system.
         reason: String,
+        /// The event that the node logs when the disk works again.
+        event: &'static str,
     },
     /// See [`NotParted`].
     #[error(transparent)]

@@ -73,6 +73,8 @@ pub(crate) struct Shell {
     /// stored. The field is used only if there is no data directory. In that case, each batch
     /// counts as stored at once.
     stored: Option<u64>,
+    /// The sequence number of the last batch that was sent to the thread that writes entries.
+    last_batch: u64,
     /// The destination addresses of packets that this host's firewall has blocked. `carry_out`
     /// reports these addresses to the core after it has processed all outputs.
     denied: Vec<SocketAddr>,
@@ -105,6 +107,7 @@ impl Shell {
             fatal: None,
             ended: Vec::new(),
             stored: None,
+            last_batch: 0,
             denied: Vec::new(),
         }
     }
@@ -215,15 +218,44 @@ impl Shell {
             let written = dir.state.write(self.peer.to_keep(true)).await;
             written.map_err(|reason| HandleError::NotKept { reason })?;
         }
+        let earlier_batch = self.last_batch;
         let recovered = self.peer.recover_shared(clock::now(), choice)?;
         self.carry_out().await;
+        // The new batch removes the discarded entries from the disk. If they stayed there, the node
+        // would spread them again after a restart.
+        if self.last_batch > earlier_batch {
+            self.wait_for_batch(self.last_batch).await?;
+        }
         // `carry_out` ignores a failed write. So write the state, which now includes `choice`, once
         // more and check the result.
         if let Some(dir) = &mut self.data_dir {
             let written = dir.state.write(self.peer.to_keep(true)).await;
-            written.map_err(|reason| HandleError::NotDurable { reason })?;
+            let event = "storage_recovered";
+            written.map_err(|reason| HandleError::NotDurable { reason, event })?;
         }
         Ok(recovered)
+    }
+
+    /// Handles the results of the thread that writes entries, until the batch `wanted` is durable
+    /// or has failed.
+    async fn wait_for_batch(&mut self, wanted: u64) -> Result<(), HandleError> {
+        while let Some(dir) = &mut self.data_dir
+            && let Some(outcome) = dir.entries.outcome().await
+        {
+            let result = match &outcome {
+                Outcome::Stored { batch } if *batch >= wanted => Some(Ok(())),
+                Outcome::Failed { batch, reason, .. } if *batch >= wanted => {
+                    let (reason, event) = (reason.clone(), "entries_stored");
+                    Some(Err(HandleError::NotDurable { reason, event }))
+                }
+                _ => None,
+            };
+            self.take_outcome(outcome).await;
+            if let Some(result) = result {
+                return result;
+            }
+        }
+        Err(HandleError::Stopped)
     }
 
     /// Calls the core if the core's timer is due. If the node is leaving and the leave timeout has
@@ -357,6 +389,7 @@ impl Shell {
                 Some(dir) => {
                     let requests = self.writes.take_begun();
                     dir.entries.store(batch, entries, removed, requests);
+                    self.last_batch = batch;
                 }
                 None => self.stored = Some(batch),
             },

@@ -149,3 +149,23 @@ async fn a_decision_about_entries_that_misses_the_disk_is_reported() {
     assert!(matches!(error, HandleError::NotDurable { .. }), "{error}");
     assert!(shell.peer.shared(clock::now()).parted.is_empty());
 }
+
+#[tokio::test]
+async fn discarded_entries_that_stay_on_the_disk_are_reported() {
+    for has_log in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Arc::new(Store::open(dir.path()).unwrap().0);
+        let mut shell = shell(parted_peer(), &store);
+        if !has_log {
+            std::fs::remove_dir_all(dir.path().join("entries")).unwrap();
+        }
+        let recovered = shell.recover_shared(SharedChoice::Discard).await;
+        match has_log {
+            true => assert_eq!(recovered.unwrap(), 1),
+            false => {
+                let error = recovered.unwrap_err().to_string();
+                assert!(error.ends_with("logs entries_stored"), "{error}");
+            }
+        }
+    }
+}
