@@ -1,8 +1,8 @@
 //! Codec: fuzzes the packet decoder. The decoder must never panic.
 //!
 //! The input is one packet. It is tested twice: without a cluster key, and with a cluster key. If
-//! the packet can be decoded without a key, the decoded packet must stay the same when it is
-//! encoded and decoded again. With a key, no input can be valid, so every packet must be refused.
+//! the packet can be decoded without a key, it is encoded and decoded again. The two decoded
+//! packets must be equal. With a key, no input can be valid, so every packet must be refused.
 
 #![no_main]
 

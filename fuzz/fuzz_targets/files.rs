@@ -1,7 +1,7 @@
 //! Files: fuzzes the parsers of token files and key files. Each parser must either accept
 //! the input, or return an error with a valid line number.
 //!
-//! The input is the text of a file. It is parsed once as a token file, and once as a key file.
+//! The input is the text of a file. It is parsed twice: as a token file, and as a key file.
 
 #![no_main]
 

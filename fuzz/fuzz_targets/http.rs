@@ -1,11 +1,11 @@
 //! HTTP: checks that a node refuses the requests of a client without a token.
 //!
-//! The target runs a real node. The input is all the data that a client sends on one connection to
-//! the node's client port. The node requires a token, and no input contains this token. So the node
-//! reads the headers of each request, and refuses the request. The exceptions are the few paths
-//! that need no token. If the node answers the last request with 401, the fuzz target sends the
-//! input many times on a second connection. This tests how the node handles a request that follows
-//! another request on the same connection.
+//! The target runs a real node. The input is all the data that a client sends on one connection.
+//! This connection goes to the node's client port. The node requires a token, and no input contains
+//! this token. So the node reads the headers of each request, and refuses the request. The
+//! exceptions are the few paths that need no token. If the node answers the last request with 401,
+//! the fuzz target sends the input many times on a second connection. This tests how the node
+//! handles several requests on the same connection.
 //!
 //! Two things make this fuzz target fast. First, the node runs on the fuzzer's thread, so
 //! the system does not have to switch threads for each input. Second, the node is the
@@ -57,12 +57,13 @@ static SERVER: LazyLock<Server> = LazyLock::new(|| {
 });
 
 async fn start() -> SocketAddr {
-    // Rust programs normally ignore SIGPIPE, but the fuzzer has its own `main`. Without a
-    // handler, a write to a connection that the client has closed would kill the process.
+    // Rust programs normally ignore SIGPIPE, but the fuzzer has its own `main`. The node might
+    // write to a connection that the client has closed. Without a signal handler, this write would
+    // kill the process.
     drop(signal(SignalKind::pipe()).expect("a handler for SIGPIPE"));
     // Put the process id into the cluster name, so that each fuzzer process has its own cluster. If
-    // the processes on one host used the same name, only the first node would create a cluster and
-    // become a leader.
+    // all processes on one host had the same cluster name, only the first node would create a
+    // cluster and become a leader.
     let cluster = format!("fuzz-{}", process::id());
     let options = Options {
         cluster: cluster.parse().expect("letters, digits and a dash"),

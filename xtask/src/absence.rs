@@ -18,7 +18,7 @@ pub const CRATES: &[&str] = &[
     "crates/cli/src/",
 ];
 
-/// Calls that return `false` on every error.
+/// The function calls that return `false` on every error.
 const BANNED: &[&str] = &[
     ".is_dir()",
     ".is_file()",
@@ -29,7 +29,8 @@ const BANNED: &[&str] = &[
     "Path::is_symlink",
     "Path::exists",
 ];
-/// Calls that return I/O errors to the caller. The caller must not discard these errors.
+/// The function calls that return I/O errors to the caller. The caller must not discard these
+/// errors.
 const LOOKS: &[&str] = &["try_exists(", "metadata("];
 /// Code patterns that discard an error.
 const DROPS: &[&str] = &[

@@ -1,8 +1,8 @@
 //! Circles: checks that there is no import cycle (*circle*) between the files of a crate.
 //!
-//! A file in a cycle can only be read, tested or moved together with all other files in that cycle.
-//! If a file only re-exports a name with `pub use`, an import of this name counts as an import from
-//! the file that defines the name. So a parent module can re-export names from its child files, and
+//! A file in a cycle cannot be read, tested or moved alone. It needs all other files in that cycle.
+//! An import always counts as an import from the file that defines the name. A re-export with
+//! `pub use` does not change this. So a parent module can re-export names from its child files, and
 //! a child can import these names through the parent. But if a parent imports from a child, this
 //! child must not import a name that the parent itself defines. These two imports would form a
 //! cycle.
@@ -70,8 +70,8 @@ fn covers((a, b, _): &Exception, from: &str, to: &str) -> bool {
 }
 
 /// Finds exceptions that are not needed. To test an exception, this function first removes all
-/// imports that the other exceptions allow. The tested exception is needed only if it allows an
-/// import that is still part of a cycle.
+/// imports that the other exceptions allow. Then it looks at the imports that the tested exception
+/// allows. The exception is needed only if one of these imports is part of a remaining cycle.
 fn unneeded(imports: &Imports, exceptions: &[Exception]) -> Vec<Complaint> {
     let is_needed = |exception: &Exception| {
         let others = exceptions.iter().filter(|other| *other != exception);

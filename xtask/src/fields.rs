@@ -13,8 +13,8 @@ pub const CRATES: &[&str] = &[
     "crates/managers/src/",
     "crates/raft/src/",
 ];
-/// The file that is exempt from the limit. Its structs are messages, which need a field for
-/// each part of the wire format.
+/// The file that is exempt from the limit. Its structs are protocol messages. A message needs a
+/// field for each part of the wire format.
 pub const FORMAT: &str = "wire/proto.rs";
 
 const FIELDS_MAX: usize = 15;

@@ -66,7 +66,7 @@ const FOUNDATION: &[&str] = &[
     "entry",
     "diagnosis",
 ];
-/// The modules of `dui-core` that are allowed to use the modules in `FOUNDATION`, but must not use
+/// These modules of `dui-core` are allowed to use the modules in `FOUNDATION`. They must not use
 /// one another.
 const MIDDLE: &[&str] = &["membership", "gossip", "discovery", "entries"];
 /// The module of `dui-core` that is allowed to use all other modules.
@@ -101,9 +101,9 @@ pub fn check_manifest(path: &str, manifest: &str) -> Vec<Complaint> {
         .collect()
 }
 
-/// Checks that a source file, or the Cargo.toml of a crate, does not use the Raft library. The
-/// folders in `RAFT` are exempt. The Cargo.toml of the workspace is exempt too, because it
-/// specifies the version of the library.
+/// Checks that a file does not use the Raft library. The file is a source file, or the Cargo.toml
+/// of a crate. The folders in `RAFT` are exempt. The Cargo.toml of the workspace is exempt too,
+/// because it specifies the version of the library.
 pub fn check_raft(path: &str, text: &str) -> Vec<Complaint> {
     if RAFT.iter().any(|folder| path.starts_with(folder)) || path == "Cargo.toml" {
         return Vec::new();

@@ -1,8 +1,8 @@
 //! Lexer: separates the code of a Rust source from its comments and strings.
 //!
-//! The checks need this separation, because a forbidden word is allowed inside a comment or
-//! a string. The code part and the comment part both keep the line breaks of the source, so
-//! that a complaint can report the line number.
+//! The checks need this separation, because a forbidden word is allowed inside a comment or a
+//! string. The result is two texts: the code and the comments. Both texts have the same line breaks
+//! as the source, so that a complaint can report the line number.
 
 /// A source text, separated into its code and its comments.
 #[derive(Debug, PartialEq, Eq)]
@@ -85,8 +85,8 @@ fn step(chars: &[char], at: usize, place: Place) -> (usize, Place) {
     }
 }
 
-/// Whether the character at `at` continues a word. In `for"`, the `r` does not start a raw string.
-/// In `br"…"`, the `r` does start a raw string.
+/// Whether the character at `at` belongs to a word that began earlier. In `for"`, the `r` does not
+/// start a raw string. In `br"…"`, the `r` does start a raw string.
 fn continues_word(chars: &[char], at: usize) -> bool {
     at > 0 && (chars[at - 1].is_alphanumeric() || chars[at - 1] == '_') && chars[at - 1] != 'b'
 }

@@ -1,7 +1,7 @@
 //! Modules: for each name that a file uses, finds the file that defines this name.
 //!
-//! A file can import a name directly, through a `pub use` in another file, or through a glob. The
-//! import is attributed to the file that defines the name, and not to files that only re-export it.
+//! A file can import a name directly, through a `pub use` in another file, or through a glob. In
+//! each case, the result is the file that defines the name, and not a file that re-exports it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -173,7 +173,8 @@ impl Crate {
                     }
                 }
                 // Skip `..` in a range, a struct pattern or a struct update. A path can follow the
-                // dots. Without this arm, the next arm would mistake that path for a field.
+                // dots. Without this match arm, the next arm would wrongly treat that path as a
+                // field.
                 [".", ".", ..] => at += 2,
                 // Skip a name after `.` or `::`. It is a field, a method, or the end of
                 // `<T as Trait>::name`. So it is not the name of a module.
@@ -222,8 +223,8 @@ impl Crate {
         }
         let mut through = None;
         for used in here.uses.iter().filter(|used| used.name == name) {
-            // Increment `steps` here. Otherwise `use self::name::name` would cause endless
-            // recursion.
+            // Increment `steps` here. Without this increment, `use self::name::name` would cause
+            // endless recursion.
             let target = self.resolve(module, &used.path, steps + 1);
             if matches!(target, Some(Target::Item(_))) == last || through.is_none() {
                 through = target.or(through);

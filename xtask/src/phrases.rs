@@ -44,9 +44,9 @@ const OBJECT: &str = "name what it is done to";
 const SET: &str = "a user sets or passes a flag";
 const VERB: &str = "say what it does, in a sentence with a verb";
 
-/// Subjects that must not be followed by a word in `VERBS` at the end of a clause. Such a
-/// clause lacks its main verb. Example: "one of them answers, or none does." After "if",
-/// such a clause is allowed.
+/// A clause must not end with one of these subjects and a word from `VERBS`. Such a clause lacks
+/// its main verb. Example: "one of them answers, or none does." After "if", such a clause is
+/// allowed.
 const SUBJECTS: &[&str] = &["none", "nobody", "nothing", "neither"];
 const VERBS: &[&str] = &["does", "do", "is", "are", "has", "have", "can", "will"];
 
@@ -84,7 +84,7 @@ pub fn check<'a>(
     complaints
 }
 
-/// The folder under which the phrases of a file are counted, such as `crates/core` or
+/// Phrases are counted per folder. Returns the folder for this file, such as `crates/core` or
 /// `docs`. For a file in the repository root, the result is empty.
 fn folder(path: &str) -> &str {
     let depth = if path.starts_with("crates/") { 2 } else { 1 };

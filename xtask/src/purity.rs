@@ -1,8 +1,8 @@
 //! Purity: checks that pure crates use no clocks, I/O, system randomness or hash maps.
 //!
 //! A pure crate gets the time, random numbers and packets as arguments. So a run can be repeated
-//! from its seed. Reading a clock would make runs differ. A hash map would have the same effect,
-//! because its iteration order is random.
+//! from its seed. If the crate read a clock, two runs with the same seed would differ. A hash map
+//! would have the same effect, because its iteration order is random.
 
 use crate::Complaint;
 use crate::lexer::{lines_with, split};

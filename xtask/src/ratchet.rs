@@ -1,8 +1,8 @@
 //! Ratchet: lists of known violations that existed before their rule was added.
 //!
 //! Never add an entry to a list, and never increase a number. There is one exception: if an import
-//! cycle is unavoidable, you can add the import and the reason. The checks report when an entry can
-//! be removed, or when a number can be lowered.
+//! cycle is unavoidable, you can add the import and the reason. If an entry can be removed or a
+//! number can be lowered, a check reports this.
 
 use crate::circles::Exception;
 use crate::{fields, phrases};

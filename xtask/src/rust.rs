@@ -36,7 +36,7 @@ pub fn tokens(code: &str) -> Vec<(usize, &str)> {
 /// The code without comments, strings and tests. All lines keep their numbers.
 pub fn shipped(source: &str) -> String {
     let mut code = split(source).code;
-    // Process the tests from last to first, because a replacement can shift the offsets of the text
+    // Replace the tests from last to first, because a replacement can shift the offsets of the text
     // that follows.
     for test in tests(&code).into_iter().rev() {
         let blank = code[test.clone()]

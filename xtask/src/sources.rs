@@ -13,8 +13,8 @@ pub const LINES_MAX: usize = 500;
 /// Text patterns that indicate unfinished code or a disabled test.
 const UNFINISHED: &[&str] = &["todo!", "unimplemented!", "#[ignore"];
 
-/// Words that mark unfinished work, and are forbidden. Finish the work in the same change, or put
-/// it into the issue tracker.
+/// Forbidden words. They mark unfinished work. Finish the work in the same change, or put it into
+/// the issue tracker.
 const NOTES: &[&str] = &["TODO", "FIXME", "XXX"];
 
 /// Checks one Rust source.

@@ -41,7 +41,7 @@ async fn main() -> Result<()> {
         println!("batch: status {}", result.status);
     }
 
-    // A watch first sends all entries that exist, and then every change.
+    // A watch first sends all existing entries. After that, it sends every change.
     let mut watch = client.follow(WatchFilter::shared("config/"));
     let mut known = 0;
     loop {

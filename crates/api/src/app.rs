@@ -41,17 +41,17 @@ pub struct Settings {
     /// How many requests one client can send in a second, or `None` for no limit. The
     /// limit never applies to a client that is on this host and needs no token.
     pub requests_per_second: Option<NonZeroU32>,
-    /// How many requests can be open at the same time on an HTTP/2 connection. As in etcd, this
-    /// number also limits the total number of open requests to etcd's JSON gateway. If this is
-    /// `None`, only the memory budget limits open requests.
+    /// How many requests can be open at the same time on an HTTP/2 connection. This number also
+    /// limits the total number of open requests to etcd's JSON gateway. etcd has the same rule. If
+    /// this is `None`, only the memory budget limits open requests.
     pub max_concurrent_streams: Option<NonZeroU32>,
     /// The address of the client port. It is shown in `/v1/self`.
     pub client_address: SocketAddr,
     /// The address of the health port. It is shown in `/v1/self`.
     pub health_address: SocketAddr,
-    /// How long the node still serves requests before it leaves the cluster. During
-    /// this time, the node reports that it is not ready, so that load balancers can
-    /// switch to other nodes.
+    /// The drain time: how long the node continues to serve requests before it leaves the cluster.
+    /// During this time, the node reports that it is not ready, so that load balancers can switch
+    /// to other nodes.
     pub drain: Duration,
 }
 
@@ -77,8 +77,8 @@ struct Shared {
     watchers_max: usize,
     /// Lets only one restore run at a time.
     restoring: Semaphore,
-    /// The time at which the drain period ends. The first request to leave the cluster
-    /// sets this time.
+    /// When the drain time ends: see [`Settings::drain`]. This field is set when the node is first
+    /// asked to leave the cluster.
     drained_at: OnceLock<Instant>,
     build: OnceLock<&'static str>,
     taken: Arc<Taken>,
@@ -94,7 +94,7 @@ impl App {
         Self::with_watchers(handle, settings, WATCHERS_MAX)
     }
 
-    /// The same as [`App::new`], but with this limit for open event streams.
+    /// Like [`App::new`], but allows at most `watchers_max` open event streams.
     pub fn with_watchers(handle: Handle, settings: Settings, watchers_max: usize) -> Self {
         let policy = if settings.open {
             Policy::Everybody

@@ -15,8 +15,8 @@ use tokio::time::timeout_at;
 use crate::in_flight::{BODY_BYTES_MAX, InFlight};
 use crate::refusal::Refusal;
 
-/// The longest time that each mebibyte of a request body may take to arrive. If less than a
-/// mebibyte is left, the rest must also arrive within this time.
+/// The timeout for receiving each mebibyte of a request body. If less than a mebibyte is left, the
+/// rest must also arrive within this time.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The raw bytes of the body. The route limits their size.

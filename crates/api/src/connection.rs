@@ -9,8 +9,7 @@ use tokio::sync::watch;
 
 use crate::socket::Stage;
 
-/// The data of a connection. Each request on the connection has this value as an
-/// extension.
+/// Information about a connection. The server stores a copy in the extensions of each request.
 #[derive(Clone)]
 pub(crate) struct Connection {
     /// The address of the client.

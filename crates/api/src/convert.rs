@@ -52,7 +52,7 @@ pub(crate) fn role(manager: bool) -> api::Role {
     }
 }
 
-/// Converts members, each with its tags.
+/// Converts members and their tags to the API's member list.
 pub(crate) fn members(members: &[core::Member], tags: Vec<Tags>) -> api::MemberList {
     let both = members.iter().zip(tags);
     api::MemberList {

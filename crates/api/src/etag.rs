@@ -7,7 +7,8 @@ use axum::http::header::IF_NONE_MATCH;
 use axum::http::{HeaderMap, HeaderValue};
 
 /// The length of a shared entry's etag, in bytes. The function `etag` allocates exactly this
-/// capacity. With spare capacity, the conversion to a header value would need another allocation.
+/// capacity. If the string had spare capacity, its conversion to a header value would need another
+/// allocation.
 const SHARED_BYTES: usize = 51;
 
 /// Creates the etag of a version. The version must contain only hexadecimal digits and an optional

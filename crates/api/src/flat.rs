@@ -26,8 +26,8 @@ pub(crate) fn flatten(schemas: &mut Schemas) {
             *schema = whole.into();
         }
     }
-    // Remove the `oneOf` schemas whose fields were copied, because no schema refers to
-    // them any more.
+    // The fields of these `oneOf` schemas were copied, and nothing refers to the schemas any more.
+    // So remove them.
     schemas.retain(|name, _| !forms.contains(name));
 }
 

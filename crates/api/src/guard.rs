@@ -3,8 +3,8 @@
 //! If the node uses tokens, a request needs a valid token. If the node uses no tokens, the guard
 //! checks two things:
 //!
-//! - *The host of the client.* Other hosts can control the node only if the node was
-//!   started with an option that allows this.
+//! - *The host of the client.* Requests from other hosts are refused by default. `--api-insecure`
+//!   allows them.
 //! - *Requests from web pages.* A page in a browser on this host can send requests to loopback. So
 //!   the guard refuses requests from another origin (header `Origin`). An attacker can also make
 //!   the page's domain resolve to the node's address (DNS rebinding). The browser then treats the
@@ -285,8 +285,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Principal {
 pub(crate) fn check_metrics(app: &App, request: &Request) -> Result<(), Refusal> {
     check_rebinding(request)?;
     if app.settings().metrics_token {
-        // The health port serves clients on every host. So pass `true` for `is_local`, which makes
-        // the check of the client's host succeed.
+        // The health port serves clients on every host. So pass `true` for `is_local`, to accept
+        // any client host.
         let client = app
             .policy()
             .authenticate(true, None, bearer(request.headers()));
@@ -329,9 +329,9 @@ fn is_local(request: &Request) -> bool {
     peer(request).is_some_and(|ip| ip.is_loopback())
 }
 
-/// Identifies the client of a request, and checks whether the request is allowed.
-/// Returns `Ok(None)` if the client is not authenticated and the method needs no
-/// authentication. `call` is set if the request is for etcd's API.
+/// Identifies the client of a request, and checks whether the request is allowed. Returns
+/// `Ok(None)` if an unauthenticated client calls a method that is open to everyone. `call` is set
+/// if the request is for etcd's API.
 fn check(
     policy: &Policy,
     call: Option<&Call>,
@@ -430,8 +430,8 @@ fn is_address(host: &str) -> bool {
     }
 }
 
-/// Refuses a request from a web page that another server has served. A browser sends the address of
-/// that server in the `Origin` header.
+/// Refuses a cross-origin request from a web page. A browser sends the address of the page's server
+/// in the `Origin` header.
 fn check_origin(headers: &HeaderMap, scheme: &str, host: &str) -> Result<(), Refusal> {
     for origin in headers.get_all(ORIGIN) {
         let page = origin

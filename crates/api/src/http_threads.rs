@@ -6,9 +6,10 @@
 //! and the node's own thread stays free for the main loop. Each additional thread needs more than
 //! half a megabyte of memory, so idle threads exit after a while.
 //!
-//! The first few connections start on the node's own thread. If such a connection carries many
-//! requests while many connections are open, it moves to an additional thread. Without this move,
-//! each of its requests would interrupt the main loop, and the total throughput would be 10% lower.
+//! The first few connections start on the node's own thread. Such a connection moves to an
+//! additional thread if it carries many requests and many other connections are open. Without this
+//! move, each of its requests would interrupt the main loop, and the total throughput would be 10%
+//! lower.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -36,14 +37,13 @@ const THREADS_MAX: usize = 3;
 /// The time between two checks for idle HTTP threads. If no HTTP thread has a connection,
 /// all of them exit.
 const IDLE_MAX: Duration = Duration::from_secs(5);
-/// The duration of a timer that is always running on each thread, to save system calls.
-/// Tokio makes a system call when a new timer is due earlier than all other timers of
-/// the runtime. Request timers are longer than this timer, so they never cause that
-/// call.
+/// To save system calls, each thread always runs a timer with this duration. Tokio makes a system
+/// call when a new timer is due earlier than all other timers of the runtime. The timeouts of
+/// requests are longer than this duration, so they never cause that system call.
 const TIMER: Duration = Duration::from_secs(1);
-/// How many tasks a thread runs before it polls for I/O. All consistent reads and
-/// writes between two polls go to the managers as one batch. With Tokio's default of
-/// 61, the batches would be small.
+/// How many tasks a thread runs before it polls for I/O. All consistent requests that the thread
+/// handles between two polls go to the managers as one batch. With Tokio's default of 61, the
+/// batches would be small.
 const TASKS_PER_ROUND: u32 = 1_024;
 
 /// The threads that serve connections.

@@ -2,8 +2,8 @@
 //!
 //! The request body is counted when it arrives. The response is counted before it is created. Both
 //! stay counted until the client has received the response. The first bytes of the body and of the
-//! response are not counted (the *free allowance*). So a node with a full budget can still answer
-//! small requests, and report its state.
+//! response are not counted. These bytes are called the *free allowance*. So a node with a full
+//! budget can still answer small requests, and report its state.
 //!
 //! An HTTP/2 connection can have many open requests, and their allowances would add up. So if a
 //! connection already has an open request, each further request is charged a fixed amount, and gets
@@ -34,11 +34,11 @@ pub(crate) const FREE_BYTES: usize = 16 << 10;
 /// of a connection is free. The body and the response are counted separately.
 pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 
-/// The number of body bytes that are not charged to the memory budget if the request is already
-/// charged [`REQUEST_BYTES`]. For such a request, this value replaces [`FREE_BYTES`].
+/// The smaller free allowance of a request that is already charged [`REQUEST_BYTES`]. For such a
+/// request, this value replaces [`FREE_BYTES`].
 const INCLUDED_BYTES: usize = 512;
 
-/// The largest body of a request whose route has no limit of its own.
+/// The default size limit for a request body. A route can set its own limit.
 pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
 
 /// The memory that one request takes from the budget. The memory is released when the last clone of
@@ -52,7 +52,7 @@ struct Share {
     /// How many bytes are not charged to the memory budget. The request body and the response each
     /// have this allowance.
     free: usize,
-    /// The size of the answer, as far as it is known.
+    /// The size of the response so far, in bytes.
     answer: AtomicUsize,
     /// The largest body that the route accepts.
     body_max: AtomicUsize,
@@ -103,7 +103,7 @@ impl InFlight {
         self.0.body_max.load(Ordering::Relaxed)
     }
 
-    /// Reserves this many more bytes in the budget for the request.
+    /// Reserves `bytes` additional bytes of the memory budget for the request.
     pub(crate) fn take(&self, bytes: usize) -> Result<(), Refusal> {
         self.0.account.take(bytes).map_err(overloaded)
     }
@@ -129,7 +129,7 @@ impl InFlight {
         Ok(held(bytes, account))
     }
 
-    /// Reserves this many more bytes in the budget for the response.
+    /// Reserves `bytes` additional bytes of the memory budget for the response.
     pub(crate) fn answer_more(&self, bytes: usize) -> Result<(), Refusal> {
         self.answer(self.0.answer.load(Ordering::Relaxed) + bytes)
     }

@@ -19,7 +19,7 @@ use crate::managers::{manager, operate};
 use crate::openapi::{Always, Operated};
 use crate::refusal::Refusal;
 
-/// The longest time that this node waits to see that the leadership has moved.
+/// How long this node waits at most for a leadership transfer to finish.
 const MOVE_MAX: Duration = Duration::from_secs(5);
 /// The time between two checks of whether the leadership has moved.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);

@@ -29,8 +29,7 @@ pub(crate) fn limit(text: Option<&str>) -> Result<usize, Refusal> {
     })
 }
 
-/// Returns a refusal if a request for one entry has parameters that are only for
-/// lists.
+/// Returns a refusal if a client requests a single entry, but also sets list parameters.
 pub(crate) fn refuse_any(parameters: [&Option<String>; 3]) -> Result<(), Refusal> {
     if parameters.iter().all(|parameter| parameter.is_none()) {
         return Ok(());

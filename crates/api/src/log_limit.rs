@@ -1,4 +1,4 @@
-//! Log limit: logs many events of the same kind in one line.
+//! Log limit: combines many events of the same kind into one log line.
 //!
 //! Each source of events, such as an address, gets at most one log line per minute. So a source
 //! with many events cannot suppress the lines of other sources. If there are too many sources, the
@@ -40,8 +40,8 @@ impl<Source> Default for LogLimit<Source> {
 }
 
 impl<Source: Ord> LogLimit<Source> {
-    /// Counts an event. If a log line is due, returns the number of events since the
-    /// previous line, and the caller must log the line. Otherwise returns `None`.
+    /// Counts an event. Returns `None` if it is too early for the next log line. Otherwise returns
+    /// the number of events since the previous line. The caller must then write the log line.
     pub fn note(&self, now: Instant, source: Source) -> Option<u64> {
         let mut sources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Sources { own, others } = &mut *sources;

@@ -20,7 +20,7 @@ use crate::resolve::{NAMED, Preference, find};
 /// The longest wait for the leader's answer. The leader needs at most 10 s, and the
 /// extra second allows for network delay.
 const OPERATE_TIMEOUT: Duration = Duration::from_secs(11);
-/// The longest time that this node waits to see a requested change of the voters.
+/// How long this node waits at most for the voters to change after an operator's request.
 const CHANGE_MAX: Duration = Duration::from_secs(3);
 /// The time between two checks of whether the voters have changed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);

@@ -76,8 +76,7 @@ impl PartialSchema for Octets {
 
 impl ToSchema for Octets {}
 
-/// Marks the binary request body of `operation` as optional, unless the operation
-/// refuses an empty body.
+/// Marks the binary request body of `operation` as optional if the operation accepts an empty body.
 pub(crate) fn allow_empty_body(operation: &mut Operation) {
     const NEED_BYTES: [&str; 3] = ["campaignInElection", "proclaimInElection", "restoreBackup"];
     let id = operation.operation_id.as_deref().unwrap_or_default();

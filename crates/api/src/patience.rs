@@ -1,6 +1,6 @@
 //! Patience: a timeout for a client that sends or reads too slowly.
 //!
-//! There is no limit for the total time of a transfer, as long as the client keeps a minimum speed
+//! The total time of a transfer is not limited. The client only has to keep a minimum speed
 //! ([`Pace`]).
 
 use std::io;
@@ -14,7 +14,7 @@ use tokio::time::{Sleep, sleep_until};
 /// A timeout that expires if a client sends or reads too slowly.
 pub(crate) struct Patience {
     interval: Duration,
-    /// The current wait; `None` while the node does not wait for the client.
+    /// The state of the running timeout. `None` if the node is not waiting for the client.
     wait: Option<Wait>,
 }
 
@@ -53,8 +53,8 @@ impl Patience {
         wait.timer.as_mut().poll(context)
     }
 
-    /// The same as [`Self::poll_end`], for a client that does not read. Returns an
-    /// error when the client is too slow.
+    /// Starts the timeout if it is not running. Returns an error if the client has been too slow.
+    /// Call this when the client is not reading.
     pub(crate) fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         match self.poll_end(context) {
             Poll::Ready(()) => Err(io::ErrorKind::TimedOut.into()),

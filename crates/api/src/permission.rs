@@ -74,7 +74,7 @@ impl<H> Restricted<H> {
         }
     }
 
-    /// The same handler, but for bodies of up to this many bytes.
+    /// Sets the maximum size of a request body for this handler.
     pub(crate) fn with_body(self, bytes_max: usize) -> Self {
         Self {
             body_bytes_max: bytes_max,

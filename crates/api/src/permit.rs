@@ -8,8 +8,8 @@ use crate::app::App;
 use crate::auth::{Policy, Principal};
 use crate::refusal::Refusal;
 
-/// Tracks whether a client is still authorized. Streams need this check, and it is also used for
-/// requests that can take minutes.
+/// Tracks whether a client is still authorized. This type is used for streams, and for requests
+/// that can take minutes.
 pub(crate) struct Permit {
     client: Principal,
     policies: watch::Receiver<Policy>,

@@ -2,8 +2,8 @@
 //!
 //! All listeners of a port share its limits. The limits depend on how many files the process can
 //! open (`ulimit -n`). If the port refuses a client, it sends the reason, and then closes the
-//! connection. The connections of refused clients have a small limit of their own, so they do not
-//! count towards the limit for other clients.
+//! connection. The connections of refused clients have a separate, small limit. They do not count
+//! towards the normal connection limit.
 
 use std::future::{pending, ready};
 use std::io;
@@ -30,9 +30,10 @@ use crate::tls::{Tls, invalid_certificate};
 /// The timeout for the headers of a request, and for an idle connection. After this
 /// time the connection is closed.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// The header timeout for a connection that is accepted only to send a refusal.
+/// How long the port waits for the request headers of a client that it will refuse.
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
-/// The largest number of open connections that were accepted only to send an error.
+/// How many connections of refused clients can be open. The port accepts such a connection, sends
+/// an error, and closes the connection.
 const REFUSED_MAX: usize = 16;
 /// How many requests an HTTP/2 connection to the health port can have open.
 const HEALTH_STREAMS_MAX: u32 = 8;
@@ -56,7 +57,7 @@ struct Shared {
     streams_max: Option<u32>,
     strangers: Budget,
     served: Admission,
-    /// Limits the number of connections that were accepted only to send an error.
+    /// Limits the number of open connections of refused clients.
     refused: Admission,
     /// Limits how often the port logs that the process has no free file descriptor.
     log: LogLimit,
@@ -248,9 +249,9 @@ impl Port {
         );
     }
 
-    /// Resolves when the CA that signed the client certificate chain `shown` is removed
-    /// from the TLS settings. The caller then closes the connection. The future does
-    /// not resolve if a certificate merely expires.
+    /// Resolves when the TLS settings no longer trust the CA of the client's certificate chain
+    /// (`shown`). The caller then closes the connection. The expiry of a certificate does not make
+    /// the future resolve.
     pub(crate) async fn refuses(self, shown: Vec<CertificateDer<'static>>) {
         let Some(app) = self.app() else {
             return pending().await;
@@ -277,8 +278,8 @@ impl Port {
         }
     }
 
-    /// Handles an error of `accept`. If the process has no file descriptor left, closes a
-    /// connection that is waiting for its client.
+    /// Handles an error of `accept`. If the process has no file descriptor left, closes an idle
+    /// connection.
     pub(crate) fn not_accepted(&self, error: &io::Error) {
         if !is_out_of_files(error) {
             return tracing::debug!(%error, "connection not accepted");

@@ -1,9 +1,9 @@
 //! Rates: limits how many requests one client can send in a second.
 //!
-//! The node stores a timestamp for each client. With a limit of N requests per second,
-//! each request advances this timestamp by 1/N seconds. If the timestamp would then be
-//! more than a second ahead of the clock, the request is refused. So a client can also
-//! send N requests in one burst.
+//! The node stores a timestamp for each client. With a limit of N requests per second, each request
+//! advances this timestamp by 1/N seconds. If the timestamp would then be more than a second ahead
+//! of the clock, the request is refused. This margin of one second lets a client send N requests in
+//! one burst.
 //!
 //! Source: the generic cell rate algorithm, ITU-T I.371.
 

@@ -33,7 +33,7 @@ use crate::refusal::Refusal;
 /// The maximum size of a backup in bytes. Real backups are far smaller, because all consistent
 /// entries must fit into memory.
 pub(crate) const BACKUP_BYTES_MAX: usize = 64 << 30;
-/// How many bytes of a backup are in memory at a time while the node sends the backup.
+/// While the node sends a backup, it keeps this many bytes of the backup in memory.
 const SENDING_BYTES: usize = 2 << 20;
 /// How many chunks of an uploaded backup can be queued for the decoding thread.
 const PARTS_MAX: usize = 4;

@@ -1,8 +1,8 @@
 //! Resolution: finds the member that a request refers to.
 //!
-//! A request identifies a member by its id, by its name, or by a prefix of its id. This
-//! module tries the three forms in that order. So a name cannot hide the id of another
-//! member, and an id prefix cannot hide a name.
+//! A request identifies a member by its id, by its name, or by a prefix of its id. This module
+//! tries the three forms in that order. So an id takes precedence over a name, and a name takes
+//! precedence over an id prefix.
 //!
 //! Several members may have the same name. For example, suppose that a node without a data
 //! directory is killed and started again. Then it is a new member, and the old member is still in
@@ -30,8 +30,8 @@ pub(crate) const NAMED: &str = "The id, the name or an id prefix of a member. A 
 const ID_DIGITS: usize = 32;
 /// The minimum number of digits in an id prefix. A shorter string is probably a name.
 const PREFIX_DIGITS_MIN: usize = 4;
-/// The minimum number of digits with which an id is shown. With this many digits, it is
-/// very unlikely that a new member's id has the same prefix.
+/// An id is shown with at least this many digits. So a new member is very unlikely to have an id
+/// with the same prefix.
 const SHOWN_DIGITS_MIN: usize = 8;
 /// How many members are listed in a refusal.
 const LISTED_MAX: usize = 8;

@@ -203,8 +203,8 @@ pub fn client_router(app: App) -> Router {
     })
 }
 
-/// The routes of [`client_router`] without the guard. The server of this crate calls the guard
-/// directly, which is faster than calling it through a second router.
+/// The routes of [`client_router`] without the access check (module `guard`). The server of this
+/// crate runs the check directly, because a second router would be slower.
 pub(crate) fn unguarded(app: App) -> Router {
     client_routes()
         // A request without an event name gets the same refusal as a request with an

@@ -27,7 +27,7 @@ use crate::{http1, http2};
 /// How long open requests and streams can continue after the shutdown has begun.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The longest time that sent data may stay unacknowledged. After this time, the kernel
+/// How long the kernel waits for the client to acknowledge TCP data. After this time, the kernel
 /// closes the connection.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(120);
 
@@ -50,9 +50,8 @@ pub async fn serve(
     serve_moving(listener, moves, port, shutdown).await;
 }
 
-/// The same as [`serve`], but for a node whose address may change. When a new listener
-/// arrives on `moves`, the server switches to that listener. Existing connections stay
-/// open.
+/// Like [`serve`], but lets the node change its address. When a new listener arrives on `moves`,
+/// the server switches to that listener. Existing connections stay open.
 pub async fn serve_moving(
     mut listener: TcpListener,
     mut moves: mpsc::Receiver<TcpListener>,
@@ -228,9 +227,9 @@ async fn connection(
         },
     };
     let ended = tokio::select! {
-        // `biased` makes the certificate check run first. The first request may have arrived
-        // together with the certificate. That request must not be served if the certificate's CA
-        // was removed from the TLS settings during the handshake.
+        // `biased` makes the certificate check run first. The certificate's CA may have been
+        // removed from the TLS settings during the handshake. In that case, the server must not
+        // serve the first request, even if that request has already arrived.
         biased;
         Some(()) = OptionFuture::from(refused) => {
             return tracing::trace!(%peer, "certificate no longer accepted");

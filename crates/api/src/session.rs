@@ -10,8 +10,8 @@ use crate::port::Port;
 pub(crate) struct Session {
     pub(crate) port: Port,
     pub(crate) routes: Routes,
-    /// Whether the connection stays open after a response. `false` if the server has accepted the
-    /// connection only to send an error.
+    /// Whether the connection stays open after a response. `false` if the server will refuse the
+    /// client with an error response.
     pub(crate) keep_alive: bool,
     /// The longest wait for the head of a request.
     pub(crate) head_timeout: Duration,

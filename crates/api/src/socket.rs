@@ -30,8 +30,8 @@ use crate::tls::{RECORD, Stream};
 /// node closes the connection.
 pub(crate) const UNREAD_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How long the node keeps a connection open after the last response if the client is
-/// still sending. The client can read the response during this time.
+/// If the client is still sending after the last response, the connection stays open for this time.
+/// The client can read the response during this time.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// The maximum size of a request head (request line and headers). The limit is
@@ -39,7 +39,7 @@ const LINGER: Duration = Duration::from_secs(1);
 /// programs on this host.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
 
-/// The size in bytes of the largest response whose head and body are copied into one buffer. The
+/// If a response has at most this many bytes, its head and body are copied into one buffer. The
 /// kernel sends one small buffer faster than two buffers.
 const JOINED_BYTES_MAX: usize = 1024;
 
@@ -92,9 +92,9 @@ impl Stage {
         // If the registration fails, the connection's previous thread keeps polling the socket. The
         // connection still works, only more slowly, so the error is ignored.
         let _ = stream.register_here();
-        // Wake the task, because a write may still be waiting for a wake-up from the connection's
-        // previous thread. That wake-up would never come, because that thread no longer polls the
-        // socket.
+        // A write may still be waiting for a wake-up from the connection's previous thread. That
+        // thread no longer polls the socket, so the wake-up would never come. Wake the task here
+        // instead.
         context.waker().wake_by_ref();
     }
 

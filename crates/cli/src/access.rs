@@ -12,9 +12,8 @@ use std::path::Path;
 
 use nix::unistd::geteuid;
 
-/// Returns the permission bits of a file. Returns `None` for a type of file whose permissions do
-/// not protect its contents. For example, the permissions of a terminal do not protect the text
-/// that a user types.
+/// Returns the permission bits of a file. Returns `None` if the file is neither a regular file nor
+/// a pipe. The permissions of other file types, such as terminals, do not protect the data.
 pub(crate) fn permissions(found: &Metadata) -> Option<u32> {
     let protected = found.file_type().is_file() || found.file_type().is_fifo();
     protected.then(|| found.mode() & 0o777)

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use crate::args::{Ask, command};
 use crate::{ask, context};
 
-/// The completion script sets this environment variable when it asks this binary for completions.
+/// The environment variable that the completion script sets to ask `dui` for completions.
 const VARIABLE: &str = "DUI_COMPLETE";
 /// The timeout for fetching completions from a node.
 const TIME_MAX: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ const ADDRESSES: &[&str] = &[
     "--client-key",
 ];
 
-/// If a shell started this process to get completions, prints them and exits.
+/// Prints the completions and exits, if a shell started this process to get completions.
 pub(crate) fn answer() {
     if std::env::var_os(VARIABLE).is_some() {
         let command = || with_words(command());
@@ -51,8 +51,8 @@ pub(crate) fn script(shell: Shell) -> io::Result<Vec<u8>> {
     let mut script = Vec::new();
     known.write_registration(VARIABLE, "dui", "dui", "dui", &mut script)?;
     if shell == Shell::Zsh {
-        // When the user presses Tab for the first time, zsh only loads this script and does not
-        // call its completion function. So the script calls that function itself.
+        // When the user presses Tab for the first time, zsh loads this script but does not call the
+        // completion function. So the script must call that function.
         script.extend_from_slice(
             b"if [[ \"${funcstack[1]}\" == _dui ]]; then _clap_dynamic_completer_dui \"$@\"; fi\n",
         );

@@ -40,8 +40,8 @@ async fn asked(
     loaded: &Result<Loaded, Vec<String>>,
 ) -> Result<Option<Diagnosis>, Failure> {
     let settings = loaded.as_ref().ok().map(|loaded| &loaded.settings);
-    // The setting `token_file` may point to a node's own token file. Such a file has only hashes
-    // and no token. In that case, `token::read` returns `None`, and the file is ignored.
+    // The setting `token_file` may point to the file that a node uses to check tokens. Such a file
+    // has hashes but no token. In that case, `token::read` returns `None`, and the file is ignored.
     let file = settings.and_then(|settings| settings.token_file.value.as_deref());
     let token = file.and_then(|path| token::read(path).ok().flatten());
     let token = token.or_else(|| token::of_environment().ok().flatten());

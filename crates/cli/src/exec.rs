@@ -1,9 +1,9 @@
 //! Exec: runs a command of the user, and stops it if it takes too long.
 //!
 //! The command and all processes that it starts form a process group. If the command takes too
-//! long, or if this process must exit, the whole group is terminated. If the command exits by
-//! itself, its background processes continue. If this process is killed, the command is killed too,
-//! but the processes that the command has started continue.
+//! long, or if `dui` must exit, the whole group is terminated. If the command exits by itself, its
+//! background processes continue. If `dui` is killed, the command is killed too. But the child
+//! processes of the command then continue.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -253,13 +253,14 @@ fn send(signal: Signal, group: Pid) {
     let _ = killpg(group, Signal::SIGCONT);
 }
 
-/// The process groups of all processes that run under the lock with this key. Only the Unix session
-/// of this process is searched.
+/// The process groups of all processes that run under the lock `key`. The search covers only the
+/// processes in the same Unix session as `dui`.
 fn groups_of(key: &str) -> BTreeSet<Pid> {
     let variable = format!("{LOCK}={key}").into_bytes();
     let session = getsid(None);
     let runs_for_lock = |process: &Pid| {
-        // The read fails for the processes of other users. Such processes are skipped.
+        // Reading this file fails if the process belongs to another user. Such processes are
+        // skipped.
         let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
         let mut variables = environment.split(|byte| *byte == 0);
         variables.any(|one| one == variable)
@@ -306,8 +307,7 @@ mod tests {
         assert_eq!(end(job(reads)).await, End::Code(0));
         assert_eq!(end(job("exit 3")).await, End::Code(3));
         assert_eq!(end(job("kill -9 $$")).await, End::Signal(9));
-        // The command does not read its input, which is longer than a pipe can
-        // hold.
+        // The input is too long to fit into a pipe, and the command does not read it.
         let mut large = job("exit 0");
         large.input = vec![b'x'; 1 << 20];
         assert_eq!(end(large).await, End::Code(0));

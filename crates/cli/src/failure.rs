@@ -6,7 +6,7 @@ use crate::text::escape;
 use crate::words;
 
 /// The exit code for a negative result, such as a refused request. `dui run` also uses this code if
-/// its node leaves the cluster without a confirmation from another node.
+/// its node leaves the cluster, but no other node confirms the leave.
 pub(crate) const FAILED: u8 = 1;
 /// The exit code for an invalid command line. The argument parser uses the same code.
 const USAGE: u8 = 2;
@@ -49,8 +49,8 @@ impl Failure {
         Self { code: CONFIG, text }
     }
 
-    /// The result if the program that reads stdout, such as `head`, has closed the pipe. This is
-    /// not an error, so the exit code is 0 and there is no message.
+    /// The result of a command whose stdout was closed by the reading program, such as `head`. This
+    /// is not an error, so the exit code is 0 and there is no message.
     fn nobody_reads() -> Self {
         let text = String::new();
         Self { code: 0, text }

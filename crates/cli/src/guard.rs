@@ -2,8 +2,8 @@
 //!
 //! `dui lock` may be suspended (^Z) or killed while its command runs. So `dui lock` starts a second
 //! process, the guard, in the process group of the command. `dui lock` regularly sends the guard a
-//! deadline. Until that deadline, `dui lock` is certain to hold the lock. When the deadline passes,
-//! or when `dui lock` has exited, the guard kills all processes of the command.
+//! deadline. The lock cannot be lost before that deadline. When the deadline passes, or when
+//! `dui lock` has exited, the guard kills all processes of the command.
 
 use std::future::pending;
 use std::io::{self, stdin};
@@ -32,7 +32,8 @@ const EVERY: Duration = Duration::from_millis(500);
 /// deadlines to the guard. Each deadline is the earliest time at which the lock can be lost, minus
 /// the safety margin `before`.
 ///
-/// This function returns only if the guard cannot be started, and then returns the error.
+/// If the guard cannot be started, this function returns the error. In all other cases, it never
+/// returns.
 pub(crate) async fn keep(group: &Group, lock: &Lock, before: Duration) -> io::Error {
     let ends_ms = || {
         // Read the clock first, and then the remaining time of the lock. If this process is paused

@@ -2,8 +2,9 @@
 //!
 //! The command reads the payload of the query from stdin, and writes the answer to stdout.
 //!
-//! The command's stderr is logged only as a field of a log event, and never as raw lines.
-//! Otherwise, another node could forge log lines with a payload that the command copies to stderr.
+//! The command's stderr is logged as one field of a log event, not as raw lines. The reason is that
+//! the command may copy the payload to stderr. With raw lines, another node could use the payload
+//! to forge log lines.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -24,8 +25,8 @@ type Failures = LogLimit<(String, String)>;
 
 /// Returns the reason why this process cannot run handler commands, or `None` if it can run them.
 pub(crate) fn refusal() -> Option<&'static str> {
-    // A process with PID 1 must reap all orphaned processes. A loop that reaps any child would also
-    // reap the handler commands, and their exit codes would be lost.
+    // A process with PID 1 must reap all orphaned processes. To do that, it must wait for any child
+    // process. It would then also reap the handler commands, and their exit codes would be lost.
     (std::process::id() == 1).then_some(
         "a node with --handler cannot be the first process of a container: use docker run --init, \
          or shareProcessNamespace: true in Kubernetes",

@@ -5,8 +5,9 @@
 //!
 //! A user with write access to the file could make this node join another cluster. So the file is
 //! refused if other users can write it. A user with read access could add another node to this
-//! cluster. But read access for other users causes only a warning, because container secrets are
-//! often readable by all users. A file that belongs to another user also causes a warning.
+//! cluster. But if other users can read the file, dui accepts it with a warning. The reason is that
+//! container secrets are often readable by all users. A file that belongs to another user also
+//! causes a warning.
 
 use std::fs::{File, Metadata};
 use std::io::{ErrorKind, Read};
@@ -25,7 +26,7 @@ use crate::access::{create, foreign_owner, others_write, permissions, unreadable
 
 const KEY_BYTES: usize = 32;
 /// The maximum number of bytes that are read from a key file. A real key file is much smaller. The
-/// limit matters if the user passes the path of a large file by mistake.
+/// limit is needed because the user might pass the path of a large file by mistake.
 const FILE_BYTES_MAX: usize = 64 * 1024;
 
 /// The result of reading a key file. `Ok` contains the keys, and a warning if another user owns the
@@ -73,8 +74,8 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     Ok((keys, warning))
 }
 
-/// Calls [`read`] for a key file that was read before. Returns `None` if the file is a pipe or a
-/// terminal, because such a file cannot be read a second time.
+/// Reads a key file again, with [`read`]. Returns `None` if the file is a pipe or a terminal,
+/// because such a file cannot be read a second time.
 pub(crate) fn read_again(path: &Path) -> Option<KeyFile> {
     match std::fs::metadata(path) {
         Ok(found) if !found.file_type().is_file() => None,
@@ -104,8 +105,8 @@ fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     let remedy = if us.is_root() || found.uid() == us.as_raw() {
         format!("chmod 600 {place}")
     } else {
-        // This process does not own the file, so its user cannot run `chmod` on the file. The file
-        // is probably a secret that an orchestrator has mounted.
+        // The file belongs to another user, so the user who runs dui cannot fix it with `chmod`.
+        // The file is probably a secret that an orchestrator has mounted.
         "set the mode 0400 or 0440 in the definition of the mounted secret".into()
     };
     let open = format!("everybody on this machine can read {place}: {remedy}");

@@ -1,9 +1,9 @@
-//! Listeners: opens the client, health and etcd ports, and reopens them at the new address when the
-//! node's address changes.
+//! Listeners: opens the client port, the health port and the etcd port. When the node's address
+//! changes, the ports are reopened at the new address.
 //!
 //! If a port is bound to an address other than loopback, it is also opened on 127.0.0.1. So
-//! `dui leave` and health checks on the same host do not need to know the node's address. They keep
-//! working when the node's address changes.
+//! `dui leave` and health checks on the same host do not need to know the node's address. These
+//! local clients keep working when the node's address changes.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -78,8 +78,7 @@ impl Mover {
             Ok(listener) => {
                 // `local_addr` cannot fail, because the listener was just opened.
                 self.at = listener.local_addr().unwrap_or(self.at);
-                // Ignore the error. The send fails only if the server has ended because the node is
-                // stopping.
+                // Ignore the error. `send` fails only during shutdown, after the server has ended.
                 let _ = self.moves.send(listener).await;
                 true
             }

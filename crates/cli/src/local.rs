@@ -1,9 +1,9 @@
 //! Local: finds the nodes on this host, for commands that were given no address.
 //!
 //! The first node on a host uses the default client port, and each further node uses a higher port.
-//! If no node listens on the default port, this module reads the kernel's socket tables to find the
-//! higher ports that are in use. A port that is also bound for UDP is skipped, because such a port
-//! is for traffic between nodes and not for clients.
+//! If no node listens on the default port, this module looks for higher ports that are in use. It
+//! finds them in the kernel's socket tables. If a port is also bound for UDP, it is skipped. Such a
+//! port carries traffic between nodes, not client requests.
 
 use std::collections::BTreeSet;
 use std::fs::read_to_string;
@@ -13,11 +13,10 @@ use std::time::Duration;
 use crate::stderr;
 use crate::text::Text;
 
-/// How many ports are searched for a local node. The search begins just above the default client
-/// port. Higher ports probably belong to other programs.
+/// The size of the port range in which to look for a local node. The range begins just above the
+/// default client port. Ports above this range probably belong to other programs.
 const PORTS_MAX: u16 = 32;
-/// How long to wait for a connection on this host. Normally it takes much less
-/// time.
+/// How long to wait for a connection on this host. Normally, connecting takes much less time.
 const ANSWER_MAX: Duration = Duration::from_millis(200);
 
 /// The address of the node that has the default client port.
@@ -62,8 +61,8 @@ fn client_port() -> u16 {
 }
 
 /// Returns the port number from the environment variable `variable`, or else `default`. If this
-/// process runs in the container of a node, this process and the node have the same environment. So
-/// the result is the port of that node.
+/// process runs in the container of a node, it has the same environment variables as the node. In
+/// that case, the result is the port that the node uses.
 fn port(variable: &str, default: u16) -> u16 {
     let port = std::env::var(variable).ok();
     port.and_then(|port| port.parse().ok()).unwrap_or(default)

@@ -37,12 +37,12 @@ pub(crate) fn name_node(name: &str) {
 #[derive(Clone)]
 pub(crate) struct Log {
     format: LogFormat,
-    /// The least urgent level that is logged, as a number: see [`rank`].
+    /// The current log level, as a number: see [`rank`].
     level: Arc<AtomicU8>,
 }
 
 impl Log {
-    /// Creates a log that shows events of this level and more urgent ones.
+    /// Creates a log that shows events of this level and of all more urgent levels.
     pub(crate) fn new(format: LogFormat, level: Level) -> Self {
         let level = Arc::new(AtomicU8::new(rank(level)));
         Self { format, level }
@@ -68,8 +68,8 @@ impl Log {
 impl Subscriber for Log {
     fn enabled(&self, of: &Metadata<'_>) -> bool {
         let shown = self.level.load(Relaxed);
-        // From libraries, log only warnings and errors. Log nothing from openraft, because the node
-        // itself logs the important Raft events.
+        // If an event comes from a library, log it only if it is a warning or an error. Log nothing
+        // from openraft, because the node itself logs the important Raft events.
         let theirs = of.target().starts_with("openraft");
         let ours = of.target().starts_with("dui") || (*of.level() <= Level::WARN && !theirs);
         of.target() == ALWAYS || (ours && rank(*of.level()) <= shown)

@@ -60,9 +60,9 @@ use args::{Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, Token
 use failure::Failure;
 use text::Text;
 
-/// The memory allocator. mimalloc suits the way in which a node uses memory: entries are stored for
-/// a long time, and one thread often frees memory that another thread has allocated. With the
-/// system allocator, a put takes 25 % longer.
+/// The memory allocator. mimalloc is a good choice for a node for two reasons. A node stores
+/// entries for a long time. Also, one thread often frees memory that another thread has allocated.
+/// With the system allocator, a put takes 25 % longer.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -75,9 +75,9 @@ fn main() {
     if let Err(failure) = free_files::check(&command) {
         end(Err(failure));
     }
-    // Use one thread, because a node mostly waits and each further thread takes memory. Check for
-    // I/O after every 8 task polls. The default is about 60 polls, which would delay probes for too
-    // long under load.
+    // Use one thread. A node is idle most of the time, and each additional thread needs memory.
+    // Check for I/O each time the runtime has polled 8 tasks. The default is about 60 tasks, which
+    // would delay probes for too long under load.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .event_interval(8)
         .max_io_events_per_tick(256)

@@ -77,7 +77,8 @@ fn write_notes(command: &Command, page: &mut dyn Write) -> io::Result<()> {
     for note in notes.split("\n\n") {
         if let Some((title, lines)) = note.split_once(":\n") {
             roff.control("SH", [title.to_uppercase().as_str()]);
-            // roff does not wrap the lines between the requests `nf` (no fill) and `fi` (fill).
+            // The roff command `nf` (no fill) turns line wrapping off, and `fi` (fill) turns it on
+            // again.
             roff.control("nf", []);
             for line in lines.lines() {
                 roff.text([roman(line)]);

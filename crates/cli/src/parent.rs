@@ -1,10 +1,10 @@
 //! Parent: starts commands that are killed when this process dies.
 //!
-//! To start such a command, this process runs its own binary as a child process. The child prepares
-//! three things, and then calls `exec` to become the command. First, it uses `set_pdeathsig` to get
-//! SIGKILL when its parent dies. Second, it unblocks all signals, because the inherited signal mask
-//! would block SIGTERM. Third, it restores the original limit of open files, if the parent has
-//! raised that limit.
+//! To start such a command, this process runs its own binary as a child process. The child performs
+//! three steps, and then replaces itself with the command (`exec`). First, it uses `set_pdeathsig`
+//! to get SIGKILL when its parent dies. Second, it unblocks all signals, because the inherited
+//! signal mask would block SIGTERM. Third, it restores the original limit of open files, if the
+//! parent has raised that limit.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -19,8 +19,8 @@ use tokio::process::Command;
 
 use crate::failure::Failure;
 
-/// The soft limit of open files that this process had before it raised the limit. Child processes
-/// get this original limit.
+/// The original soft limit of open files, before this process raised it. Child processes get the
+/// original limit.
 static FILES: OnceLock<u64> = OnceLock::new();
 
 /// Raises the limit of open files for this process. Commands that this process starts keep the

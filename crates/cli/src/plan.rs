@@ -27,9 +27,8 @@ pub(crate) fn options(
         Place::Auto => false,
     };
     let pod_ip = match pod_ip.filter(|text| !text.is_empty()) {
-        // `--bind` alone determines the node's address, so ignore `POD_IP`, even if its value is
-        // invalid. In this case, the variable is probably inherited from the parent process, and is
-        // not meant for dui.
+        // The node's address comes from `--bind`, so ignore `POD_IP`, even if its value is invalid.
+        // The variable was probably inherited from the parent process, and is not meant for dui.
         Some(_) if bind_decides && advertise.is_none() => None,
         Some(text) => Some(text.parse().map_err(|_| {
             format!(
@@ -72,9 +71,9 @@ pub(crate) fn options(
     })
 }
 
-/// Returns the host name of the container if this node is its main process (PID 1). In Docker, the
-/// host name is the id of the container, unless the user has set another name. In Kubernetes, it is
-/// the name of the pod.
+/// If this node is the main process (PID 1) of a container, returns the container's host name. In
+/// Docker, the host name is the id of the container, unless the user has set another name. In
+/// Kubernetes, it is the name of the pod.
 pub(crate) fn name_of_container() -> Option<NodeName> {
     if std::process::id() != 1 {
         return None;

@@ -1,8 +1,8 @@
 //! Rotation: replaces the keys of a running node when its key file changes.
 //!
 //! The file is read every few seconds, and its keys are compared with the previous keys. The
-//! modification time of the file is ignored, because some ways of replacing a file do not update
-//! it. SIGHUP makes the node read the file at once.
+//! modification time of the file is ignored, because a file can be replaced without a change of
+//! that time. SIGHUP makes the node read the file at once.
 //!
 //! Another program may be writing the file while the node reads it, and a partly written file can
 //! look valid. So the node accepts a change only if two consecutive reads return the same keys. If

@@ -1,10 +1,10 @@
 //! Run: `dui run` starts a node, and runs it until it has left the cluster.
 //!
-//! The order of the steps matters. At startup, the process sets up the signals first, and then the
-//! settings, the sockets, the node, and the API. `ready` is logged after all ports accept
-//! connections. At shutdown, the node is first marked as not ready. Then the node waits for the
-//! time that is set with `--drain`. After that, the node leaves the cluster while streams and
-//! requests finish. Finally, the node closes its ports.
+//! The order of the steps matters. At startup, the process first sets up signal handling. Then it
+//! reads the settings, opens the sockets, starts the node, and starts the API. `ready` is logged
+//! after all ports accept connections. At shutdown, the node is first marked as not ready. Then the
+//! node waits for the time that is set with `--drain`. After that, the node leaves the cluster.
+//! Meanwhile, open streams and requests can finish. Finally, the node closes its ports.
 //!
 //! File I/O can hang: a file may be a pipe without a writer, or its disk might not respond. So
 //! files are read and written in separate threads, and the shutdown waits for disk writes only for
@@ -40,8 +40,8 @@ use crate::token_file::TokenFile;
 use crate::version::version;
 use crate::{handler, keys, plan, rotation, stderr, supervisor};
 
-/// The extra time, in addition to `--leave-timeout`, that the shutdown waits for the node to leave
-/// the cluster. With the default settings, the whole shutdown should take at most 10 s, because
+/// The shutdown waits for the node to leave the cluster. It waits at most `--leave-timeout` plus
+/// this margin. With the default settings, the whole shutdown should take at most 10 s, because
 /// Docker kills a container 10 s after SIGTERM.
 const LEAVE_MARGIN: Duration = Duration::from_millis(500);
 /// How long a node keeps memory that it no longer needs.
@@ -49,8 +49,8 @@ const UNUSED_MEMORY_KEPT: Duration = Duration::from_secs(30);
 /// A size in bytes that is too large for any allocation. `give_memory_back` needs the allocator to
 /// try this size and fail. The allocator would refuse a much larger size without trying.
 const MORE_THAN_THERE_IS: usize = 1 << 47;
-/// The longest time that the shutdown waits for the last disk writes. The same limit applies to the
-/// task that runs the `--handler` command.
+/// The longest time that the shutdown waits for the last disk writes. The shutdown also waits at
+/// most this long for the task that runs the `--handler` command.
 const LAST_WRITE: Duration = Duration::from_secs(1);
 
 /// Runs a node until it must stop. Returns the exit code.
@@ -59,8 +59,8 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     let no_log = |error| Failure::failed(format!("cannot write a log: {error}"));
     stderr::hold().map_err(no_log)?;
     // Starting the signal thread and the log thread here would make the startup 20 % longer. So
-    // these threads are started when the node is ready, or earlier if the startup has to wait for
-    // something.
+    // these threads are started when the node is ready. If the startup has to wait for something,
+    // they are started earlier.
     let mut start_threads = || {
         held.release()
             .and_then(|()| stderr::start().map_err(no_log))
@@ -102,15 +102,15 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     let code = node.serve(&mut signals, &settings).await;
     if let Some(handler) = handler {
         // Wait briefly for the task that runs the `--handler` command. Normally, this task has
-        // already finished. It can still be running only if the node stopped by itself.
+        // already finished. But if the node stopped by itself, the task might still be running.
         let _ = tokio::time::timeout(LAST_WRITE, handler).await;
     }
     code
 }
 
-/// Periodically makes the allocator return unused memory to the system. The allocator does this
-/// whenever an allocation fails. So this function requests an allocation that is too large to
-/// succeed.
+/// Periodically makes the allocator return unused memory to the system. The allocator returns
+/// unused memory whenever an allocation fails. So this function requests an allocation that is too
+/// large to succeed.
 ///
 /// Without this function, the allocator would return memory only after 10,000 searches for a free
 /// page. On an idle node, that takes hours.
@@ -165,8 +165,8 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
     }
 }
 
-/// How many connections of the client port can be used for watches. The other
-/// connections are reserved for short requests.
+/// The maximum number of client connections that watches can occupy. The other connections are
+/// reserved for short requests.
 fn watchers_max(connections: usize) -> usize {
     connections / 3 * 2
 }
@@ -439,8 +439,8 @@ impl Running {
         tokio::select! {
             () = signals.leave() => {}
             fatal = self.node.stopped() => {
-                // The node stopped by itself, and has already logged the reason. So the failure
-                // needs no message.
+                // The node stopped by itself, and has already logged the reason. So the returned
+                // `Failure` needs no message.
                 let code = if fatal.is_some() { CONFIG } else { FAILED };
                 return Err(Failure { code, text: String::new() });
             }
@@ -528,8 +528,8 @@ fn listen(what: &'static str, bind: HostIp, port: Port) -> Result<Listeners, Str
     Ok(listeners)
 }
 
-/// Logs the bound port if it differs from the configured port. Users would otherwise look for the
-/// node at the configured port.
+/// Logs the port that the node really uses, if it is not the configured port. Without this log
+/// line, users would look for the node at the wrong port.
 fn tell_move(what: &str, port: Port, bound: SocketAddr) {
     if port.number != 0 && bound.port() != port.number {
         tracing::info!(

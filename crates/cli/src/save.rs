@@ -52,7 +52,7 @@ impl Draft {
                 return Err(error);
             }
             // An earlier process with the same PID was killed and left the temporary file behind.
-            // Remove that file. If the file is a link, its target is not changed.
+            // Remove that file. If the file is a symbolic link, only the link is removed.
             fs::remove_file(&temporary)?;
             options.open(&temporary)
         });
@@ -71,7 +71,8 @@ impl Draft {
         self.contents.write_all(bytes)
     }
 
-    /// Renames the temporary file to the target path. On return, the file is durable.
+    /// Renames the temporary file to the target path. When this function returns, the file is
+    /// durable on disk.
     ///
     /// # Errors
     /// If an I/O operation fails.

@@ -1,5 +1,5 @@
-//! Screen: writes text or data to stdout. It can also show a *picture*: text that a
-//! terminal redraws in place when the text changes.
+//! Screen: writes text or data to stdout. It can also show a *picture*. A picture is text that is
+//! redrawn in place after each change.
 //!
 //! Colours and cursor movements are used only on terminals. If stdout is not a terminal, the output
 //! is plain text with a width of 80 columns. A picture must fit on the screen. Other text can have
@@ -25,7 +25,8 @@ pub(crate) struct Screen {
     drawn: usize,
 }
 
-/// The default width of the output, in columns. It applies if no terminal reports a width.
+/// The default width of the output, in columns. It is used if the width of the terminal is unknown,
+/// or if there is no terminal.
 pub(crate) const COLUMNS: usize = 80;
 
 impl Screen {
@@ -42,8 +43,8 @@ impl Screen {
         }
     }
 
-    /// Whether stdout is a terminal. Unlike the field `terminal`, this is also true with
-    /// `TERM=dumb`.
+    /// Whether stdout is a terminal. With `TERM=dumb`, the result is `true`, although the field
+    /// `terminal` is `false`.
     pub(crate) fn is_a_terminal(&self) -> bool {
         io::stdout().is_terminal()
     }
@@ -114,7 +115,7 @@ impl Screen {
             self.drawn = kept.matches('\n').count();
             // Clear all lines below the cursor, because the previous text may have been longer.
             // Turn off line wrapping, so that the terminal cuts long lines. With wrapping, the text
-            // would occupy more lines than `drawn` records.
+            // would occupy more lines than the number in `drawn`.
             format!("{up}\x1b[J\x1b[?7l{kept}\x1b[?7h")
         } else {
             let gap = if self.drawn > 0 { "\n" } else { "" };
@@ -132,17 +133,17 @@ impl Screen {
     }
 }
 
-/// Resolves when stdout is a pipe and its reader has closed it. Without this function, a command
-/// that waits for events would notice the closed pipe only when it writes the next event. That
-/// event may never come, so a command with `| head -1` would not exit.
+/// Resolves when stdout is a pipe and its reader has closed it. Commands that wait for events need
+/// this function. Without it, they would notice the closed pipe only when they write the next
+/// event. That event may never come. So a command with `| head -1` might never exit.
 pub(crate) async fn abandoned() {
     while !closed(io::stdout()) {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }
 
-/// Whether the reader has closed the other end of this pipe. `poll` reports a closed end even if no
-/// events are requested.
+/// Whether the reader has closed the other end of this pipe. `poll` always reports this condition,
+/// so the call does not need to request any events.
 fn closed(file: impl AsFd) -> bool {
     let mut ends = [PollFd::new(file.as_fd(), PollFlags::empty())];
     poll(&mut ends, PollTimeout::ZERO).is_ok()

@@ -1,5 +1,5 @@
-//! Self-signed: creates a certificate authority, and certificates for a node and a
-//! client, so that users can try out TLS.
+//! Self-signed: lets users try out TLS. This module creates a certificate authority, a node
+//! certificate and a client certificate.
 //!
 //! The private key of the authority is not stored. So nobody can use this authority to sign further
 //! certificates.
@@ -121,7 +121,7 @@ fn files(hosts: Vec<String>) -> Result<Vec<File>, rcgen::Error> {
 }
 
 /// Returns the parameters of a certificate that is valid for a year. The validity begins one day in
-/// the past, so that a host whose clock is behind also accepts the certificate.
+/// the past, so that a host accepts the certificate even if its clock is behind.
 fn params(name: &str, hosts: Vec<String>) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name.push(DnType::CommonName, name);

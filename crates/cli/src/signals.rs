@@ -22,16 +22,16 @@ use crate::failure::Failure;
 use crate::stderr;
 
 /// The exit code after SIGQUIT. On this signal, the process exits without leaving the cluster. A
-/// shell reports the same code for a process that SIGQUIT killed.
+/// shell reports the same code if a process is killed by SIGQUIT.
 const QUIT: i32 = 131;
 
-/// How long further termination signals are ignored after the first one. They are ignored because
-/// one action of the user can cause two signals. For example, the program `timeout` signals its
-/// child, and then the whole process group.
+/// After the first termination signal, further termination signals are ignored for this time. The
+/// reason is that one action of the user can cause two signals. For example, the program `timeout`
+/// sends one signal to its child, and a second signal to the whole process group.
 const ECHO: Duration = Duration::from_millis(50);
 
-/// The longest time to wait for the last log lines to be written, when a signal forces the process
-/// to exit.
+/// When a signal forces the process to exit, the process waits at most this long for the last log
+/// lines to be written.
 const LAST_LINES: Duration = Duration::from_millis(100);
 
 /// Lets a task wait for signals. A signal asks the process either to exit, or to read its files
@@ -118,8 +118,8 @@ impl Signals {
     }
 }
 
-/// The data that is needed later to start the thread that waits for signals. Until that thread
-/// starts, signals stay pending in the kernel.
+/// The data for starting the signal thread later. Until that thread starts, signals stay pending in
+/// the kernel.
 pub(crate) struct Held(Option<(Waiter, SigSet)>);
 
 impl Held {

@@ -8,8 +8,9 @@
 //! Waking the thread takes more time than writing a line. So if lines arrive in quick succession,
 //! the thread pauses between writes, and writes several lines together.
 //!
-//! The thread normally starts only when the node is ready. Before that, lines wait in the queue,
-//! with one exception: if stderr is a pipe with enough free space, they are written directly.
+//! The thread normally starts only when the node is ready. Before that, lines wait in the queue.
+//! There is one exception: if stderr is a pipe with enough free space, the lines are written
+//! directly.
 //!
 //! A full disk may accept only a part of a line. The thread writes the rest when there is space
 //! again, so no line stays incomplete.
@@ -34,14 +35,13 @@ const QUEUE_BYTES_MAX: usize = 512 * 1024;
 const WRITE_BYTES_MAX: usize = 4096;
 /// The delay before a failed write is retried.
 const RETRY: Duration = Duration::from_secs(1);
-/// How many writes can happen in quick succession before the writer thread begins to wait for more
-/// lines.
+/// After this many writes in quick succession, the writer thread begins to pause between writes.
 const PROMPT_WRITES_MAX: u32 = 4;
-/// How long the writer thread waits to collect more lines before a write. The thread waits only
-/// after several writes in quick succession.
+/// How long the writer thread pauses between writes, in order to collect more lines. The pauses
+/// begin after several writes in quick succession.
 const GATHER: Duration = Duration::from_millis(200);
-/// The largest buffer that the writer thread keeps for reuse, in bytes. A larger buffer is freed
-/// after its lines are written.
+/// The writer thread reuses a buffer of at most this size, in bytes. A larger buffer is freed after
+/// its lines are written.
 const KEPT_BYTES_MAX: usize = 16 * 1024;
 
 static STDERR: OnceLock<Lines> = OnceLock::new();
@@ -94,7 +94,7 @@ pub(crate) fn finish(wait_max: Duration) {
     }
 }
 
-/// A queue of lines that a separate thread writes to a file.
+/// A queue of lines. A separate thread writes the lines to a file.
 struct Lines(Arc<Shared>);
 
 #[derive(Default)]
@@ -267,9 +267,9 @@ struct Writer {
 
 impl Writer {
     fn work(mut self) {
-        // If a terminal has the option `tostop`, a background job that writes to the terminal is
-        // suspended with SIGTTOU. Block this signal, so that writing the log does not suspend this
-        // process.
+        // If a terminal has the option `tostop`, and a background job writes to this terminal,
+        // SIGTTOU suspends the job. Block this signal, so that writing the log does not suspend
+        // this process.
         let stop = SigSet::from_iter([Signal::SIGTTOU]);
         let _ = stop.thread_block();
         let mut buffer = Vec::new();
@@ -323,8 +323,8 @@ impl Writer {
     }
 }
 
-/// How many bytes to write in one call: as many whole lines as a pipe accepts
-/// atomically, but at least one line.
+/// How many bytes to write in one call. The result covers all whole lines that fit into one atomic
+/// pipe write. It always covers at least one line.
 fn whole_lines(lines: &[u8]) -> usize {
     let ends = |bytes: &[u8]| bytes.iter().rposition(|byte| *byte == b'\n');
     let fitting = &lines[..lines.len().min(WRITE_BYTES_MAX)];

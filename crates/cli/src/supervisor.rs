@@ -1,5 +1,5 @@
-//! Supervisor: tells the program that started this node whether the node is ready, and whether it
-//! still works.
+//! Supervisor: sends status messages to the program that started this node. The messages say that
+//! the node is ready, and that it is still working.
 //!
 //! systemd gives a service the address of a socket in the variable `NOTIFY_SOCKET`. With
 //! `Type=notify`, a service counts as started when it has sent `READY=1`. With `WatchdogSec=`, the

@@ -6,7 +6,7 @@
 
 use crate::text::{Paint, Text, cut, escape, width, wrap};
 
-/// How text for people is arranged.
+/// The layout of human-readable output.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout {
     /// The maximum width of a line. A line can be wider if it has cells that must not be truncated.

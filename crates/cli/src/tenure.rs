@@ -1,7 +1,7 @@
 //! Tenure: runs a command for as long as this process holds a lock.
 //!
 //! The lock is attached to a lease. If no node answers, the lease cannot be renewed, and the lock
-//! is lost when the lease expires. When a third of the lease's TTL is left, the command gets
+//! is lost when the lease expires. When only a third of the lease's TTL remains, the command gets
 //! SIGTERM. Just before the lease expires, the command gets SIGKILL. So the command exits before
 //! another process gets the lock. If this process cannot send these signals, the guard process
 //! (module `guard`) kills the command.
@@ -25,14 +25,14 @@ use crate::guard;
 use crate::parent;
 use crate::signals::Signals;
 
-/// A divisor of the lock's TTL. When the lock has only TTL / `TERM` left before it expires, the
-/// command gets SIGTERM.
+/// A divisor of the lock's TTL. The command gets SIGTERM when the lock's remaining time falls to
+/// TTL / `TERM`.
 const TERM: u32 = 3;
-/// A divisor of the lock's TTL. When the lock has only TTL / `KILL` left before it expires, the
-/// command gets SIGKILL.
+/// A divisor of the lock's TTL. The command gets SIGKILL when the lock's remaining time falls to
+/// TTL / `KILL`.
 const KILL: u32 = 20;
-/// A divisor of the lock's TTL. When the lock has only TTL / `GUARD` left before it expires, a
-/// helper process (module `guard`) kills the command.
+/// A divisor of the lock's TTL. A helper process (module `guard`) kills the command when the lock's
+/// remaining time falls to TTL / `GUARD`.
 const GUARD: u32 = 40;
 
 /// A user's command that runs under a lock, and its time limits.

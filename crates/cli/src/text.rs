@@ -1,8 +1,8 @@
 //! Text: makes output safe for terminals, even if the output contains text from other programs.
 //!
 //! Names, keys, values and reasons come from other nodes and programs. They can contain dangerous
-//! characters. An ESC can change the whole screen. Text after a line break can look like a line
-//! that dui itself has written. U+202E reverses the text after it.
+//! characters. An ESC can change the whole screen. With a line break, another program can forge a
+//! line of dui's output. U+202E reverses the text after it.
 //!
 //! For this reason, a [`Screen`](crate::screen::Screen) accepts output for people only as a
 //! [`Text`]. Every function that creates a [`Text`] calls [`escape`]. Colours are added after the
@@ -171,8 +171,8 @@ fn is_symbol(c: char) -> bool {
 
 // --- widths ---
 
-/// The number of columns that the text needs. Most East Asian characters and emoji
-/// need two. Accents that are combined with a letter need none.
+/// The number of columns that the text needs. Most East Asian characters and emoji need two
+/// columns. A combining accent needs no column.
 pub(crate) fn width(text: &str) -> usize {
     UnicodeWidthStr::width(text)
 }

@@ -30,8 +30,8 @@ pub(crate) fn short(age: Duration) -> String {
     }
 }
 
-/// The current time on this machine. If a wrong clock shows a year after 9999, returns
-/// the maximum timestamp.
+/// The current time on this machine. If the clock is wrong and shows a year after 9999, returns the
+/// maximum timestamp.
 pub(crate) fn now() -> Timestamp {
     SystemTime::now().try_into().unwrap_or(Timestamp::MAX)
 }

@@ -26,7 +26,7 @@ use crate::signals::Signals;
 
 /// How often the node checks the TLS files for changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long before the expiry of its certificate the node logs a warning.
+/// The node logs a warning when its certificate expires within this time.
 const REMINDER: Duration = Duration::from_secs(7 * 86_400);
 /// The maximum number of bytes that are read from a TLS file. A bundle of all public certificate
 /// authorities has about 256 KiB.
@@ -127,8 +127,8 @@ impl TlsFiles {
         );
     }
 
-    /// Logs a warning if the certificate expires soon, but only once. Clients refuse a node whose
-    /// certificate has expired.
+    /// Logs a warning if the certificate expires soon. The warning is not repeated. Clients refuse
+    /// a node whose certificate has expired.
     fn remind(&mut self) {
         if let Some(at) = self.expires_at
             && at < SystemTime::now() + REMINDER

@@ -1,8 +1,9 @@
 //! Token: finds the token that a command sends to a node.
 //!
-//! The sources are, in order of priority: `--token-file`, `DUI_TOKEN` and `DUI_TOKEN_FILE`. Only
-//! the first source that is set is used. In a container, `DUI_TOKEN_FILE` might point to the node's
-//! own token file. That file has only hashes of tokens, so the command finds no token in it.
+//! The sources are, in order of priority: `--token-file`, `DUI_TOKEN` and `DUI_TOKEN_FILE`. If
+//! several sources are set, the first of them is used. In a container, `DUI_TOKEN_FILE` might point
+//! to the node's own token file. That file has only hashes of tokens, so the command finds no token
+//! in it.
 
 use std::fs::File;
 use std::io::Read;

@@ -1,8 +1,8 @@
 //! Token file: reads the tokens that the API of this node accepts.
 //!
 //! The node reads the file again after each change. If the file has an error, the node logs the
-//! line number, and the earlier tokens stay valid. If the file has never been valid since the node
-//! started, the API serves no clients.
+//! line number, and the earlier tokens stay valid. After the node starts, the API refuses all
+//! clients until the node has read a valid file.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
@@ -108,8 +108,8 @@ impl TokenFile {
 }
 
 /// Reads the tokens from the file. Also returns the `FileVersion` of the file, if it is known.
-/// Returns `None` if the version still equals `seen`. After the read, calls `wait` to pause, and
-/// returns `None` if the file has changed in the meantime.
+/// Returns `None` if the version still equals `seen`. After the read, this function calls `wait` to
+/// pause. If the file has changed by the end of the pause, the result is also `None`.
 fn read_if_changed(
     path: &Path,
     seen: Option<FileVersion>,

@@ -9,8 +9,8 @@ use std::str::from_utf8;
 const PACKAGE: &str = env!("CARGO_PKG_VERSION");
 /// `xtask/stamp` searches the binary for this marker. The version follows the marker.
 const MARK: &[u8] = b"dui-version:";
-/// The length of `MARK`, as a separate constant. The code must not use `MARK` itself at run time.
-/// Otherwise, the binary would contain a second copy of the marker.
+/// The length of `MARK`, as a separate constant. The code must not use `MARK` itself at run time,
+/// because that would put a second copy of the marker into the binary.
 const MARK_BYTES: usize = MARK.len();
 const BYTES: usize = 96;
 

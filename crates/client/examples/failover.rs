@@ -40,8 +40,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         client = client.with_certificate(&fs::read(certificate)?, &fs::read(key)?)?;
     }
 
-    // Require two members to store each write. A write that only one node has stored
-    // would be lost if that node failed.
+    // Require two members to store each write. With only one copy, the failure of one node could
+    // lose the write.
     let safe = WriteOptions::default().ack(Ack::Members(2));
     let mut watch = client.follow(WatchFilter::shared(KEY));
     let (mut changes, mut slowest) = (0, Duration::ZERO);

@@ -2,10 +2,10 @@
 //!
 //! Clones of a client share their connections, which stay open between requests.
 //!
-//! If a node has neither a token file nor TLS, the URL of a request must contain an IP address.
-//! Such a node refuses host names, in order to prevent DNS rebinding. In that attack, a web page
-//! controls the node through a domain that resolves to the node's address. For this reason, the
-//! client replaces `localhost` with 127.0.0.1 in `http` URLs.
+//! A node with neither a token file nor TLS refuses URLs with a host name. The URL must contain an
+//! IP address. This rule prevents DNS rebinding. In that attack, a web page controls the node
+//! through a domain that resolves to the node's address. Because of this rule, the client replaces
+//! `localhost` with 127.0.0.1 in `http` URLs.
 
 use std::fmt::Display;
 use std::io;
@@ -45,8 +45,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
 /// longer if the node also has to resolve names or examine other clusters.
 const DOCTOR_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The timeout for a request that the leader executes. It is longer than the node's own timeout for
-/// such a request, so that the node's response arrives in time.
+/// The timeout for a request that the leader executes. The node has its own, shorter timeout for
+/// such a request. So the node responds before the client gives up.
 pub(crate) const OPERATE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Extra time for network delay. For some requests, such as writes and queries, the node has its
@@ -79,8 +79,9 @@ pub enum Probe {
     /// `/startupz`: whether the sockets are bound.
     Started,
     /// `/readyz`: whether the node is ready. A node becomes ready when it has found a peer, or has
-    /// finished its first search for other nodes. A manager that bootstraps the cluster with other
-    /// managers must also know a leader. A node is not ready while it is leaving the cluster.
+    /// finished its first search for other nodes. If the node is one of several managers that
+    /// bootstrap the cluster, it must also know a leader. A node is not ready while it is leaving
+    /// the cluster.
     Ready,
 }
 
@@ -98,8 +99,8 @@ impl Client {
     /// A client of the nodes at these addresses. Each address has the same form as in
     /// [`Client::new`]. The client sends its requests to one node. If this node does not answer,
     /// leaves or fails, the client tries the next node. The client goes through the list of nodes a
-    /// few times, and waits longer after each round. A request that is not idempotent is retried
-    /// only if it was certainly not executed. All requests are idempotent, except
+    /// few times, and waits longer after each round. The client retries a non-idempotent request
+    /// only if it knows that no node has executed the request. All requests are idempotent, except
     /// [`publish`](Self::publish), [`query`](Self::query), [`leave`](Self::leave),
     /// [`forget`](Self::forget), `doctor`, `next_query`, `answer_query`, `abandon_bootstrap`, the
     /// `recover_…` methods and [`restore`](Self::restore).
@@ -278,9 +279,9 @@ impl Client {
         self.operate(manager_path(id_or_name, "/promote")).await
     }
 
-    /// Makes a manager a stand-by, and returns the manager in its new state. If no other manager
-    /// becomes a voter in its place within 3 s, the result still shows the demoted manager as a
-    /// voter.
+    /// Makes a manager a stand-by, and returns the manager in its new state. The node waits up to 3
+    /// s for another manager to replace this voter. If that does not happen, the result still shows
+    /// the demoted manager as a voter.
     pub async fn demote(&self, id_or_name: &str) -> Result<Manager, Error> {
         self.operate(manager_path(id_or_name, "/demote")).await
     }
@@ -309,10 +310,9 @@ impl Client {
         Ok(self.get::<EventList>(&path).await?.events)
     }
 
-    /// Watches the events from now on. To resume an earlier watch, pass the `id` of its
-    /// last event as `last_event_id`. The new watch then begins with the next event.
-    /// Resuming works only if the client reaches the same node process, and that
-    /// process still has all later events.
+    /// Watches the events from now on. To resume an earlier watch, pass the `id` of its last event
+    /// as `last_event_id`. The new watch then begins with the next event. To resume, the client
+    /// must reach the same node process. That process must also still have all later events.
     pub async fn watch(
         &self,
         filter: &WatchFilter,
@@ -335,9 +335,9 @@ impl Client {
         self.json(call, LEAVE_TIMEOUT).await
     }
 
-    /// Removes a member permanently, and returns its last known state. A member that is alive or
-    /// suspect is removed only with `force`. If several members have the given name, the node
-    /// removes the member that has failed or left.
+    /// Removes a member permanently, and returns its last known state. To remove a member that is
+    /// alive or suspect, set `force`. If several members have the given name, the node removes the
+    /// member that has failed or left.
     pub async fn forget(&self, id_or_name: &str, force: bool) -> Result<Member, Error> {
         let path = member_path(id_or_name, "/forget");
         let path = query(&path, &[("force", force.then_some("true"))]);
@@ -382,8 +382,8 @@ impl Client {
         self.nodes.turn_from(address);
     }
 
-    /// Sends an operator's request. The request must be idempotent, because the client can repeat
-    /// it.
+    /// Sends an administrative request, such as `promote`. The request must be idempotent, because
+    /// the client can repeat it.
     async fn operate<T: DeserializeOwned>(&self, path: String) -> Result<T, Error> {
         let call = Call::new(Method::POST, path).repeatable();
         self.json(call, OPERATE_TIMEOUT).await
@@ -456,8 +456,8 @@ impl Client {
         }
     }
 
-    /// Sends a request to the node at `address`. Returns the response if its status is a success.
-    /// Otherwise converts the response body to an error.
+    /// Sends a request to the node at `address`. Returns the response if its status is 2xx. For any
+    /// other status, converts the response body to an error.
     async fn send(&self, call: &Call, address: &str) -> Result<Response<Incoming>, Error> {
         let payload = Payload::Left(call.body.clone().into());
         self.send_with(payload, call, address).await
@@ -635,8 +635,8 @@ fn event_path(name: &str) -> String {
     format!("/v1/events/{}", percent_encode(name))
 }
 
-/// The message of the innermost error, which states the cause. The errors that wrap it
-/// only say that something failed.
+/// The message of the innermost error, which states the cause. The outer errors say that something
+/// failed, but not why.
 fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(deeper) = cause.source() {

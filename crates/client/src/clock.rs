@@ -1,7 +1,7 @@
 //! Clock: a clock that keeps running while the machine is suspended.
 //!
 //! A lease can expire while the machine of its holder is suspended. Tokio's clock stops during a
-//! suspend. With that clock, the holder would learn too late that the lease has expired. So on
+//! suspend. With Tokio's clock, the holder would learn too late that the lease has expired. So on
 //! Linux, this module uses `CLOCK_BOOTTIME`. On other systems, it uses the standard clock, which
 //! might stop during a suspend.
 

@@ -36,7 +36,7 @@ type Connector = HttpConnector<Names>;
 /// The body of a request.
 pub(crate) type Payload = Either<Full<Bytes>, Upload>;
 
-/// Sends requests, and keeps the connections open for the next ones.
+/// Sends requests, and keeps the connections open for later requests.
 pub(crate) type Http = legacy::Client<Connector, Payload>;
 
 /// A connection to a node.

@@ -231,8 +231,8 @@ mod tests {
     use super::*;
 
     /// A request id consists of a series and a number. If a caller stops waiting for a write, the
-    /// next write must use the same series with the next number. Otherwise, a node could still
-    /// apply the first write after the second write.
+    /// next write must use the same series with the next number. With a different series, a node
+    /// could apply the abandoned write after the newer write.
     #[tokio::test]
     async fn the_next_write_ends_one_whose_caller_has_stopped_waiting() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -1,8 +1,8 @@
 //! Follow: a watch that switches to another node when its node stops or fails.
 //!
-//! The watch resumes after the last event that it has received. If the watch reconnects to the same
-//! node process, no event is lost. If the watch connects to another process, the stream begins with
-//! a `reset` event.
+//! The watch then resumes with the event that follows the last received event. If the watch
+//! reconnects to the same node process, no event is lost. If the watch connects to another process,
+//! the stream begins with a `reset` event.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

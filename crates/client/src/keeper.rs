@@ -1,8 +1,8 @@
 //! Keeper: renews a lease as long as the caller needs it, and then revokes it.
 //!
 //! After a renewal, the lease is valid at least for its time to live. The client measures this time
-//! from the moment when it *sent* the renewal. So even if no node answers any more, the client
-//! knows how long the lease is guaranteed to be valid.
+//! from the moment when it *sent* the renewal. This gives the earliest time at which the lease can
+//! expire. The client knows that time even if the nodes stop answering.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ const RENEWALS: u32 = 3;
 /// The number of renewal attempts that fit into one renewal interval. The timeout of one
 /// attempt is the interval divided by this number.
 const TRIES: u32 = 2;
-/// The maximum number of renewal attempts during one time to live. This limit matters if
-/// nodes refuse renewals immediately.
+/// The maximum number of renewal attempts during one time to live. Without this limit, the client
+/// would retry in a tight loop if nodes refused renewals immediately.
 const TRIES_MAX: u32 = 20;
 
 /// A lease that is renewed in the background. Dropping this value revokes the lease.
@@ -55,8 +55,7 @@ impl Kept {
         self.ends.borrow().saturating_sub(clock::now())
     }
 
-    /// Waits until the guaranteed remaining time of the lease ([`Self::certain_for`]) is at most
-    /// `left`.
+    /// Waits until the lease might expire within the time `left`: see [`Self::certain_for`].
     pub(crate) async fn nearly_over(&self, left: Duration) {
         let mut ends = self.ends.clone();
         loop {

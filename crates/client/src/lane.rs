@@ -1,10 +1,10 @@
 //! Lane: a dedicated connection for load tests. It sends requests that are prepared in
 //! advance.
 //!
-//! [`Client`] builds each request from scratch, and deserializes each response. A load generator
-//! with such a client would use more CPU time than the node under test. A lane sends the same bytes
-//! each time, except for a number at the end of the key. It checks the status of a response, and
-//! parses the body only after an error.
+//! [`Client`] builds each request from scratch, and deserializes each response. With [`Client`], a
+//! load generator would use more CPU time than the node under test. A lane sends the same bytes
+//! each time, except for a number at the end of the key. A lane checks the status of each response.
+//! It parses the body only if the status is an error.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -31,8 +31,8 @@ const BUFFER_BYTES: usize = 16 * 1024;
 pub struct Prepared {
     /// The start of the HTTP request, up to the number at the end of the key.
     before: Vec<u8>,
-    /// The rest of the request line after the key's number, and the headers. This field excludes
-    /// the headers that are the same for all requests on a connection.
+    /// The rest of the request line after the key's number, and the headers. Some headers are the
+    /// same for all requests on a connection. They are not part of this field.
     after: Vec<u8>,
     body: Bytes,
     /// The options of a write.

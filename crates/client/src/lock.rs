@@ -33,8 +33,8 @@ use crate::lock_queue::{ElectionList, HeldLock, LockList, LockPlace, LockQueue};
 use crate::path::{percent_encode, query};
 use crate::problem::Code;
 
-/// The longest time that one request waits for a lock. After this time, the client
-/// sends a new request. This lets the client detect a dead connection.
+/// The longest time that one request waits for a lock. After this time, the client sends a new
+/// request, in order to detect a dead connection.
 const ROUND: Duration = Duration::from_secs(20);
 /// The delay before the client retries after an error.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -61,8 +61,8 @@ impl Default for LockOptions {
 
 impl LockOptions {
     /// Sets the time to live of the lock's lease. If the holder disappears, another client gets the
-    /// lock after this time. The default is 10 s, and the minimum is 2 s. If the time to live is
-    /// short, the holder can lose the lock when the network is slow or the managers' leader fails.
+    /// lock after this time. The default is 10 s, and the minimum is 2 s. With a short time to
+    /// live, a slow network or a failure of the Raft leader can make the holder lose the lock.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
@@ -109,7 +109,7 @@ impl Lock {
     }
 
     /// The fencing token. Each later holder has a higher token. Send this token with each write, so
-    /// that the receiver can refuse writes with a lower token.
+    /// that the receiver can refuse writes from earlier holders.
     pub fn token(&self) -> u64 {
         self.held.token
     }
@@ -136,8 +136,8 @@ impl Lock {
         self.nearly_lost(Duration::ZERO).await;
     }
 
-    /// Waits until the guaranteed remaining time of the lock ([`Self::certain_for`]) is at most
-    /// `left`. This happens if the client could not renew the lock for a while.
+    /// Waits until the lock might expire within the time `left`: see [`Self::certain_for`]. This
+    /// happens if the client could not renew the lock for a while.
     pub async fn nearly_lost(&self, left: Duration) {
         self.kept.nearly_over(left).await;
     }
@@ -186,8 +186,7 @@ impl Leadership {
     }
 }
 
-/// Watches an election. Reports each change of the leader, or of the value that the leader
-/// announces.
+/// Watches an election. Reports each new leader, and each new value that the leader announces.
 #[derive(Clone, Debug)]
 pub struct Observe {
     client: Client,
@@ -378,8 +377,8 @@ impl Client {
             let round = left.unwrap_or(ROUND).min(ROUND);
             let wait = milliseconds(round);
             let path = query(path, &[("lease", Some(&kept.id)), ("wait", Some(&wait))]);
-            // It is safe to repeat this request, because the client keeps its position in the queue
-            // if it uses the same lease.
+            // It is safe to repeat this request. The retry uses the same lease, so the client keeps
+            // its position in the queue.
             let call = Call::new(Method::POST, path).body(value.to_vec());
             let time = round + self.consistent_timeout();
             let answer = self.json(call.repeatable(), time).await;

@@ -22,9 +22,9 @@ use crate::error::Error;
 use crate::path::query;
 use crate::upload::Upload;
 
-/// The longest time that the client waits for the next piece of a backup. The first piece can be
-/// slow, because it contains a checksum. To compute the checksum, the leader must first encode the
-/// whole backup.
+/// The longest time that the client waits for the next piece of a backup. The first piece can take
+/// a long time, because it contains a checksum. To compute the checksum, the leader must first
+/// encode the whole backup.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The assumed write speed of a slow disk, in bytes per second.
 const STORED_BYTES: u64 = 8 << 20;
@@ -155,18 +155,17 @@ impl BackupPieces {
 /// # Errors
 /// See [`Error`]. The same is true for all methods.
 impl Client {
-    /// Decides which shared entries to keep after a long network partition. This decision is needed
-    /// if the partition lasted so long that the nodes no longer remember all deletions from that
-    /// time.
+    /// Decides which shared entries to keep after a long network partition. Nodes remember a
+    /// deletion only for a limited time. This decision is needed if the partition lasted longer
+    /// than that time.
     pub async fn recover_shared(&self, choice: SharedChoice) -> Result<Recovered, Error> {
         let path = query("/v1/recover", &[("shared", Some(choice.as_str()))]);
         self.json(Call::new(Method::POST, path), self.timeout).await
     }
 
-    /// Makes the node create a new cluster alone. Use this method if a majority of the
-    /// voters is permanently lost. The node must be a manager that has a copy of the
-    /// replicated state. If a majority of the voters is alive, the node refuses unless
-    /// `force` is true.
+    /// Makes the node create a new cluster alone. Use this method if a majority of the voters is
+    /// permanently lost. The node must be a manager that has a copy of the replicated state. If a
+    /// majority of the voters is alive, the node refuses the request. `force` skips this check.
     pub async fn recover_quorum(&self, force: bool) -> Result<RecoveredCluster, Error> {
         let force = force.then_some("true");
         let path = query("/v1/recover", &[("quorum", Some("true")), ("force", force)]);

@@ -27,14 +27,14 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// A pool of request ids. An id consists of a series and a number. For each series that is not in
-/// use now, the pool holds the last id of that series.
+/// A pool of request ids. An id consists of a series and a number. The pool holds the last id of
+/// each idle series.
 #[derive(Debug, Default)]
 pub(crate) struct RequestIds(Mutex<Vec<RequestId>>);
 
 /// The id of a request in progress. Drop this value when the request has finished, even if there
-/// was no response. A later request can then use the same `series` with a higher `number`, which
-/// makes this id invalid.
+/// was no response. A later request can then use the same `series` with a higher `number`. That
+/// request makes the old id invalid.
 #[derive(Debug)]
 pub(crate) struct OpenRequest<'a> {
     id: RequestId,

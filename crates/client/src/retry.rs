@@ -6,13 +6,13 @@
 //! previous wait, and has random jitter. The jitter prevents many clients from retrying at the same
 //! moment.
 //!
-//! A client retries a request in three cases: no node has received the request, the node has
-//! refused the request, or the request is idempotent. Writes of shared entries are idempotent,
-//! because a retry stores the same value again. Writes of consistent entries are also idempotent:
-//! the managers recognize a retry by its request id, and do not apply the write twice. However, if
-//! a write has an unknown outcome, the client retries it only within five minutes of the first
-//! attempt. After a longer time, the managers might have forgotten the request id, and the retry
-//! could overwrite a newer value.
+//! A client retries a request if no node has received it, or if the node has refused it for a
+//! temporary reason. An idempotent request is also retried if its outcome is unknown. Writes of
+//! shared entries are idempotent, because a retry stores the same value again. Writes of consistent
+//! entries are also idempotent: the managers recognize a retry by its request id, and do not apply
+//! the write twice. However, if a write has an unknown outcome, the client retries it only within
+//! five minutes of the first attempt. After a longer time, the managers might have forgotten the
+//! request id, and the retry could overwrite a newer value.
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
@@ -30,8 +30,8 @@ const ROUNDS: usize = 4;
 const WAIT: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The longest time for which the client retries a write, measured from the first attempt. This
-/// time must be shorter than the ten minutes for which the managers remember a request id.
+/// The longest time for which the client retries a write, measured from the first attempt. The
+/// managers remember a request id for ten minutes, so this time must be shorter than ten minutes.
 const REPEAT_MAX: Duration = Duration::from_secs(300);
 
 /// The nodes that a client can connect to, and the node that the client currently uses.
@@ -106,9 +106,9 @@ pub(crate) struct Tries<'a> {
 }
 
 impl Tries<'_> {
-    /// Whether to retry after this error. Before it returns `true`, this method switches to
-    /// another node, and waits if a backoff is due. With only one node, the client never
-    /// retries, and the caller gets the error.
+    /// Whether to retry after this error. Before it returns `true`, this method switches to another
+    /// node, and waits if a backoff is due. A client with a single node never retries. The caller
+    /// then gets the error.
     pub(crate) async fn go_on(&mut self, address: &str, error: &Error, repeatable: bool) -> bool {
         let nodes = self.nodes.count();
         if nodes < 2 || !worth_another(error, repeatable) {
@@ -137,8 +137,8 @@ impl Tries<'_> {
     }
 
     /// Chooses the error to return after the last attempt. If `last` is a temporary error and an
-    /// earlier attempt has an unknown outcome, returns the earlier error. If the caller got `last`
-    /// in that case, it could wrongly conclude that no node executed the request.
+    /// earlier attempt has an unknown outcome, this method returns the earlier error. In that case,
+    /// `last` would wrongly suggest that no node executed the request.
     pub(crate) fn result(self, last: Error) -> Error {
         match worth_another(&last, true) {
             true => self.unknown.unwrap_or(last),
@@ -170,8 +170,8 @@ fn may_be_done(error: &Error) -> bool {
     is_broken || error.is(Code::Stalled) || error.is(Code::OutcomeUnknown)
 }
 
-/// Whether to retry at another node after this error. A retry must have a chance to
-/// succeed, and must be safe.
+/// Whether to retry at another node after this error. The client retries only if the retry is safe
+/// and might succeed.
 fn worth_another(error: &Error, repeatable: bool) -> bool {
     match error {
         Error::Unreachable { .. } | Error::Untrusted { .. } => true,

@@ -167,8 +167,8 @@ impl Client {
         }
     }
 
-    /// Does up to 1,000 operations in one request. All writes are done first, and
-    /// then all reads. The results are in the order of the operations.
+    /// Executes up to 1,000 operations in one request. The node executes all writes first, and then
+    /// all reads. The results are in the order of the operations.
     pub async fn batch(
         &self,
         operations: Vec<Operation>,

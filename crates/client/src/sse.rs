@@ -1,8 +1,8 @@
 //! Server-sent events: turns the bytes of a stream into messages.
 //!
 //! A chunk from the network can end anywhere in a line, even between CR and LF. So the parser
-//! buffers the incomplete line. Lines and messages have a maximum size. Otherwise a server that
-//! never ends a line could fill the client's memory.
+//! buffers the incomplete line. Lines and messages have a maximum size. Without this limit, a
+//! server could fill the client's memory with an endless line.
 //!
 //! Source: WHATWG HTML, "Server-sent events", section 9.2.6.
 

@@ -22,9 +22,8 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 
 /// Writes milliseconds since the Unix epoch as `2026-11-23T02:16:26.123Z`.
 ///
-/// This is correct for all years up to 9999, because a year in RFC 3339 has four
-/// digits. A later time, which can come from a wrong clock, is written as the last
-/// millisecond of 9999.
+/// This is correct for all years up to 9999, because a year in RFC 3339 has four digits. A wrong
+/// clock can show a later year. Such a time is written as the last millisecond of 9999.
 pub fn rfc3339(ms: u64) -> String {
     const LAST_MS: u64 = 253_402_300_799_999;
     let ms = ms.min(LAST_MS);
@@ -37,8 +36,8 @@ pub fn rfc3339(ms: u64) -> String {
         second_of_day % 60,
     );
     let mut text = *b"0000-00-00T00:00:00.000Z";
-    // The digits are computed one by one. This is fast, which matters because every
-    // response to a write contains a timestamp.
+    // The digits are computed one by one. This code must be fast, because every response to a write
+    // contains a timestamp.
     let fields = [
         (0, 4, year),
         (5, 2, month),

@@ -43,8 +43,8 @@ impl Trust {
         Ok(())
     }
 
-    /// Sets the client certificate and its key. The client presents the certificate to
-    /// nodes that ask for one.
+    /// Sets the client certificate and its key. The client presents the certificate if a node asks
+    /// for it.
     pub(crate) fn set_identity(&mut self, certificate: &[u8], key: &[u8]) -> Result<(), Error> {
         let chain = certificates(certificate)?;
         // Do not show the error of the parser, because it might contain a part of
@@ -139,8 +139,9 @@ fn explained(error: &rustls::Error) -> String {
 /// What is wrong with the certificate of a node.
 fn certificate(why: &CertificateError) -> String {
     match why {
-        // `BadSignature` also occurs if the issuer is an unknown certificate authority (CA) with
-        // the same name as a trusted CA. This is common if the same program has created both CAs.
+        // `BadSignature` also occurs if an unknown certificate authority (CA) has signed the
+        // certificate, and this CA has the same name as a trusted CA. This is common if the same
+        // program has created both CAs.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             "this client does not know the authority that has signed the node's certificate: pass the authority's certificate (--ca-file or DUI_CA_FILE)".into()
         }

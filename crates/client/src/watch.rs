@@ -100,8 +100,8 @@ impl WatchFilter {
 /// An event of a watch.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Watched {
-    /// The id with which a later watch can resume after this event, or `None` if the
-    /// stream has not sent an id yet.
+    /// Pass this id to a later watch to resume after this event. `None` if the stream has not sent
+    /// an id yet.
     pub id: Option<String>,
     /// The event itself.
     pub event: WatchEvent,
@@ -164,7 +164,7 @@ impl Watch {
         None
     }
 
-    /// Closes the stream. Returns the error that `error` builds from the node's address.
+    /// Closes the stream. Calls `error` with the node's address, and returns the resulting error.
     fn over(&mut self, error: impl FnOnce(String) -> Error) -> Error {
         self.body = None;
         error(self.address.clone())

@@ -43,8 +43,8 @@ pub enum WatchEvent {
     /// The stream has sent all changes of consistent entries up to this revision.
     /// This event comes at the beginning, and then from time to time.
     Progress(Revision),
-    /// Some changes of consistent entries before this revision are missing, because
-    /// nodes have dropped them. Read the entries again.
+    /// The watch has missed some changes of consistent entries before this revision. The nodes no
+    /// longer store these changes. Read the entries again.
     Compacted(Revision),
     /// The watched node is leaving. This is the last event.
     Leaving,

@@ -1,4 +1,4 @@
-//! Benchmark of the CPU time and memory that one peer needs in a cluster of thousands of nodes:
+//! This benchmark measures the CPU time and memory of one peer in a cluster of thousands of nodes:
 //! `cargo bench -p dui-core`.
 //!
 //! The benchmark creates 32 peers. Each peer first receives a list of 4,096 members, as if the peer
@@ -215,8 +215,8 @@ fn record(info: &MemberInfo) -> MemberRecord {
     }
 }
 
-/// A peer that the benchmark drives. The benchmark reads its outgoing packets, but does
-/// not send them.
+/// A peer that the benchmark drives. The benchmark reads the peer's outgoing packets, but does not
+/// send them.
 struct Driven {
     peer: Peer,
     now: Mono,
@@ -291,9 +291,9 @@ impl Driven {
                 Output::WakeAt { at, .. } => self.wake = at,
                 Output::Send { to, bytes } => {
                     let plain = self.seal.open(Channel::Packet, &bytes).unwrap().plain;
-                    // Decode only short packets, because only pings are needed here. Decoding the
-                    // other packets would add CPU time that does not belong to the peer, and would
-                    // distort the measurement.
+                    // Decode only short packets, because only pings are needed here. Decoding all
+                    // packets would take CPU time, and this time would wrongly be counted as the
+                    // peer's work.
                     if plain.len() < 40 {
                         let packet = Packet::decode(&plain, &"bench".parse().unwrap()).unwrap();
                         self.pings.extend(packet.probe.ping.map(|seq| (to, seq)));

@@ -117,8 +117,8 @@ fn anonymous_bytes() -> u64 {
 struct Pair {
     peers: [Peer; 2],
     wakes: [Option<Mono>; 2],
-    /// Maps a peer's index and one of its stream ids to the id of the same stream at the
-    /// other peer.
+    /// Each peer has its own id for a stream. The key of this map is a peer's index and its stream
+    /// id. The value is the other peer's id for the same stream.
     streams: BTreeMap<(usize, StreamId), StreamId>,
     next_stream: u64,
     arrivals: VecDeque<(usize, Arrival)>,

@@ -10,8 +10,8 @@
 pub enum Bug {
     /// A suspected node refutes the suspicion without raising its incarnation.
     FlatRefutation,
-    /// The detection of duplicate messages ignores the sender's run id, which changes at each
-    /// restart.
+    /// When a node checks for duplicate messages, it ignores the sender's run id. The run id
+    /// changes at each restart.
     RunlessWindow,
     /// A suspicion expires although the member has refuted it.
     StaleSuspicion,
@@ -42,19 +42,18 @@ pub enum Bug {
     GullibleNews,
     /// A node stops if a single packet claims that an operator has removed this node.
     GullibleEnd,
-    /// A node accepts an ICMP *port unreachable* message even if the message refers to a packet
-    /// that the node has not sent.
+    /// A node accepts an ICMP *port unreachable* message about a packet that the node never sent.
     AnyRefusal,
     /// A node accepts evidence that a member has crashed, even if earlier evidence about that
     /// member turned out to be wrong.
     Undamped,
-    /// On any network, a node accepts an ICMP refusal as proof of a crash, even if no other
-    /// node confirms the crash. The correct code allows this only on loopback.
+    /// On any network, a node accepts an ICMP refusal as proof of a crash, even if no other node
+    /// confirms the crash. The correct code skips the confirmation only on loopback.
     LoneRefusal,
     /// Without a cluster key, a node sends packets to any address that is given in a
     /// received packet.
     OpenHanded,
-    /// A node that has just joined compares its member list with a peer's list at fixed intervals,
+    /// After joining, a node compares its member list with a peer's list at fixed intervals,
     /// without back-off. The node starts a reconciliation after every difference.
     Impatient,
 }

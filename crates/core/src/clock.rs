@@ -60,8 +60,8 @@ impl HybridClock {
 
     /// Advances the clock to `last`, even if the wall clock is behind `last`. `last` is a timestamp
     /// from another node, or from this node before a restart. The caller must check first that
-    /// `last` is not too far ahead. Otherwise one node with a wrong clock could move the hybrid
-    /// clocks of all other nodes far ahead of their wall clocks.
+    /// `last` is not too far ahead. Without this check, one wrong clock could push the hybrid
+    /// clocks of all nodes far into the future.
     pub fn resume(&mut self, now: Now, last: Timestamp) {
         if last > self.last {
             self.last = last;
@@ -84,9 +84,9 @@ impl HybridClock {
     }
 
     /// Returns the time of the hybrid clock in milliseconds, without changing the clock. The
-    /// failure detector computes the number of its probe round from this value. If the hybrid clock
-    /// is ahead of the wall clock, the value advances with the monotonic clock, so probe rounds do
-    /// not stop.
+    /// failure detector computes the number of its probe round from this value. So the value must
+    /// keep growing, even if the hybrid clock is ahead of the wall clock. In that case, the value
+    /// advances with the monotonic clock.
     pub fn ms(&self, now: Now) -> u64 {
         let elapsed = now.mono.saturating_sub(self.since).as_millis() as u64;
         now.wall_ms.max(self.last.ms().saturating_add(elapsed))

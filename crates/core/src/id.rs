@@ -12,7 +12,8 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// 128 random bits that identify a node as long as its data directory exists.
+/// 128 random bits that identify a node. The node keeps this id for the lifetime of its data
+/// directory.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u128);
 
@@ -61,7 +62,7 @@ impl NodeId {
         self.0.to_be_bytes()
     }
 
-    /// Reads an id from bytes. Returns `None` unless there are exactly 16 bytes.
+    /// Reads an id from exactly 16 bytes. Returns `None` for any other length.
     pub fn from_slice(bytes: &[u8]) -> Option<Self> {
         Some(Self(u128::from_be_bytes(bytes.try_into().ok()?)))
     }
@@ -78,7 +79,7 @@ impl RunId {
         self.0.to_be_bytes()
     }
 
-    /// Reads a run id from bytes. Returns `None` unless there are exactly 16 bytes.
+    /// Reads a run id from exactly 16 bytes. Returns `None` for any other length.
     pub fn from_slice(bytes: &[u8]) -> Option<Self> {
         Some(Self(u128::from_be_bytes(bytes.try_into().ok()?)))
     }
@@ -284,8 +285,8 @@ macro_rules! checked_name {
 }
 
 checked_name!(
-    /// The name of a cluster. Nodes with the same cluster name and key are one
-    /// cluster. 1 to 63 bytes of letters, digits, `.`, `_`, `-`.
+    /// The name of a cluster. Nodes with the same cluster name and key form one cluster. 1 to 63
+    /// bytes of letters, digits, `.`, `_`, `-`.
     ClusterName,
     "cluster name"
 );

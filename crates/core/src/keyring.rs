@@ -29,8 +29,8 @@ pub struct KeyFingerprint(pub [u8; 4]);
 impl KeyFingerprint {
     /// The fingerprint in a packet that is not encrypted.
     pub const NONE: Self = Self([0; 4]);
-    /// A reserved fingerprint. It marks the reply that a node sends when it receives a
-    /// packet with an unknown key; see [`crate::seal`].
+    /// A reserved fingerprint. A node uses it in the reply to a packet with an unknown key; see
+    /// [`crate::seal`].
     pub const TURNED_AWAY: Self = Self([0xff; 4]);
 
     /// Reads a fingerprint that `Display` has written: 8 hexadecimal digits.

@@ -1,9 +1,9 @@
 //! The sans-IO core of dui: membership, gossip, discovery and shared entries.
 //!
 //! The core reads no clock, opens no socket, starts no thread, and does not ask the system for
-//! randomness. The code around it, the *shell*, passes each input with its time to
-//! [`Peer::handle`]. Then the shell calls [`Peer::poll_output`] until there are no more outputs,
-//! and executes each output:
+//! randomness. The code around the core is called the *shell*. The shell passes each input,
+//! together with the current time, to [`Peer::handle`]. Then the shell calls [`Peer::poll_output`]
+//! until there are no more outputs, and executes each output:
 //!
 //! ```text
 //!   datagram, stream frame, ─▶ Peer::handle(now, Input) ─▶ Send, Beacon, Stream…

@@ -4,7 +4,8 @@
 //! This module keeps a table with one token bucket per address. A full bucket has the same effect
 //! as no bucket, so full buckets are dropped. An overflow of the table is a sign that most source
 //! addresses are forged. A per-address limit is then useless, because the sender can always forge
-//! another address. So while the table has no room, only the global limit applies to new addresses.
+//! another address. So if the table is full, a new address gets no bucket, and only the global
+//! limit applies to it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,8 +15,8 @@ use crate::clock::Mono;
 
 /// Maximum number of addresses that have their own token bucket.
 const ADDRESSES_MAX: usize = 4_096;
-/// The smallest number of token buckets that triggers a cleanup. A cleanup drops the buckets that
-/// are full.
+/// A cleanup starts only if the table has at least this many token buckets. A cleanup drops the
+/// buckets that are full.
 const ADDRESSES_FEW: usize = 64;
 /// The shortest time between two cleanups when the table has its maximum size. A cleanup drops the
 /// token buckets that are full.
@@ -51,7 +52,7 @@ impl Bucket {
         self.tokens(rate, now) >= f64::from(rate.burst)
     }
 
-    /// Takes a token. Returns `false` if there is none.
+    /// Takes a token. Returns `false` if the bucket is empty.
     fn take(&mut self, rate: Rate, now: Mono) -> bool {
         let tokens = self.tokens(rate, now);
         let taken = tokens >= 1.0;

@@ -5,14 +5,14 @@
 //! ```
 //!
 //! Each node has a list of keys. It encrypts with the first key, and can decrypt with any key in
-//! the list. So two members can read each other's packets if each of them has the first key of the
-//! other. Two rules keep this true for all pairs of members, regardless of the order in which the
-//! nodes are updated:
+//! the list. So two members can read each other's packets if each member has the other member's
+//! first key. With the following two rules, all members can always read each other's packets. The
+//! nodes can be updated in any order.
 //!
 //! - Move a key to the first place only if every member has it.
 //! - Remove a key only if it is not the first key of any member.
 //!
-//! A new key can be added at any time, if it does not become the first key.
+//! It is always safe to add a new key at the end of the list.
 
 use crate::id::NodeId;
 use crate::keyring::KeyFingerprint;
@@ -27,9 +27,9 @@ pub struct MemberKeys {
     pub keys: Option<Vec<KeyFingerprint>>,
 }
 
-/// Lists the members that encrypt with a key, and the members that lack the key. If a member's keys
-/// are unknown, the member is in both lists, because any rotation step might disconnect that
-/// member.
+/// Two lists for one key: the members that encrypt with the key, and the members that lack the key.
+/// If a member's keys are unknown, any rotation step might disconnect that member. So such a member
+/// is in both lists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyUse {
     /// The fingerprint of the key.

@@ -9,30 +9,31 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Tuning {
     /// Number of gossip rings that carry complete rumors. A ring is a circular order of all
-    /// members. On each ring, a member forwards a rumor to both neighbours, except to the neighbour
-    /// that sent the rumor.
+    /// members. On each ring, a member has two neighbours and forwards rumors to them. It does not
+    /// send a rumor back to the sender.
     pub full_rings: usize,
     /// Number of additional gossip rings that repair the loss of rumors. On these rings, a member
     /// sends only the id of a rumor to the next member. If that member lacks the rumor, it requests
     /// the rumor.
     pub repair_rings: usize,
-    /// The time from the arrival of a rumor until its id is sent on the first repair ring. This
-    /// time doubles for each further repair ring.
+    /// How long a member waits after a rumor arrives, before it sends the rumor's id on the first
+    /// repair ring. This time doubles for each further repair ring.
     pub repair_first: Duration,
     /// The base delay for batching rumors. If many rumors arrive at once, a node collects
     /// them for this time (or a multiple of it), and then sends them together.
     pub storm_batch: Duration,
-    /// Time between the steps of a probe, if the round trip is short.
+    /// The time between two steps of a probe. It applies if the round-trip time is short.
     pub probe_unit: Duration,
     /// Number of members to ask for an indirect probe. SWIM calls it k.
     pub relays: usize,
-    /// The shortest duration of a suspicion. It applies if enough nodes accuse the member.
+    /// The shortest suspicion timeout. It applies if enough nodes report that they suspect the
+    /// member.
     pub suspicion_min: Duration,
-    /// The longest duration of a suspicion, as a multiple of `suspicion_min`. It applies if
-    /// only one node accuses the member.
+    /// The longest suspicion timeout, as a multiple of `suspicion_min`. It applies if only one node
+    /// suspects the member.
     pub suspicion_max_times: u32,
-    /// The number of accusers, not counting the first, at which the suspicion timeout drops to
-    /// `suspicion_min`.
+    /// The suspicion timeout drops to `suspicion_min` when this many other nodes have confirmed the
+    /// first suspicion.
     pub accusers: usize,
     /// Highest value of the awareness score (Lifeguard's local health multiplier). 0
     /// turns awareness off.

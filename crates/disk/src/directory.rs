@@ -1,9 +1,9 @@
 //! Directory: the few operations that a log needs from a file system.
 //!
-//! The operations form a trait, so that tests can replace the disk. The test disk loses
-//! unsynced data, tears writes, fills up, delays syncs, and crashes between any two
-//! calls. The module `real` implements the trait for a real disk. File names are relative
-//! to one directory.
+//! The operations form a trait, so that tests can replace the disk. The disk for tests can lose
+//! unsynced data, store only part of a write, become full, and delay syncs. It can also crash
+//! between any two calls. The module `real` implements the trait for a real disk. File names are
+//! relative to one directory.
 
 use std::fmt;
 use std::io::{self, Read};
@@ -48,8 +48,8 @@ pub trait Disk: fmt::Debug + Send + Sync {
     fn sync_names(&self) -> io::Result<()>;
     /// Checks that no other process has removed, moved or replaced a file. The check covers the
     /// files that were created or read through this `Disk`. If another process removes a file, all
-    /// later writes to the file are lost, but their syncs succeed. So call this before you
-    /// acknowledge a write.
+    /// later writes to the file are lost, although syncing the file still succeeds. So call this
+    /// before you acknowledge a write.
     ///
     /// # Errors
     /// An error of the disk. It contains a [`Missing`](crate::Missing) if a file was
@@ -124,7 +124,7 @@ pub fn leave_space(disk: &dyn Disk) -> io::Result<()> {
     }
 }
 
-/// The advice for the user if [`is_out_of_files`] is true for an error.
+/// The advice to show when no file descriptors are left; see [`is_out_of_files`].
 pub const FILES_REMEDY: &str = "raise the limit of open files (ulimit -n)";
 
 /// Whether `error` means that the process or the whole system has run out of file descriptors. Such
@@ -187,7 +187,7 @@ pub fn give_name(disk: &dyn Disk, name: &str) -> io::Result<()> {
 
 /// Removes temporary files that remain after a crash. `is_own` is called with the final name of
 /// each such file, and returns whether the file can be removed. Returns how many files were
-/// removed. Call this only while no file is being written.
+/// removed. Do not call this function while a file is being written.
 ///
 /// # Errors
 /// An error of the disk.

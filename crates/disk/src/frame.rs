@@ -1,5 +1,5 @@
-//! Frame: a record with checksums. The checksums also prove that the record is at the
-//! offset for which it was written.
+//! Frame: a record with checksums. The checksums also prove that the record has not moved to
+//! another offset.
 //!
 //! ```text
 //!   length 4 · check of this head 4 · check of the body 8 · body
@@ -7,8 +7,8 @@
 //!
 //! Both checksums are truncated BLAKE3 hashes. Their input includes the frame's offset, so a frame
 //! is invalid at any other offset. The input also includes the salt, a random number in the file's
-//! header. A client that chooses the stored data cannot forge a frame, because it does not know the
-//! salt. Numbers are little-endian.
+//! header. A client can choose the stored data, but it does not know the salt. So it cannot forge a
+//! frame. Numbers are little-endian.
 
 use crate::header::array;
 
@@ -42,8 +42,8 @@ pub fn frame(salt: u128, place: u64, body: &[u8]) -> Vec<u8> {
 /// frame.
 pub(crate) fn body_in(bytes: &[u8], salt: u128, place: u64) -> Option<&[u8]> {
     let (head, rest) = bytes.split_first_chunk()?;
-    // Do the cheap checks first, because this function is called for every byte offset
-    // after a torn frame.
+    // Do the cheap checks first, because this function is called for every byte offset after a
+    // partly written frame.
     let length = Head::length_of(head)?;
     let body = rest.get(..length)?;
     let head = Head::decode(head, salt, place)?;
@@ -73,8 +73,7 @@ impl Head {
         let mut bytes = [0; 12];
         bytes[..4].copy_from_slice(&length.to_le_bytes());
         bytes[4..].copy_from_slice(&body_check.to_le_bytes());
-        // The inverted salt ensures that the checksum of a head differs from the checksum
-        // of a body with the same bytes.
+        // Invert the salt, so that a head and a body with the same bytes get different checksums.
         check(!salt, place, &bytes) as u32
     }
 

@@ -4,9 +4,9 @@
 //!   magic 8 · version 4 · kind 4 · number 8 · mark 8 · salt 16 · check 8
 //! ```
 //!
-//! `check` is a truncated BLAKE3 hash of all bytes before it. Numbers are little-endian.
-//! A file is renamed to its final name only after its header is complete. So a crash
-//! cannot cause an invalid header; only damage can.
+//! `check` is a truncated BLAKE3 hash of all bytes before it. Numbers are little-endian. A file is
+//! renamed to its final name only after its header is complete. So an invalid header always means
+//! damage, and never an interrupted write.
 
 /// The size of a file header, in bytes.
 pub const HEADER_BYTES: usize = 56;
@@ -35,8 +35,8 @@ pub struct Header {
     /// renamed by mistake.
     pub number: u64,
     /// An offset in this file or in another file of the log. All data before this offset was synced
-    /// before this file got its final name. So invalid data before this offset means damage, and
-    /// not a write that a crash interrupted.
+    /// before this file got its final name. So if data before this offset is invalid, the file is
+    /// damaged. An interrupted write cannot be the cause.
     pub mark: u64,
     /// A random number that is different for every file. It is an input to the checksums of each
     /// frame.

@@ -10,8 +10,8 @@
 //! The [`Directory`] of a real disk also detects when another process removes a file.
 //! This matters because later writes to the removed file would be lost.
 //!
-//! The feature `memory` is for tests only. It adds a disk in memory that crashes,
-//! tears writes, fills up and delays its syncs.
+//! The feature `memory` is for tests only. It adds an in-memory disk that can crash, store only
+//! part of a write, become full, and delay syncs.
 
 mod directory;
 mod frame;

@@ -1,10 +1,10 @@
 //! Memory: an in-memory disk for tests. It can crash, fill up, slow down, damage files,
 //! and delay its syncs.
 //!
-//! Like a kernel, this disk distinguishes the contents that readers see from the contents
-//! that are durable. A test runs its steps many times, and lets the disk crash at a
-//! different call in each run. Then random numbers from [`dice`] decide which unsynced
-//! writes are lost. Every acknowledged write must survive.
+//! Like a kernel, this disk keeps two versions of each file: the version that readers see, and the
+//! durable version. A test runs its steps many times, and lets the disk crash at a different call
+//! in each run. Then random numbers from [`dice`] decide which unsynced writes are lost. Every
+//! acknowledged write must survive.
 
 use std::collections::BTreeMap;
 use std::io::{self, Cursor};
@@ -50,7 +50,7 @@ struct State {
     sync_takes: Duration,
     /// Whether a sync is waiting now, because of `hold_syncs`.
     held: bool,
-    /// A file that another process removed. Checks report it as missing.
+    /// A file that another process has removed. `check` reports this file as missing.
     taken: Option<String>,
 }
 
@@ -147,7 +147,7 @@ impl Memory {
         disk
     }
 
-    /// Returns the disk as the next process would find it after a crash. `chance` decides
+    /// Simulates a crash, and returns the disk with the data that has survived. `chance` decides
     /// which unsynced directory changes and sectors survive.
     pub fn after_crash(&self, mut chance: impl FnMut(usize) -> usize) -> Self {
         let before = self.state().clone();
@@ -215,7 +215,7 @@ impl Memory {
         state.files[state.names[name]].seen.clone()
     }
 
-    /// Changes the contents of the file, as a failing disk does.
+    /// Changes the contents of the file, to simulate a failing disk.
     ///
     /// # Panics
     /// If no file has this name.

@@ -26,7 +26,7 @@ impl fmt::Display for Missing {
 impl std::error::Error for Missing {}
 
 impl Missing {
-    /// The missing file that this error reports; `None` for another error.
+    /// The missing file that this error reports; `None` if the error is not about a missing file.
     pub fn of(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
     }

@@ -2,8 +2,8 @@
 //! frame.
 //!
 //! A frame can be invalid because a crash interrupted its write, or because the disk damaged it.
-//! The frame alone does not show the cause. The caller must decide, based on the bytes after the
-//! frame and on what it knows about the file.
+//! The frame alone does not show the cause. The caller must determine the cause. It can use the
+//! bytes after the frame, and its own knowledge of the file.
 
 use std::io::{self, BufReader, Read};
 
@@ -139,7 +139,8 @@ impl Frames {
     }
 }
 
-/// Appends this many bytes to `out`, or fewer at the end of the file.
+/// Reads this many bytes and appends them to `out`. At the end of the file, it may read fewer
+/// bytes.
 fn read_up_to(reader: &mut impl Read, bytes: usize, out: &mut Vec<u8>) -> io::Result<()> {
     let mut got = out.len();
     out.resize(got + bytes, 0);

@@ -10,9 +10,9 @@
 //! Only the error *not found* means that a file is absent. Every other error is returned to the
 //! caller, because the files of a failing disk might still exist.
 //!
-//! Inside a data directory, no symbolic link is followed. Otherwise, another user with
-//! write access to the directory could make the node overwrite any file that the node's
-//! user owns.
+//! Inside a data directory, no symbolic link is followed. Otherwise, another user with write access
+//! to the directory could create a link there. The node would then overwrite the link's target,
+//! which can be any file of the node's user.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -197,9 +197,9 @@ impl Disk for Directory {
         fs::rename(self.path.join(from), self.path.join(to))?;
         let moved = held.remove(from);
         let replaced = moved.and_then(|file| held.insert(to.into(), file));
-        // Release the lock before closing the replaced file. Closing makes the system free
-        // the file's blocks, which takes a long time for a large snapshot. The log needs
-        // this lock after each sync, and must not be blocked for so long.
+        // Release the lock before closing the replaced file. Closing makes the system free the
+        // file's blocks, which takes a long time for a large snapshot. The log needs this lock
+        // after each sync, so the lock must be released quickly.
         drop(held);
         drop(replaced);
         Ok(())
@@ -301,7 +301,7 @@ impl DiskFile for File {
 /// An error of the system. It is also an error if the path is a symbolic link, or not a
 /// regular file.
 pub fn open_own(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
-    // Without `O_NONBLOCK`, opening a pipe would wait for its other end for ever.
+    // Without `O_NONBLOCK`, opening a pipe would block until another process opens the other end.
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let opened = options.custom_flags(flags.bits()).open(path);
     let file = opened.map_err(|error| match error.raw_os_error() {
@@ -370,7 +370,7 @@ pub fn is_directory(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Creates a directory and its missing parents. Only the owner gets access to them.
+/// Creates a directory and its missing parents. Only the owner can access the new directories.
 ///
 /// # Errors
 /// An error of the system.
@@ -385,9 +385,9 @@ pub fn make_directory(path: &Path) -> io::Result<()> {
     })
 }
 
-/// Finds the real cause when creating `path` has failed with "File exists". The standard
-/// library also returns that error if a disk does not answer, or if a symbolic link
-/// points to a disk that is not mounted.
+/// Finds the real cause of the error "File exists" after an attempt to create `path`. The standard
+/// library also returns that error if a disk does not answer, or if a symbolic link points to a
+/// disk that is not mounted.
 fn in_the_way(path: &Path) -> Option<io::Error> {
     path.ancestors()
         .find_map(|place| match is_directory(place) {

@@ -25,7 +25,8 @@ const HEADER: Header = Header {
     salt: 0x0011_2233_4455_6677_8899_aabb_ccdd_eeff,
 };
 
-/// Returns the bodies of the valid frames up to `end`, and what comes after them.
+/// Returns the bodies of the valid frames up to `end`, and a description of the bytes after these
+/// frames.
 fn read(bytes: &[u8], end: Option<u64>) -> Result<(Vec<Vec<u8>>, Rest), ReadError> {
     let mut frames = Frames::open(Box::new(Cursor::new(bytes.to_vec())), &FORMAT)?;
     assert_eq!(frames.header(), &HEADER);
@@ -148,8 +149,8 @@ fn a_frame_that_lies_elsewhere_than_it_was_written_is_none() {
 }
 
 proptest! {
-    /// Even with random bytes, the reader returns only data that was written. It
-    /// never allocates more memory than the file has bytes.
+    /// Even with random bytes, the reader returns only data that was written. It never allocates
+    /// more memory than the size of the file.
     #[test]
     fn bytes_from_anywhere_are_no_frames(noise in prop::collection::vec(any::<u8>(), 0..600)) {
         let (mut bytes, _) = file(&[b"one"]);

@@ -7,8 +7,8 @@
 //!   zeros       written ahead, so that a new frame does not change the file's length
 //! ```
 //!
-//! The zeros make syncs faster. A sync needs one disk write if the length of the file has
-//! not changed, and two writes if the file has grown.
+//! The zeros make syncs faster. If the length of the file has not changed, a sync needs one disk
+//! write. If the file has grown, a sync needs two writes.
 
 use std::io;
 
@@ -63,7 +63,7 @@ impl Appender {
     /// [`Self::cut`] removes it.
     ///
     /// # Panics
-    /// The same as for [`frame`].
+    /// In the same cases as [`frame`].
     pub fn write(&mut self, body: &[u8]) -> io::Result<()> {
         let bytes = frame(self.salt, self.written, body);
         self.file.write_at(&bytes, self.written)?;

@@ -1,8 +1,8 @@
 //! Backup: sends the whole replicated state of the managers as a file for `dui restore`.
 //!
-//! The leader sends the file in chunks. It encodes a chunk only after it has sent the
-//! previous chunk. So neither the leader nor a node that forwards the file needs much
-//! memory, and a slow client does not delay any writes.
+//! The leader sends the file in chunks. It encodes a chunk only after it has sent the previous
+//! chunk. So the transfer needs little memory, both on the leader and on a node that forwards the
+//! file. A slow client does not delay any writes.
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -11,8 +11,7 @@ use tonic::Status;
 use crate::codec::Responses;
 use crate::service::{Etcd, apart};
 
-/// The path of the gRPC method that nodes call to get the backup file. Etcd does not have
-/// this method.
+/// Nodes call the gRPC method at this path to get the backup file. Etcd does not have this method.
 pub(crate) const PATH: &str = "/dui.Managers/Backup";
 
 /// Sends the backup file as a stream of responses. Before the transfer starts, a majority

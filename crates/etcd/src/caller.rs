@@ -1,8 +1,8 @@
 //! Caller: identifies the client of a request, for per-client limits and for logging.
 //!
-//! When a node forwards a long-running call, it puts the client's identity into a header.
-//! So the leader counts all watches of a client towards one per-client memory limit, even
-//! if the client uses several nodes.
+//! When a node forwards a long-running call, it puts the client's identity into a header. So the
+//! leader can apply one memory limit to all watches of a client, even if the client uses several
+//! nodes.
 
 use std::net::IpAddr;
 

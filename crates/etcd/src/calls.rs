@@ -31,15 +31,15 @@ use crate::service::{Etcd, TIME_MAX};
 /// The longest wait before a request is sent again. The wait ends early if a new leader
 /// becomes known.
 const PAUSE: Duration = Duration::from_millis(20);
-/// How long a node keeps waiting for the old leader's response after it has learned of a new
-/// leader. This limit applies only to requests that can be retried.
+/// After a node has learned of a new leader, it waits this long for the old leader's response. This
+/// limit applies only to requests that can be retried.
 const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
-/// The threshold for resetting the deadline of a long-running request. If a failed attempt has
-/// lasted longer than this, the request gets the full [`TIME_MAX`] again for its retries.
+/// If an attempt of a long-running request fails after more than this time, the deadline of the
+/// request is reset. The request then gets the full [`TIME_MAX`] again for its retries.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// The largest number of requests of one stream that run concurrently. Concurrency lets the leader
-/// combine many lease renewals into one log record.
+/// At most this many requests of one stream run concurrently. Concurrency lets the leader combine
+/// many lease renewals into one log record.
 const TOGETHER_MAX: usize = 64;
 
 /// The sender of a request.
@@ -87,9 +87,9 @@ impl Etcd {
         }
     }
 
-    /// Waits before the next attempt. `asked` is the node that got the failed attempt. `is_first`
-    /// is false if the last two attempts went to the same node. If `is_first` is true, the wait
-    /// ends as soon as another node is the leader.
+    /// Waits before the next attempt. The failed attempt went to the node `asked`. `is_first` is
+    /// false if the last two attempts went to the same node. If `is_first` is true, the wait ends
+    /// as soon as another node is the leader.
     async fn pause(&self, asked: Option<Place>, is_first: bool) {
         tokio::select! {
             () = sleep(PAUSE) => {}
@@ -237,8 +237,8 @@ fn is_unknown(status: &Status) -> bool {
 /// The results of several attempts of one request.
 #[derive(Default)]
 struct Tries {
-    /// The error of the last attempt whose outcome is unknown. That attempt may have been
-    /// carried out.
+    /// The latest error that leaves the outcome unknown. The request may have been carried out
+    /// despite this error.
     unknown: Option<Status>,
 }
 
@@ -265,7 +265,8 @@ fn for_client(status: Status) -> Status {
 }
 
 /// Replaces the errors `NotLeader` and `NoLeader` with [`Problem::LeaderLost`]. After `LeaderLost`,
-/// etcd's clients reopen their stream. After the other two errors, they would cancel their watches.
+/// etcd's clients reopen their stream. After `NotLeader` or `NoLeader`, they would cancel their
+/// watches.
 fn for_stream(status: Status) -> Status {
     match Problem::NotLeader.is(&status) || Problem::NoLeader.is(&status) {
         true => Problem::LeaderLost.status(),

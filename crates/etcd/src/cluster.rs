@@ -21,8 +21,8 @@ const QUERY: &str = "dui/client-url";
 /// does not answer in time is listed without its client address.
 const QUERY_TIME: Duration = Duration::from_secs(1);
 
-/// Converts a node id to the member id that etcd's clients see: the upper 64 bits of the
-/// node id. Response headers contain the same member id.
+/// Converts a node id to an etcd member id. The member id is the upper 64 bits of the node id.
+/// Response headers contain the same member id.
 pub(crate) fn member_id(id: NodeId) -> u64 {
     ((id.0 >> 64) as u64).max(1)
 }
@@ -70,7 +70,8 @@ async fn client_urls(etcd: &Etcd, of: &[Member]) -> Result<BTreeMap<NodeId, Stri
     Ok(urls.collect())
 }
 
-/// Answers queries for the address of this node's client port, until the node stops.
+/// Runs until the node stops. When another node asks for the address of this node's client port,
+/// sends that address.
 pub(crate) async fn tell_client_url(etcd: &Etcd) {
     let mut queries = etcd.handle().answer_queries(Some(QUERY.into()));
     while let Some(query) = queries.next().await {

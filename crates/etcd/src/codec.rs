@@ -19,7 +19,7 @@ pub type Responses = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 /// The initial size of the buffer for each request or response, in bytes. Most messages are
 /// smaller than this. Tonic's default is 8 KiB.
 const BUFFER_BYTES: usize = 512;
-/// The size, in bytes, at which a batch of responses on a stream is complete and is sent.
+/// A stream sends a batch of responses when the batch reaches this size, in bytes.
 const TOGETHER_BYTES: usize = 32 << 10;
 
 /// A gRPC codec that passes the bytes of each message through unchanged.

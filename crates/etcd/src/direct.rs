@@ -30,8 +30,8 @@ impl Etcd {
     /// node can get this file from the leader.
     ///
     /// # Errors
-    /// The reason why the leader has refused the backup, or one of the errors that etcd
-    /// clients get.
+    /// If the leader refuses the backup, the error gives the reason. Other errors are the
+    /// same as for a client of etcd.
     pub async fn backup(&self) -> Result<Responses, Status> {
         let method = methods::by_path(backup::PATH).method()?;
         let requests = stream::iter([Ok::<_, Status>(Bytes::new())]);

@@ -1,8 +1,8 @@
 //! Election: etcd's election API. One candidate leads at a time. The next leader is the
 //! candidate that has waited longest.
 //!
-//! Each candidate has a key in a queue. The value of this key is the value that the
-//! candidate announces while it is the leader.
+//! Each candidate has a key in a queue. This key stores a value. When the candidate becomes the
+//! leader, it announces this value.
 
 use std::collections::VecDeque;
 
@@ -63,8 +63,8 @@ pub(crate) async fn resign(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
 pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaderRequest { name } = decode(request)?;
     let header = etcd.header().await?;
-    // Get the handle to the sorted queue before waiting for `read()`. Then all requests
-    // that wait at the same time share one sorted queue.
+    // Get the handle to the sorted queue before waiting for `read()`, so that all waiting requests
+    // share one sorted queue.
     let order = etcd.orders().share(&name);
     etcd.consistent().read().await.map_err(status)?;
     let (leader, revision) = order.read(etcd.consistent(), |order, store| {
@@ -125,7 +125,7 @@ fn response(leader: &Record, revision: i64, header: &Header) -> Bytes {
     response.encode_to_vec().into()
 }
 
-/// The state of the stream of one client that observes an election.
+/// The state of one stream on which a client observes an election.
 struct Observer {
     etcd: Etcd,
     feed: Feed,

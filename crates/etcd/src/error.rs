@@ -34,7 +34,7 @@ pub enum Problem {
     MissingToken,
     /// The node does not know the token.
     WrongToken,
-    /// The role of the token does not allow the request.
+    /// The token's role does not permit this request.
     RoleTooLow,
 }
 

@@ -29,8 +29,8 @@ use crate::service::Etcd;
 use crate::tunnels::WINDOW_MAX;
 use crate::unary::{self, BodyError, REQUEST_BYTES_MAX, too_long};
 
-/// The request header with which a client requires a leader. If the value is `true` and the
-/// cluster has no leader, the client gets an error.
+/// A client sets this request header to say that it requires a leader. If the value is `true` and
+/// the cluster has no leader, the client gets an error.
 const WANTS_LEADER: &str = "hasleader";
 
 /// The time between two pings on a connection from another node. Without pings, requests
@@ -102,8 +102,8 @@ impl Etcd {
         B::Error: Into<BodyError>,
     {
         let request = unary::request(body).await?;
-        // Charge only forwarded requests to the memory budget. The client port has already
-        // charged the requests that come directly from clients.
+        // Count the request in the memory budget only if another node has forwarded it. The client
+        // port has already counted the requests that come directly from clients.
         let _place = match origin {
             Origin::Client => None,
             Origin::Node => memory::place_for(request.len(), self.budget())
@@ -112,7 +112,7 @@ impl Etcd {
         unary::response(&self.call(method, request, origin).await?)
     }
 
-    /// Serves the requests that other nodes forward, until this node stops. Every node must
+    /// Serves requests that other nodes have forwarded. Runs until this node stops. Every node must
     /// run this task. Otherwise other nodes cannot serve their clients.
     pub async fn serve_tunnels(self) {
         self.tunnels().drive_here();

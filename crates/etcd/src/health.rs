@@ -1,6 +1,6 @@
 //! Health: the health-check protocol of gRPC.
 //!
-//! As in etcd, the answer is about the whole process, and not about single services.
+//! The answer describes the whole process, and not a single service. Etcd behaves in the same way.
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};

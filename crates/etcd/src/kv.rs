@@ -12,8 +12,8 @@ use crate::error::{refused, status};
 use crate::memory;
 use crate::service::{Etcd, apart};
 
-/// The largest number of keys that a request reads on the current thread. A larger read runs on
-/// another thread.
+/// A read of at most this many keys runs on the current thread. A larger read runs on another
+/// thread.
 const KEYS_HERE_MAX: usize = 1_000;
 
 /// Whether any manager can answer this `RangeRequest` from its own copy, even if that copy
@@ -22,7 +22,7 @@ pub(crate) fn is_serializable(request: &Bytes) -> bool {
     decode(request.clone()).is_ok_and(|range: RangeRequest| range.serializable)
 }
 
-/// The same as [`is_serializable`], for a `TxnRequest`.
+/// Whether any manager can answer this `TxnRequest` from its own copy; see [`is_serializable`].
 pub(crate) fn is_serializable_txn(request: &Bytes) -> bool {
     decode_txn(request.clone()).is_ok_and(|txn| has_only_serializable_reads(&txn))
 }

@@ -1,4 +1,5 @@
-//! Leaderless: closes a client's stream if the client requires a leader and there is no leader.
+//! Leaderless: closes streams when the cluster has no leader. This affects only clients that
+//! require a leader.
 //!
 //! Such a client then connects to another node. That node might still be connected to a majority of
 //! the voters.
@@ -12,8 +13,8 @@ use futures_util::stream;
 use crate::codec::Responses;
 use crate::error::Problem;
 
-/// The longest time that a stream stays open without a leader, if its client requires a
-/// leader. This time is three times the election timeout of etcd.
+/// If a client requires a leader, its stream is closed after this time without a leader. This time
+/// is three times the election timeout of etcd.
 const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 
 /// Forwards `responses`. Ends the stream with an error if there is no leader for `LEADERLESS_MAX`.

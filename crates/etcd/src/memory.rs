@@ -9,8 +9,8 @@ use dui_kv::{Body, Header, Response};
 use dui_node::{Account, Budget, BudgetFull};
 use tonic::Status;
 
-/// The size of the largest message that is exempt from the memory budget, in bytes. Lease
-/// renewals are smaller, so they still work when the budget is used up.
+/// A message of at most this many bytes does not count towards the memory budget. Lease renewals
+/// are smaller, so they still work when the budget is used up.
 const FREE_BYTES: usize = 16 << 10;
 
 /// Reserves `bytes` of the memory budget for a message. Returns `None` if the message is too small
@@ -49,8 +49,8 @@ pub(crate) fn until_sent(bytes: Bytes, budget: &Budget) -> Bytes {
     held(bytes, place.unwrap_or_default())
 }
 
-/// Whether `response` belongs to a transaction and is larger than the whole memory budget. Such a
-/// size is possible because a transaction can read the same keys a hundred times.
+/// Whether `response` answers a transaction and is larger than the whole memory budget. Such a size
+/// is possible because a transaction can read the same keys a hundred times.
 pub(crate) fn is_excessive(response: &Response, budget: &Budget) -> bool {
     matches!(response.body, Body::Txn { .. }) && response.size() > budget.bytes_max()
 }

@@ -57,8 +57,8 @@ pub(crate) enum Needs {
     Copy,
     /// The leader.
     Leader,
-    /// The leader. But if this function returns `true` for a request, any manager can carry out
-    /// that request.
+    /// Normally only the leader can carry out the method. If this function returns `true` for a
+    /// request, any manager can carry out that request.
     LeaderUnless(fn(&Bytes) -> bool),
 }
 
@@ -147,8 +147,8 @@ static METHODS: &[Method] = methods! {
     "/grpc.health.v1.Health/Watch", "", Read, Needs::Nothing, Responses health::watch;
 };
 
-/// Methods of etcd that dui replaces with a command. Each entry has a gRPC path prefix, a
-/// path prefix in the JSON gateway, and a hint about what to do instead.
+/// Methods of etcd that dui lacks, because a `dui` command does their job. Each entry has a path
+/// prefix in gRPC, a path prefix in the JSON gateway, and a hint about what to do instead.
 static COMMANDS: &[(&str, &str, &str)] = &[
     (
         "/etcdserverpb.Cluster/MemberAdd",

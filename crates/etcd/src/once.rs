@@ -2,7 +2,8 @@
 //!
 //! A node forwards a write to the leader. If the leader fails before it responds, the node does not
 //! know whether the write was applied. A write with a request id can safely be sent again, to the
-//! next leader. If the first attempt was applied, that leader only returns the stored response.
+//! next leader. If the first attempt was applied, that leader returns the stored response and does
+//! not apply the write again.
 
 use bytes::Bytes;
 use dui_kv::{Change, Once, RequestId};
@@ -14,14 +15,14 @@ use crate::error::refused;
 use crate::service::Etcd;
 use crate::{kv, lease};
 
-/// The path of the gRPC method that nodes use to forward a write with a request id. Etcd
-/// does not have this method.
+/// Nodes call the gRPC method at this path to forward a write that has a request id. Etcd does not
+/// have this method.
 pub(crate) const PATH: &str = "/dui.KV/Once";
 
 impl Etcd {
-    /// The same as [`Self::unary`], for a transaction, a compaction, a lease grant or a
-    /// lease revocation. A request with the same id is applied only once, even if it is
-    /// sent several times.
+    /// Carries out a write like [`Self::unary`], but applies it only once, even if it is sent
+    /// several times with the same id. The write must be a transaction, a compaction, a lease grant
+    /// or a lease revocation.
     ///
     /// # Errors
     /// The same errors that a client of etcd gets.

@@ -83,8 +83,8 @@ impl Etcd {
         Self(Arc::new(shared), None)
     }
 
-    /// Returns a handle to this API for one client. The client's watches count towards the
-    /// memory limit of that client, and failed logins are logged with its address.
+    /// Returns a handle to this API for one client. The client's watches count towards its memory
+    /// limit. If a login fails, the log shows the client's address.
     ///
     /// A call needs such a handle only if it can create a watch or log in.
     #[must_use]

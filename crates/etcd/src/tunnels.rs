@@ -1,8 +1,8 @@
 //! Tunnels: HTTP/2 connections over which this node sends requests to other nodes.
 //!
 //! A node has at most two connections to each node that it calls: one for unary requests, and one
-//! for streaming calls. The called node trusts the caller because the caller is a cluster member.
-//! So a request needs no token.
+//! for streaming calls. The receiving node trusts the caller because the caller is a cluster
+//! member. So a request needs no token.
 //!
 //! This node reads the responses of a streaming call only as fast as its client reads them. A small
 //! flow-control window limits the unread data of each call. The connection as a whole has no such
@@ -43,11 +43,11 @@ const PING_EVERY: Duration = Duration::from_secs(1);
 const PING_TIME: Duration = Duration::from_secs(2);
 /// The largest flow-control window that HTTP/2 allows, in bytes.
 pub(crate) const WINDOW_MAX: u32 = (1 << 31) - 1;
-/// The flow-control window of a stream: how many bytes this node buffers until the client
-/// reads them.
+/// The flow-control window of a stream. This node buffers at most this many bytes that the client
+/// has not read yet.
 const STREAM_WINDOW: u32 = 64 << 10;
 
-/// What a connection carries.
+/// The kind of calls that use a connection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     /// Calls with one request and one response. The response is read as soon as it arrives.
@@ -112,7 +112,7 @@ impl Tunnels {
     /// Opens a stream to another node.
     ///
     /// # Errors
-    /// The same as [`Self::call`].
+    /// The same errors as for [`Self::call`].
     pub(crate) async fn open(
         &self,
         to: NodeId,

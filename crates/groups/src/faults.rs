@@ -15,7 +15,7 @@ use crate::world::{MANAGERS, Trouble, World};
 const TROUBLE: Duration = Duration::from_secs(15);
 /// The longest pause between two faults, in ms.
 const EVERY_MS: u64 = 900;
-/// The upper limit for the number of operations that a faulty disk completes before it fails.
+/// A faulty disk completes at most this many operations before it fails.
 const CALLS: u64 = 12;
 /// The upper limit for the free space on a nearly full disk, in bytes. A log often fits into this
 /// space, but a snapshot does not fit.
@@ -95,7 +95,7 @@ fn cut_off(world: &World, id: NodeId) {
     }
 }
 
-/// Sets the voters to a random range of one to five managers with consecutive ids.
+/// Randomly chooses one to five managers with consecutive ids, and makes them the voters.
 async fn change_voters(world: Arc<World>) {
     let Some(leader) = world.leader() else {
         return;

@@ -1,8 +1,8 @@
 //! Lessee: a simulated client that uses leases. It renews a lease a few times, and then checks that
 //! the lease expires at the right time.
 //!
-//! A lease must not expire too early, even if the leader changes. A lease must not
-//! be extended unless a client has renewed it.
+//! A lease must not expire too early, even if the leader changes. Only a renewal by a client is
+//! allowed to extend a lease.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,8 @@ const TTL: Duration = Duration::from_secs(TTL_S);
 const RENEWALS: u64 = 3;
 /// The longest time between two checks of a lease, in ms.
 const LOOK_MS: u64 = 500;
-/// The longest time by which a lease is allowed to expire early. An old leader might not know yet
-/// that it was replaced. If its clock is ahead, it reports the lease as expired too early.
+/// A lease is allowed to expire early by at most this time. An old leader might not know yet that
+/// it was replaced. If its clock is ahead, it reports the lease as expired too early.
 const EARLY_MAX: Duration = Duration::from_millis(500);
 
 /// Takes one lease after another, until the trial is over. The lease ids start at

@@ -32,8 +32,8 @@ impl Life {
     }
 
     async fn over(&self) {
-        // Create the listener before the check. Otherwise, a signal between the two
-        // steps would be lost.
+        // Create the listener before the check. Otherwise a signal would be lost if it came after
+        // the check but before the listener exists.
         let ending = self.ending.notified();
         if !self.is_over() {
             ending.await;

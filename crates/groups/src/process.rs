@@ -130,8 +130,8 @@ impl Process {
         }
     }
 
-    /// Makes these managers the only voters. If an earlier change of the voters is not
-    /// finished, this method only finishes the earlier change.
+    /// Makes these managers the only voters. If an earlier change of the voters is unfinished, this
+    /// method finishes that change instead, and ignores `voters`.
     pub(crate) async fn set_voters(&self, voters: &BTreeSet<NodeId>) -> Result<(), GroupError> {
         let status = self.status();
         if status.is_changing() {
@@ -162,7 +162,7 @@ impl Process {
 
     // --- commands ---
 
-    /// Kills the process in the same way as a power failure.
+    /// Kills the process by simulating a power failure.
     pub(crate) fn kill(&self) {
         self.life.end();
     }

@@ -1,4 +1,4 @@
-//! Record: stores the answers that clients got, and the rules that were broken.
+//! Record: stores the answers to the clients, and all violations of rules.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +19,7 @@ impl fmt::Display for Broken {
     }
 }
 
-/// The beginning of an operation of a client.
+/// The start of a client operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call {
     /// The unique id of this call.

@@ -11,15 +11,15 @@ use crate::process::Process;
 use crate::wire::Wire;
 use crate::world::World;
 
-/// The longest delay before a fast restart, in ms. Half of the restarts are fast. After a
-/// fast restart, a leader can return before the other managers have elected a new leader.
+/// The longest delay before a fast restart, in ms. Half of the restarts are fast. After a fast
+/// restart, a leader can be running again before the other managers have elected a new leader.
 const SOON_MS: u64 = 150;
 /// The longest delay before a slow restart, in ms.
 const LATER_MS: u64 = 3_000;
 /// On average, one in this many processes gets a disk that will fail.
 const ONE_FAILS_OF: u64 = 4;
-/// The upper limit for the random number of operations after which a faulty disk fails. Operations
-/// during the start of the process count, too.
+/// A faulty disk fails after a random number of operations. This is the upper limit of that number.
+/// It includes the operations during the start of the process.
 const CALLS: u64 = 300;
 
 /// Runs the manager until the end of the simulation.

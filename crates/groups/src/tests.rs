@@ -23,9 +23,9 @@ fn whatever_happens_clients_learn_nothing_wrong() {
     }
 }
 
-/// In seed 41, a leader tries to expire a lease, and the write is refused at once.
-/// In seed 792, the power fails while a snapshot is saved. In seed 5,030, a leader
-/// finishes a change of the voters that removes this leader.
+/// In seed 41, a leader tries to expire a lease, and the write is refused at once. In seed 792, the
+/// power fails while a snapshot is saved. In seed 5,030, a leader finishes a membership change that
+/// removes this leader from the voters.
 #[test]
 fn trials_with_rare_faults_end_well() {
     for seed in [41, 792, 5_030] {

@@ -1,9 +1,9 @@
-//! Time: one manager's estimate of the time that all managers agree on. Leases expire according to
-//! this time.
+//! Time: one manager's estimate of the time that all managers agree on. This time decides when
+//! leases expire.
 //!
 //! A follower sets its clock to the timestamp of each command that it applies. The leader does not
-//! do this, because a timestamp is already old when its command is applied. Using these timestamps
-//! would set the leader's clock back with each command.
+//! do this, because a timestamp is already old when its command is applied. If the leader used
+//! these timestamps, each command would set its clock back.
 
 use std::sync::{Mutex, MutexGuard};
 

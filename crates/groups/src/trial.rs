@@ -165,8 +165,8 @@ fn broken(rule: &'static str, what: String) -> Broken {
     Broken { rule, what }
 }
 
-/// Finishes an incomplete change of the voters, as a real new leader does. Returns whether
-/// the leader can serve reads.
+/// Finishes an incomplete membership change. In a real cluster, a new leader does the same. Returns
+/// whether the leader can serve reads.
 async fn recover(world: &World) -> bool {
     let Some(leader) = world.leader() else {
         return false;
@@ -200,7 +200,7 @@ fn is_settled(world: &World) -> bool {
     voters.all(|voter| voter.is_some_and(|voter| voter.status().applied == status.last))
 }
 
-/// Checks that managers with the same applied records have the same entries.
+/// Checks that two managers have the same entries if they have applied the same log records.
 fn compare(world: &World) {
     let mut copies: BTreeMap<u64, (NodeId, Store)> = BTreeMap::new();
     for process in world.processes() {

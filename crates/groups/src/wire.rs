@@ -13,8 +13,8 @@ use crate::life::Life;
 use crate::world::World;
 
 /// The longest normal delay of a heartbeat, in ms. Heartbeats are deliberately faster than requests
-/// with records. So the trials include the case that a majority has acknowledged a leader's
-/// heartbeat, but not yet its log records.
+/// with records. So in some trials, a majority acknowledges a leader's heartbeat before it
+/// acknowledges the leader's log records.
 const HEARTBEAT_MS: u64 = 3;
 /// The longest normal delay of a request with log records, in ms.
 const RECORDS_MS: u64 = 25;

@@ -19,8 +19,8 @@ pub(crate) const MANAGERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeI
 /// The longest delay of a late message, in ms.
 const LATE_MS: u64 = 300;
 /// The longest duration of a sync on a normal disk, in ms. A sync is often slower than the delivery
-/// of a message. So if a manager wrongly answers before its sync has finished, a power failure can
-/// lose the acknowledged data, and the trial detects the bug.
+/// of a message. This helps to find the bug that a manager answers before its sync has finished. A
+/// power failure can then destroy the acknowledged data, and the trial detects the loss.
 const SYNC_MS: u64 = 40;
 /// The longest duration of a sync on a slow disk, in ms.
 const SLOW_SYNC_MS: u64 = 300;
@@ -171,7 +171,7 @@ impl World {
         for process in self.processes() {
             process.disk.room(None);
             // Cancel the planned failure of the disk. Do not repair a disk that has already failed,
-            // because its process must still die.
+            // because the process that uses this disk must die.
             if !process.disk.has_crashed() {
                 process.disk.crash_after(None);
             }

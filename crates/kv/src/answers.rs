@@ -20,8 +20,8 @@ use crate::request::RequestId;
 use crate::response::{Body, Response};
 use crate::sequence::Sequence;
 
-/// The time for which the store keeps a response, in ms. A client can safely retry a
-/// request only within this time.
+/// How long the store keeps a response, in ms. A client can safely retry a request only within this
+/// time.
 const KEPT_MS: u64 = 600_000;
 /// The memory limit for all responses together. If the limit is exceeded, the oldest
 /// responses are dropped.
@@ -77,8 +77,8 @@ impl Answers {
     /// The response to a request that was already applied. `None` if the request is new.
     ///
     /// # Errors
-    /// [`Error::DoneBefore`]: the response was too large to store, or was replaced by the response
-    /// to a later request with the same `id.series`.
+    /// [`Error::DoneBefore`]: the response is not stored. It was too large, or a later request with
+    /// the same `id.series` has replaced it.
     pub(crate) fn get(&self, id: RequestId) -> Option<Result<Response, Error>> {
         let answer = self.last_of(id.series)?;
         if answer.id.number < id.number {

@@ -1,8 +1,8 @@
 //! Check: finds invalid requests before they reach the log.
 //!
-//! The rules, and the order in which they are checked, are the same as in etcd. A transaction must
-//! not write a key twice, and must not write a key that another operation deletes. The two branches
-//! of a nested transaction are allowed to write the same key, because only one branch runs.
+//! This module checks the same rules as etcd, in the same order. A transaction must not write a key
+//! twice, and must not both write and delete the same key. The two branches of a nested transaction
+//! are allowed to write the same key, because only one branch runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -92,8 +92,8 @@ impl TxnRequest {
         Ok(())
     }
 
-    /// Checks that each branch and the list of conditions have at most `most` items. The
-    /// operations of a nested transaction also count towards the limit of the outer
+    /// Checks the length of each branch and of the list of conditions. The limit for each is
+    /// `most`. The operations of a nested transaction also count towards the limit of the outer
     /// transaction.
     fn check_operations(&self, most: usize) -> Result<(), Error> {
         let longest = self.success.len().max(self.failure.len());

@@ -3,7 +3,7 @@
 //! Each command in the Raft log contains a timestamp from the leader. The local clocks of the
 //! managers differ, so a new leader cannot use its local time as the timestamp. Instead, the leader
 //! takes the timestamp of the last applied command, and adds the local time that has passed since
-//! then. Time during which the machine was suspended counts, too.
+//! then. This includes any time during which the machine was suspended.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
     agreed_ms: u64,
-    /// The time on this manager's local clock that corresponds to `agreed_ms`.
+    /// The time on this manager's local clock when the agreed time was `agreed_ms`.
     at: Duration,
 }
 
@@ -23,8 +23,8 @@ impl Clock {
         self.agreed_ms.saturating_add(since.as_millis() as u64)
     }
 
-    /// Sets the agreed time to `agreed_ms` at the local time `now`. Call this after the
-    /// manager has applied commands, with the timestamp of the last command
+    /// Sets the agreed time to `agreed_ms` at the local time `now`. Call this after the manager has
+    /// applied commands. Pass the timestamp of the last command
     /// ([`Store::now_ms`](crate::Store::now_ms)).
     pub fn applied(&mut self, agreed_ms: u64, now: Duration) {
         *self = Self { agreed_ms, at: now };

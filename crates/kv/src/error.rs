@@ -21,7 +21,7 @@ pub enum Error {
     /// A transaction has more than 128 operations.
     #[error("etcdserver: too many operations in txn request")]
     TooManyOperations,
-    /// The conditions and reads of a transaction cover too many keys in total. Etcd does
+    /// The conditions and read operations of a transaction cover too many keys in total. Etcd does
     /// not have this limit.
     #[error("dui: the ranges of this transaction have too many keys: read them separately")]
     TooManyKeys,

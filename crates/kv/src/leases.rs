@@ -107,8 +107,8 @@ impl Leases {
     }
 
     /// Resets a lease to its full time to live. This also works for an expired lease that was not
-    /// removed yet. Such a lease still has its keys. Renewing it is fair, because the client might
-    /// have sent the renewal in time, and only a slow disk delayed it.
+    /// removed yet. Such a lease still has its keys. The renewal is accepted because the delay
+    /// might not be the client's fault: a slow disk can delay a renewal that was sent in time.
     pub(crate) fn keep_alive(&mut self, id: i64, now_ms: u64) -> LeaseTtl {
         let Some(lease) = self.get(id) else {
             return LeaseTtl { id, ttl: 0 };

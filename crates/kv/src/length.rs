@@ -34,7 +34,7 @@ impl TxnRequest {
 }
 
 impl Once {
-    /// The same as [`TxnRequest::check_bytes`].
+    /// Refuses a `Once` whose transaction has too many parts. See [`TxnRequest::check_bytes`].
     ///
     /// # Errors
     /// [`Error::TooManyOperations`].

@@ -2,8 +2,8 @@
 //!
 //! [`Store`] is a state machine. The managers' log consists of [`Command`]s, and each manager
 //! applies them to its own copy. The store takes the time from the commands, not from a local
-//! clock, so all copies stay equal. Reads, [`Watches`] and [`Snapshot`]s use a clone of the store.
-//! A clone is very cheap.
+//! clock, so all copies stay equal. Read requests, [`Watches`] and [`Snapshot`]s use a clone of the
+//! store. A clone is very cheap.
 //!
 //! Requests, responses and errors have the same encoding as in etcd's API. This crate uses
 //! no clock, no socket, no file and no thread.

@@ -1,13 +1,12 @@
-//! Record: one version of a key, stored in the same encoding that clients receive.
+//! Record: one version of a key, stored in the encoding in which it is sent to clients.
 //!
 //! ```text
 //!   number in its transaction · KeyValue
 //! ```
 //!
-//! `KeyValue` is etcd's Protobuf message. So the store builds a response by copying these
-//! bytes, without encoding them again. All indexes point to the same record, so each
-//! version is in memory only once. The record of a deletion has only the key and the
-//! revision.
+//! This encoding is etcd's Protobuf message `KeyValue`. To build a response, the store copies the
+//! bytes of the record. It does not encode them again. All indexes point to the same record, so
+//! each version is in memory only once. The record of a deletion has only the key and the revision.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -248,8 +247,8 @@ mod tests {
         }
     }
 
-    /// A record needs one allocation, for its bytes and for the two reference counts of its `Arc`.
-    /// Each index stores only a pointer and a length for each record.
+    /// A record needs one allocation. It holds the record's bytes and the two reference counters of
+    /// the `Arc`. Each index stores only a pointer and a length for each record.
     #[test]
     fn a_version_takes_little_more_than_its_key_and_value() {
         let (key, value) = ([b'k'; 39], [b'v'; 256]);

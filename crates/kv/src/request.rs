@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use prost::{Enumeration, Message, Oneof};
 
-/// The name that log messages use for a change that this version of dui does not know.
+/// If this version of dui does not know a kind of change, it prints this name in log messages.
 const UNKNOWN: &str = "unknown";
 
 /// A record of the log.
@@ -19,8 +19,8 @@ pub struct Command {
     /// The leader's time, from [`Clock`](crate::Clock), in ms.
     #[prost(uint64, tag = "1")]
     pub now_ms: u64,
-    /// The change. `None` if a newer version of dui wrote a kind of change that this
-    /// version does not know.
+    /// The change. `None` if this kind of change is unknown, because a newer version of dui wrote
+    /// it.
     #[prost(oneof = "Change", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub change: Option<Change>,
 }
@@ -66,10 +66,11 @@ pub enum Change {
     /// Changes the settings.
     #[prost(message, tag = "11")]
     Configure(Settings),
-    /// Sets or clears the quota alarm. Only logs from earlier versions of dui contain this change.
+    /// Sets or clears the quota alarm. This command occurs only in logs that earlier versions of
+    /// dui wrote.
     #[prost(bool, tag = "12")]
     Full(bool),
-    /// A change that must be applied only once, even if its client sends it again.
+    /// A change that is applied at most once, even if the client sends it again.
     #[prost(message, tag = "13")]
     Once(Box<Once>),
     /// Sets or clears an alarm.
@@ -173,8 +174,8 @@ pub struct RangeRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum SortOrder {
-    /// The default order, which is ascending. Sorts by key, unless `sort_target` selects
-    /// another field.
+    /// The default order, which is ascending. `sort_target` selects the field to sort by. The
+    /// default field is the key.
     None = 0,
     /// The lowest first.
     Ascend = 1,
@@ -312,7 +313,7 @@ pub enum CompareTarget {
     Lease = 4,
 }
 
-/// The value with which a condition compares a field of a key.
+/// The operand of a condition. A field of the key is compared with this value.
 #[derive(Clone, PartialEq, Eq, Oneof)]
 pub enum Operand {
     /// A version.
@@ -439,8 +440,8 @@ pub struct WatchCreateRequest {
     /// The first revision to report. 0 means the next revision.
     #[prost(int64, tag = "3")]
     pub start_revision: i64,
-    /// Whether the client wants regular responses with the current revision,
-    /// even if nothing has happened.
+    /// Whether the client wants periodic responses with the current revision, even if nothing has
+    /// happened.
     #[prost(bool, tag = "4")]
     pub progress_notify: bool,
     /// The kinds of events that the client does not want.
@@ -452,7 +453,8 @@ pub struct WatchCreateRequest {
     /// The watch id that the client requests. 0 means that the node chooses the id.
     #[prost(int64, tag = "7")]
     pub watch_id: i64,
-    /// Whether the events of one revision may be split into several responses if they are large.
+    /// Whether the events of one revision may be split into several responses if one response would
+    /// be too large.
     #[prost(bool, tag = "8")]
     pub fragment: bool,
 }
@@ -468,7 +470,8 @@ pub enum FilterType {
 }
 
 impl Change {
-    /// Wraps this change, so that it is applied only once for all requests with this id.
+    /// Adds a request id to this change. If the request is repeated with the same id, the change is
+    /// not applied again.
     #[must_use]
     pub fn once(self, id: RequestId) -> Self {
         let change = Some(self);

@@ -39,7 +39,8 @@ pub enum Body {
     Delete {
         /// Number of deleted keys.
         deleted: usize,
-        /// The last versions of the deleted keys, if the client wants them.
+        /// The last versions of the deleted keys. Empty if the client has not requested these
+        /// versions.
         prev_kvs: Vec<Record>,
     },
     /// A transaction has run.
@@ -178,7 +179,8 @@ impl Body {
         }
     }
 
-    /// The field number that this kind of response has in the message `ResponseOp`.
+    /// The number of the field that holds this kind of response in the Protobuf message
+    /// `ResponseOp`.
     fn operation(&self) -> u8 {
         match self {
             Body::Range(_) => 1,

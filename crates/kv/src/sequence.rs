@@ -174,9 +174,8 @@ impl<T: Clone> Node<T> {
         match self {
             Node::Leaf(items) => add(items, place, item).map(Node::Leaf),
             Node::Inner(children) => {
-                // Put the new item into the same node as its predecessor, and not into the
-                // next node. Then items that are added in order fill their nodes
-                // completely.
+                // Put the new item into the same node as its predecessor, and not into the next
+                // node. This way, the nodes become completely full when items are added in order.
                 let mut before = place.saturating_sub(1);
                 let at = child_with(children, &mut before);
                 let within = if place == 0 { 0 } else { before + 1 };
@@ -229,8 +228,8 @@ impl<T: Clone> Node<T> {
     }
 }
 
-/// Clones a node. The clone's vector gets its full capacity at once, because repeated growth would
-/// fragment the heap.
+/// Clones a node. Allocates the full capacity of the new vector immediately, because growing it in
+/// steps would fragment the heap.
 impl<T: Clone> Clone for Node<T> {
     fn clone(&self) -> Self {
         match self {

@@ -17,8 +17,8 @@ use crate::request::{
 use crate::response::{Body, Response};
 use crate::versions::Versions;
 
-/// Returns an error if the lease of `put` does not exist. Also returns an error if `put`
-/// asks to keep the old value or lease of a key that does not exist.
+/// Returns an error if the lease of `put` does not exist. Also returns an error if `put` asks to
+/// keep the old value or lease, but the key does not exist.
 pub(crate) fn check_put(
     versions: &Versions,
     leases: &Leases,
@@ -81,7 +81,8 @@ pub(crate) fn is_read_only(txn: &TxnRequest) -> bool {
     operations.all(|operation| matches!(operation.request, Some(Operation::Range(_))))
 }
 
-/// An upper bound for the number of keys that a transaction visits in conditions and reads.
+/// An upper bound for the number of keys that a transaction visits in its conditions and read
+/// operations.
 pub(crate) fn visits(versions: &Versions, txn: &TxnRequest) -> usize {
     let puts = largest_sum(txn, &|_| 0, &|operation| {
         usize::from(matches!(operation, Operation::Put(_)))

@@ -84,7 +84,7 @@ fn parse(line: &str) -> Option<(&str, Operation)> {
     Some((*key, operation))
 }
 
-/// Reads a number, or a dash for an absent number. Returns `None` if the word is neither.
+/// Parses a number or a dash. A dash means "no number". Returns `None` for any other word.
 fn number(word: &str) -> Option<Option<u64>> {
     match word {
         "-" => Some(None),

@@ -24,14 +24,14 @@ pub enum Action {
     Read(Value),
     /// The client wrote this value. `None` means that it deleted the key.
     Write(Value),
-    /// The client wrote `new`, because the value was `old`.
+    /// A compare-and-swap succeeded: the value was `old`, so the client wrote `new`.
     Swap {
         /// The value that the client expected.
         old: Value,
         /// The new value.
         new: Value,
     },
-    /// The client wrote nothing, because the value was not `old`.
+    /// A compare-and-swap failed: the value was not `old`, so the client wrote nothing.
     Refused {
         /// The value that the client expected.
         old: Value,
@@ -84,7 +84,7 @@ impl fmt::Display for Operation {
     }
 }
 
-/// Shows a number, or a dash if there is none.
+/// Shows a number, or a dash if there is no number.
 struct Shown(Option<u64>);
 
 impl fmt::Display for Shown {

@@ -24,8 +24,8 @@ const STEPS_MAX: usize = 1_000_000;
 pub enum Verdict {
     /// Some sequential order of the operations gives the recorded answers.
     Linearizable,
-    /// No sequential order gives the recorded answers. The value is the index of the operation at
-    /// which the longest attempt failed.
+    /// No sequential order gives the recorded answers. The value is the index of the operation that
+    /// the search could not add to its longest partial order.
     Violated(usize),
     /// Too many operations overlap. The search has stopped without a result.
     Undecided,
@@ -327,8 +327,8 @@ mod tests {
         assert_eq!(check(&undone), Verdict::Violated(2));
     }
 
-    /// The history has a thousand unanswered writes whose values no client has read. These
-    /// writes must not slow down the search.
+    /// The history has a thousand write operations without an answer. No client has read their
+    /// values. These operations must not slow down the search.
     #[test]
     fn writes_that_nobody_has_seen_cost_nothing() {
         let lost = (10..1_010).map(|value| unanswered(value, Write(Some(value))));

@@ -94,9 +94,9 @@ struct Proto {
 }
 
 impl Backup {
-    /// Returns the bytes of the backup file, in pieces. Each piece is encoded only when the
-    /// iterator returns it. For a million entries, the iteration takes seconds. Most of this time
-    /// passes before the first piece is returned. So run the iterator on another thread.
+    /// Returns the bytes of the backup file, in pieces. The iterator encodes each piece on demand.
+    /// For a million entries, the iteration takes seconds. Most of this time passes before the
+    /// first piece is returned. So run the iterator on another thread.
     pub fn pieces(self) -> impl Iterator<Item = Vec<u8>> + Send {
         let state = self.encoded_state();
         iter::once_with(move || self.head()).chain(state)
@@ -150,8 +150,8 @@ impl Backup {
     }
 }
 
-/// Reads a backup from a file, piece by piece. If the file is not a valid backup,
-/// the error is reported only by [`Self::finish`].
+/// Reads a backup from a file, piece by piece. If the file is not a valid backup, the error is
+/// reported at the end, by [`Self::finish`].
 #[derive(Debug, Default)]
 pub struct Loading {
     /// The first bytes of the file, up to the Protobuf field that holds the state.
@@ -266,9 +266,9 @@ impl Loading {
     }
 }
 
-/// Returns the offset of the state field, and the offset at which the value of this field
-/// begins. Returns `None` if `head` ends before the state. Also returns `None` if the file
-/// is not a backup, so that the caller does not load such a file into memory.
+/// Returns the offset of the state field, and the offset at which the value of this field begins.
+/// Returns `None` if `head` ends before the state. Also returns `None` if the file is not a backup.
+/// This prevents the caller from loading such a file into memory.
 fn place_of_state(head: &[u8]) -> Option<(usize, usize)> {
     if !head.starts_with(MAGIC) {
         return None;

@@ -7,7 +7,7 @@
 /// A mistake that shows what goes wrong if one rule is missing.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Bug {
-    /// A manager does not veto a proposal that it can never accept.
+    /// A manager can never accept a proposal, but sends no veto.
     NobodyVetoes,
     /// The proposer accepts its own proposal when a majority has accepted it, and does not wait for
     /// all managers.

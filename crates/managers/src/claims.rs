@@ -7,8 +7,8 @@
 //!
 //! A *claim* is leader news that is not confirmed yet. A claim lists voters, but this list can be
 //! forged too. So for a claim about its own cluster, a node asks the voters that it already knows.
-//! The node asks the voters in the claim only if no known voter is alive, or if the claim is about
-//! another cluster.
+//! The node asks the voters in the claim in just two cases: all known voters are down, or the claim
+//! is about another cluster.
 
 use dui_core::{LeaderNews, NodeId};
 

@@ -2,10 +2,11 @@
 //!
 //! A candidate writes its own vote to disk before it asks for other votes. A voter writes its vote
 //! to disk before it answers. The candidate waits for answers until its election timeout ends. Then
-//! it begins a new term, and every manager has to write its vote again. If the disk syncs of the
-//! candidate and of a voter together take longer than the timeout, every answer arrives too late,
-//! and no manager is ever elected. So each manager measures its disk when its group starts, and
-//! chooses a timeout that is long enough for this disk.
+//! it begins a new term, and every manager has to write its vote again. So an answer needs two disk
+//! syncs: one on the candidate and one on the voter. If these two syncs take longer than the
+//! timeout, every answer arrives too late. Then no manager is ever elected. So each manager
+//! measures its disk when its group starts, and chooses a timeout that is long enough for this
+//! disk.
 //!
 //! ```text
 //!   candidate   vote synced ─ asks ────────────── leads, synced ─ sends ─┐
@@ -23,13 +24,13 @@
 //!
 //! A voter's election timeout starts when the voter votes. The new leader sends nothing until it
 //! has saved its leadership to disk. So the voter must wait for two more syncs. If the voter was
-//! also a candidate, it must wait for three. The timeout is long enough for four syncs, because the
-//! network adds a delay, and because some syncs are slower than the measured sync.
+//! also a candidate, it must wait for three syncs. The timeout is long enough for four syncs,
+//! because the network adds a delay, and because some syncs are slower than the measured sync.
 //!
-//! A slow disk may become fast again. Suppose that, for five minutes, another manager leads and
-//! half of the timeout would be enough for this manager's disk. Then this manager resets the lower
-//! limit of the timeout (the *floor*), and restarts its Raft instance. If another voter's disk is
-//! still slow, the next election raises the floor again.
+//! A slow disk may become fast again. Suppose that another manager is the leader, and that this
+//! manager's disk needs at most half of the timeout. After five minutes in this state, this manager
+//! resets the lower limit of the timeout (the *floor*), and restarts its Raft instance. If another
+//! voter's disk is still slow, the next election raises the floor again.
 
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ const SYNCS_MIN: u32 = 2;
 pub struct ElectionTimeout(Duration);
 
 impl ElectionTimeout {
-    /// The election timeout for a disk whose syncs take this long.
+    /// Chooses the election timeout for a disk, from the duration of one disk sync.
     pub fn of(sync: Duration) -> Self {
         let usual = Self(MIN);
         if usual.suffices(sync) {
@@ -61,7 +62,7 @@ impl ElectionTimeout {
         }
     }
 
-    /// The longer of this timeout and `floor`, but at most `MAX`.
+    /// Returns this timeout or `floor`, if `floor` is longer. The result is at most `MAX`.
     pub fn at_least(self, floor: Duration) -> Self {
         Self(self.0.max(floor.min(MAX)))
     }
@@ -83,8 +84,8 @@ impl ElectionTimeout {
         u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The upper end of the range from which Raft picks a random election timeout, in ms.
-    /// A follower assumes for this long that a silent leader is alive.
+    /// The upper end of the range from which Raft picks a random election timeout, in ms. If the
+    /// leader sends nothing, a follower still considers it alive during this time.
     pub fn max_ms(self) -> u64 {
         self.min_ms() + self.min_ms() / 6
     }
@@ -108,8 +109,8 @@ pub struct Elections {
 }
 
 impl Elections {
-    /// The upper end of the range from which Raft picks a random election timeout. A
-    /// follower assumes for this long that a silent leader is alive.
+    /// The upper end of the range from which Raft picks a random election timeout. If the leader
+    /// sends nothing, a follower still considers it alive during this time.
     pub fn longest(&self) -> Duration {
         self.timeout + self.timeout / 6
     }
@@ -139,7 +140,7 @@ pub enum Lead {
     Other,
 }
 
-/// How long a group must have no leader before the election timeout is raised.
+/// The election timeout is raised only after a group has been without a leader for this time.
 const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 /// The number of election timeouts that must pass without a leader before the timeout is
 /// raised. In addition, [`LEADERLESS_MAX`] must have passed.
@@ -152,8 +153,8 @@ const EASED_AFTER: Duration = Duration::from_secs(300);
 pub struct TimeoutFloor {
     floor: Duration,
     leaderless: Option<Duration>,
-    /// Since when the election timeout has been longer than necessary. The timeout is longer than
-    /// necessary if another manager leads, and half of the timeout would be enough for this
+    /// The time at which the election timeout became longer than necessary. The timeout is longer
+    /// than necessary if another manager leads, and half of the timeout would be enough for this
     /// manager's disk.
     eased: Option<Duration>,
 }

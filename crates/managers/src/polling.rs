@@ -3,8 +3,8 @@
 //! A manager may have to wait for another manager, for example until an expected manager has
 //! started. The manager cannot know how long this will take. So it asks often at first, and then
 //! less and less often. The interval between two requests is a quarter of the time since the last
-//! change in the cluster, but at least 10 ms and at most 1 s. In a minute without a change, the
-//! manager sends about 80 requests.
+//! change in the cluster. The interval is at least 10 ms and at most 1 s. In a minute without a
+//! change, the manager sends about 80 requests.
 //!
 //! ```text
 //!   change · 10 · 20 · 30 · 40 · 50 · 62 · 78 · … · 4,000 · 5,000 · 6,000 ms
@@ -29,7 +29,7 @@ const PART: u32 = 4;
 /// How long a manager's answer is kept. The time starts at the last request to that manager.
 const KEPT: Duration = Duration::from_secs(60);
 
-/// The latest status requests that this manager has sent to other managers, and the answers.
+/// This manager's latest requests for the status of other managers, and the answers.
 #[derive(Debug, Default)]
 pub struct Polling {
     /// The time of the last change in the cluster.

@@ -15,7 +15,8 @@ use dui_core::NodeId;
 use crate::ids::{ClusterId, ManagerKind};
 use crate::rpc::ManagerStatus;
 
-/// How long the same managers must be ready before one of them makes the proposal.
+/// The set of ready managers must stay the same for this time. Then one of these managers makes the
+/// proposal.
 const STEADY: Duration = Duration::from_millis(300);
 
 /// The next action of a manager that belongs to no cluster yet.
@@ -205,7 +206,8 @@ mod tests {
             assert!(why.contains("--data-dir, or all without"), "{why}");
             assert!(why.contains(&CY.to_string()), "{why}");
         }
-        // Ann also makes no proposal if Ann has no data directory and the other managers have one.
+        // Ann also makes no proposal if the other managers have a data directory but Ann has no
+        // data directory.
         let why =
             reason(Readiness::new(ANN, 3, ManagerKind { ephemeral: true }).advise(at(300), &all()));
         assert!(why.contains("this manager has none"), "{why}");

@@ -49,7 +49,7 @@ pub struct RaftStatus {
     /// Only on a leader: for each other manager, the highest log index that is replicated to that
     /// manager.
     pub matched: BTreeMap<NodeId, u64>,
-    /// On a leader: the time since a majority last answered.
+    /// On a leader: how long ago a majority last answered.
     pub quorum_heard: Option<Duration>,
     /// The reason why the Raft library has stopped; `None` while it runs.
     pub stopped: Option<String>,
@@ -70,8 +70,9 @@ impl RaftStatus {
         })
     }
 
-    /// Whether this status is so similar to `before` that the manager does not have to react. New
-    /// log records count as a difference only if a learner has caught up or fallen behind.
+    /// Compares this status with `before`. Returns `true` if the manager does not have to react to
+    /// the differences. New log records count as a difference only if a learner has caught up or
+    /// fallen behind.
     pub fn is_like(&self, before: &Option<RaftStatus>) -> bool {
         let what = |raft: &RaftStatus| {
             let lead = (raft.leader, raft.leads, raft.term, raft.stopped.clone());

@@ -1,8 +1,8 @@
-//! Voters: decides which managers vote, as managers start, fail and leave.
+//! Voters: decides which managers vote. The decision changes when managers start, fail or leave.
 //!
 //! The leader aims for an odd number of voters, and for at most [`Rules::voters_max`]. The managers
-//! that do not vote are stand-bys, and cause no work for the leader. Before a manager votes, it
-//! gets all records as a learner.
+//! that do not vote are stand-bys, and cause no work for the leader. Before a manager becomes a
+//! voter, it is a learner and receives all records.
 //!
 //! A voter is replaced if it is gone for too long. A voter without a data directory is
 //! replaced at once if its process has exited, because its id never comes back. One
@@ -23,7 +23,7 @@ use dui_core::NodeId;
 
 use crate::ids::ManagerKind;
 
-/// The largest number of records that a learner may lack when it becomes a voter.
+/// A learner can become a voter if it is at most this many records behind the leader.
 const CAUGHT_UP: u64 = 64;
 
 /// The limits that decide how many managers vote, and when a voter is replaced. They are
@@ -216,16 +216,16 @@ impl Situation<'_> {
                 next.remove(id);
             }
         }
-        // A leaving leader removes no voters that are alive, because the group needs their votes
+        // If the leader is leaving, it keeps all live voters, because the group needs their votes
         // after the leader has left.
         while next.len() > target && !self.leaving {
             let others = next.iter().copied().filter(|id| *id != self.me);
             let last = others.max_by_key(|id| (!here(id), *id))?;
             next.remove(&last);
         }
-        // An even number of voters tolerates no more failures than the next lower odd number. So if
-        // the new number of voters would be even, leave out one new voter until another manager can
-        // become a voter too.
+        // An even number of voters tolerates the same number of failures as the next lower odd
+        // number. So if the new number of voters would be even, leave out one new voter. It is
+        // added when another manager can become a voter too.
         let stay = next.len().saturating_sub(self.leaver());
         if stay.is_multiple_of(2) && next.len() > voters.len() {
             let new = promoted.iter().copied().next_back()?;
@@ -341,7 +341,7 @@ mod tests {
             situation.next_step()
         }
 
-        /// Carries out steps until there are none left, and checks each of them.
+        /// Carries out all remaining steps, and checks each step.
         fn settle(&mut self) -> &BTreeSet<NodeId> {
             for _ in 0..20 {
                 match self.next() {

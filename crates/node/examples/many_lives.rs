@@ -1,5 +1,5 @@
-//! Many lives: starts and stops many nodes in one process, and shows that the
-//! process does not grow.
+//! Many lives: starts and stops many nodes in one process, and shows that the memory usage does not
+//! grow.
 //!
 //! Run it with `cargo run -p dui-node --example many_lives -- 1000`. Each node is alone,
 //! creates a cluster in memory, and leaves before the next one starts. After every 100

@@ -2,21 +2,21 @@
 //! reached.
 //!
 //! A port has a total limit and a limit per host. When a limit is reached, a new connection
-//! *replaces* an old one: the node closes the connection that has waited longest for its client. A
-//! connection waits for its client if it is idle, if its request is incomplete, or if the client
-//! has not read an answer. A connection is never replaced while the node processes its request. So
-//! a slow or idle client cannot prevent other clients from connecting.
+//! *replaces* an old connection: the node closes the connection that has waited longest for its
+//! client. A connection waits for its client if it is idle, if its request is incomplete, or if the
+//! client has not read an answer. A connection is never replaced while the node processes its
+//! request. So a slow or idle client cannot prevent other clients from connecting.
 //!
 //! A new connection from host A can replace a connection of host B only if B has more connections
 //! than A. So the host with the most connections replaces only its own connections.
 //!
-//! After a client has authenticated, its connections count towards a limit per client name instead
-//! of the limit per host. The limit per name depends on the number of free connection slots (see
-//! [`shares`](crate::shares)). A single client can use three quarters of all slots. A client above
-//! its limit can still replace idle connections of a client that has more connections. So the
-//! client that connected first has no advantage. A small reserve of connections is kept for new
-//! clients that still have to authenticate. An unauthenticated connection can replace an
-//! authenticated one only to fill this reserve.
+//! After a client has authenticated, its connections no longer count towards the limit per host.
+//! They count towards a limit per client name. The limit per name depends on the number of free
+//! connection slots (see [`shares`](crate::shares)). A single client can use three quarters of all
+//! slots. A client above its limit can still replace idle connections of a client that has more
+//! connections. So the client that connected first has no advantage. A small reserve of connections
+//! is kept for new clients that still have to authenticate. An unauthenticated connection can
+//! replace an authenticated connection only if this reserve is not full.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -108,8 +108,9 @@ impl Admission {
     }
 
     /// Accepts a connection from `ip`. The new connection is marked as waiting for its client. If a
-    /// limit is reached, the new connection replaces a waiting one. Returns `None` if no connection
-    /// can be replaced. The caller must then close the new connection.
+    /// limit is reached, the new connection replaces a connection that is waiting for its client.
+    /// Returns `None` if no connection can be replaced. The caller must then close the new
+    /// connection.
     pub fn admit(&self, ip: IpAddr) -> Option<Admitted> {
         let bounds = self.0.bounds;
         let own_max = if ip.to_canonical().is_loopback() {
@@ -220,7 +221,7 @@ impl Admitted {
         self.state.waits_since.store(WORKING, Ordering::Relaxed);
     }
 
-    /// Marks the connection as one that waits for its client.
+    /// Records that the connection is waiting for its client.
     pub fn waits(&self) {
         if self.state.waits_since() == WORKING {
             let now = self.admission.now();
@@ -247,8 +248,8 @@ impl Admitted {
         if !may_take(own, 1, free, SHARE) && table.evict(gives_way).is_none() {
             return false;
         }
-        // If a new connection has already replaced this one, this connection is no longer in the
-        // table. Do not add it again, because it will be closed soon.
+        // If a new connection has already replaced `self`, `self` is no longer in the table. Do not
+        // add it again, because it will be closed soon.
         if table.remove(&consumer, self.number).is_some() {
             table.insert(named.clone(), self.number, self.state.clone());
         }
@@ -256,8 +257,8 @@ impl Admitted {
         true
     }
 
-    /// Resolves when another connection has replaced this one. Then this connection must be
-    /// closed.
+    /// Resolves when this connection has been replaced by a new connection. The caller must then
+    /// close this connection.
     pub async fn evicted(&self) {
         self.state.evicted.notified().await;
     }

@@ -17,7 +17,7 @@ use tokio::io::unix::AsyncFd;
 
 use crate::{clock, udp};
 
-/// A one-shot timer: it fires once after it was set.
+/// A one-shot timer: each time that it is set, it fires one time.
 #[derive(Debug)]
 pub(crate) struct Alarm {
     timer: AsyncFd<Timer>,

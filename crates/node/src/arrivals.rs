@@ -1,4 +1,4 @@
-//! Arrivals: wakes the driver once for many requests.
+//! Arrivals: lets many requests share one wake-up of the driver.
 //!
 //! The driver is the task that owns the core. Waking a task on another thread takes a system call,
 //! and often two thread switches. A thread that serves many connections usually has several tasks
@@ -16,8 +16,8 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::coop::cooperative;
 use tokio::task::yield_now;
 
-/// The number of waiting requests at which the driver is woken at once. The driver then handles
-/// these requests in parallel with the arrival of further requests.
+/// If this many requests are waiting, the driver is woken immediately. The driver then handles
+/// these requests while further requests arrive.
 const TOGETHER_MAX: usize = 32;
 
 /// Decides when to wake the driver after requests have arrived.
@@ -41,7 +41,7 @@ impl Arrivals {
         }
     }
 
-    /// Resolves when requests have arrived since the last call. Safe to cancel.
+    /// Resolves if new requests have arrived after the last call. Safe to cancel.
     pub(crate) async fn wait(&self) {
         cooperative(self.arrived.notified()).await;
     }

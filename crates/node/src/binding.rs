@@ -2,11 +2,11 @@
 //!
 //! Some addresses can never work, so they are refused before any socket is opened. Wildcard,
 //! multicast and broadcast addresses do not identify a single host. A loopback address cannot be
-//! reached from other hosts. A node that advertised one of these addresses would be in all member
+//! reached from other hosts. If a node advertised one of these addresses, it would be in all member
 //! lists, but no node could reach it.
 //!
-//! A node that can be reached at a non-loopback address needs a cluster key. An operator can switch
-//! off this requirement.
+//! If a node can be reached at a non-loopback address, it needs a cluster key. An operator can
+//! switch off this requirement.
 
 use std::net::IpAddr;
 

@@ -6,8 +6,8 @@
 //! the budget as data arrives or is produced. The account releases the bytes after the answer has
 //! been sent. When the budget is used up, a client's request is refused, but a call waits.
 //!
-//! If only one account holds bytes, this account is allowed to exceed the budget. So an otherwise
-//! idle node can serve any valid request, even a request that is larger than the budget.
+//! If only one account holds bytes, this account is allowed to exceed the budget. So a node with no
+//! other work can serve any valid request, even a request that is larger than the budget.
 //!
 //! Clients can use only a part of the budget, and a single client cannot use all of this
 //! part: see [`shares`](crate::shares).
@@ -38,8 +38,8 @@ pub struct Account(Arc<Holding>);
 #[derive(Debug)]
 struct Holding {
     budget: Arc<Shared>,
-    /// This account gets more bytes only if the total of all accounts stays within this number of
-    /// bytes. The limit does not apply while all other accounts are empty.
+    /// When this account takes more bytes, the total of all accounts must stay within this limit.
+    /// Exception: there is no limit if all other accounts are empty.
     limit: usize,
     /// The client that this account belongs to. The account's bytes count towards the limit of this
     /// client.
@@ -67,8 +67,8 @@ pub enum BudgetFull {
         /// The bytes of this client's accounts.
         used: usize,
     },
-    /// The data is larger than the limit for all accounts. Such data is accepted only while
-    /// no other account holds bytes.
+    /// The data is larger than the limit for all accounts. Such data is accepted only if all other
+    /// accounts are empty.
     #[error(
         "it has {bytes} bytes, and the limit for all requests and answers in progress is {limit}"
     )]
@@ -123,7 +123,7 @@ impl Budget {
 }
 
 impl Account {
-    /// Takes this many more bytes from the budget.
+    /// Takes the given number of bytes from the budget, and adds them to this account.
     ///
     /// # Errors
     /// [`BudgetFull`]; the account is unchanged.
@@ -182,8 +182,8 @@ impl Account {
     /// Safe to cancel.
     pub async fn wait(&self, bytes: usize) {
         loop {
-            // Create `freed` before calling `take`. Otherwise, this task would miss the
-            // notification if another thread frees bytes just after `take` has failed.
+            // Create `freed` before calling `take`. Another thread might free bytes just after
+            // `take` has failed, and this task must not miss that notification.
             let freed = self.0.budget.freed.notified();
             if self.take(bytes).is_ok() {
                 return;

@@ -1,11 +1,12 @@
 //! Buffer: a byte buffer for a request or an answer. When a large buffer is dropped, its
 //! memory returns to the operating system at once.
 //!
-//! The allocator keeps freed memory until the same thread allocates again, and an idle node rarely
-//! allocates. So if large buffers used the allocator, a node could keep ten times its usual memory
-//! after many large requests. To avoid this, each large buffer has its own memory mapping. The
-//! mapping is larger than almost all messages, so data can grow without being copied. The unused
-//! part of a mapping costs nothing, because only written pages take memory.
+//! The allocator keeps memory that was freed until the same thread allocates again, and an idle
+//! node rarely allocates. So if large buffers used the allocator, a node could keep ten times its
+//! usual memory after many large requests. To avoid this, each large buffer has its own memory
+//! mapping. The mapping is larger than almost all messages, so data can grow without being copied.
+//! The unused part of a mapping costs nothing, because a page uses no memory before the first write
+//! to it.
 
 use std::io;
 use std::ops::Deref;

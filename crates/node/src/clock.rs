@@ -1,5 +1,4 @@
-//! Clock: the only place where the node reads the time and random bytes of the
-//! system.
+//! Clock: the only place where the node gets the time and random bytes from the operating system.
 //!
 //! The core gets the time and the random bytes as arguments. The core's timers use
 //! `CLOCK_BOOTTIME`, which continues while the machine sleeps. So the core notices that the machine
@@ -55,7 +54,7 @@ pub(crate) fn instant_of(at: Option<Mono>) -> Instant {
 /// 32 random bytes from the system.
 ///
 /// # Errors
-/// If the kernel has no random bytes. Without them, a nonce would not be safe.
+/// If the kernel cannot provide random bytes. Without random bytes, a nonce would not be safe.
 pub(crate) fn entropy() -> Result<[u8; 32], getrandom::Error> {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed)?;

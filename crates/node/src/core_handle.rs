@@ -37,7 +37,7 @@ pub enum HandleError {
     /// Nothing was changed.
     #[error("nothing was changed, because the data directory cannot store the change: {reason}")]
     NotKept {
-        /// The error of the system.
+        /// The error that the operating system returned.
         reason: String,
     },
     /// The change is in effect, but the data directory has not stored it. The node repeats the
@@ -47,7 +47,7 @@ pub enum HandleError {
          restart the node before it logs {event}"
     )]
     NotDurable {
-        /// The error of the system.
+        /// The error that the operating system returned.
         reason: String,
         /// The event that the node logs when the disk works again.
         event: &'static str,
@@ -92,7 +92,7 @@ pub(crate) struct CoreHandle {
     arrivals: Arc<Arrivals>,
 }
 
-/// The requests of all handles, for the driver.
+/// The receiver from which the driver takes the requests of all handles.
 #[derive(Debug)]
 pub(crate) struct Requests {
     received: mpsc::Receiver<Request>,
@@ -152,8 +152,8 @@ impl Requests {
         self.received.try_recv().ok()
     }
 
-    /// Makes [`Self::arrived`] resolve at once. The driver calls this when it has left some
-    /// requests for its next batch.
+    /// Makes [`Self::arrived`] resolve at once. The driver calls this when it has postponed some
+    /// requests until its next batch.
     pub(crate) fn look_again(&self) {
         self.arrivals.wake();
     }

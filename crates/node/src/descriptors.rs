@@ -50,9 +50,9 @@ impl Descriptors {
     }
 }
 
-/// Raises the soft limit of open files to the hard one, and returns the former soft limit.
-/// If you start other programs, give them the former limit: programs that use `select` fail
-/// with descriptors above 1,024.
+/// Raises the soft limit of open files to the hard limit. Returns the previous soft limit. If you
+/// start other programs, give them the previous limit. Programs that use `select` fail with
+/// descriptors above 1,024.
 ///
 /// # Errors
 /// An error of the system. The limit is then unchanged.

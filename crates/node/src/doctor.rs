@@ -3,9 +3,9 @@
 //! The crate `dui-core` tests the connections to other nodes, and explains the results. This module
 //! adds the facts that need I/O: ports, interfaces and DNS names. The examination needs a node. If
 //! no node runs on this host, this module starts an *examiner*: a temporary node that does not join
-//! the cluster. If a peer refuses this node only because of the cluster name, a second examiner
-//! repeats the examination with the peer's cluster name. If no peer is known, this module scans the
-//! local network for peers.
+//! the cluster. If the cluster name is the only reason why a peer refuses this node, a second
+//! examiner repeats the examination with the peer's cluster name. If no peer is known, this module
+//! scans the local network for peers.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
@@ -43,11 +43,12 @@ const LISTEN: Duration = Duration::from_millis(1_200);
 const NAMES: Duration = Duration::from_millis(4_500);
 /// How long to wait for a host to accept a connection at the peer port.
 const KNOCK: Duration = Duration::from_millis(400);
-/// The shortest network prefix, in bits, for which the doctor scans a network for peers. Such a
-/// network has at most 254 hosts.
+/// The doctor scans a network for peers only if the network prefix has at least this many bits.
+/// Such a network has at most 254 hosts.
 const PREFIX_MIN: u32 = 24;
-/// The largest number of other cluster names that the doctor tries. If peers use another cluster
-/// name than this node, the doctor repeats the examination with their name.
+/// The largest number of other cluster names that the doctor tries. If the cluster name of some
+/// peers differs from this node's cluster name, the doctor repeats the examination with the cluster
+/// name of these peers.
 const CLUSTERS_MAX: usize = 4;
 
 impl Handle {
@@ -182,8 +183,8 @@ fn note(local: &mut Local, what: &'static str, error: StartError) {
 }
 
 /// Sends one beacon, and then waits for answers and for DNS lookups. Other nodes answer the beacon
-/// with a *hello* message. More beacons would not help: the more beacons a node receives from
-/// unknown senders, the less likely it is to answer one.
+/// with a *hello* message. More beacons would not help. If a node receives many beacons from
+/// unknown senders, it answers each beacon with a lower probability.
 async fn listen(handle: &Handle) -> Result<(), HandleError> {
     handle.core.ask(|peer, now| peer.call_out(now)).await?;
     sleep(LISTEN).await;
@@ -198,8 +199,8 @@ async fn listen(handle: &Handle) -> Result<(), HandleError> {
     Ok(())
 }
 
-/// Examines the connections. If peers refuse this node only because of its cluster name,
-/// repeats the examination with their cluster names.
+/// Examines the connections. If peers refuse this node, and its cluster name is the only reason,
+/// repeats the examination with the cluster names of these peers.
 async fn look_closely(
     handle: &Handle,
     kit: &Kit,
@@ -268,8 +269,8 @@ async fn examine(handle: &Handle, also: ExamineAlso) -> Result<Examination, Hand
     Err(HandleError::Stopped)
 }
 
-/// Finds the peers that use another cluster name, but are probably meant to be in this node's
-/// cluster. Groups these peers by their cluster name.
+/// Finds the peers that probably should be in this node's cluster, but use another cluster name.
+/// Groups these peers by their cluster name.
 fn other_clusters(seen: &Examination) -> Vec<(String, Vec<SocketAddr>)> {
     let mut clusters: BTreeMap<String, Vec<SocketAddr>> = BTreeMap::new();
     for peer in seen.peers.iter().filter(|peer| !seen.is_foreign(peer)) {
@@ -362,8 +363,8 @@ async fn look_all_up(places: &[PeerPlace], here: HostIp, local: &mut Local) -> V
     found
 }
 
-/// Scans the local network for hosts that accept connections at the peer port. This is used only if
-/// no peer is known, because then there is no other way to find peers.
+/// Scans the local network for hosts that accept connections at the peer port. The scan runs only
+/// if no peer is known. In that case, there is no other way to find peers.
 async fn knock(own: IpAddr, port: u16) -> Vec<SocketAddr> {
     let network = Interface::of(own.into())
         .ok()

@@ -3,8 +3,8 @@
 //! The driver owns the core and receives all of its inputs, so no locks are needed. The driver does
 //! not wake up regularly, so an idle node uses no CPU time. If many inputs of one kind arrive at
 //! once, the driver handles them in batches. The size of a batch is limited, so that other inputs
-//! do not wait long. If more packets wait than fit into a batch, the driver handles one other input
-//! before the next batch.
+//! do not wait long. If the waiting packets do not fit into one batch, the driver handles one other
+//! input before the next batch.
 
 use std::future::pending;
 use std::io;
@@ -27,8 +27,8 @@ use crate::shell::{DataDir, Shell};
 use crate::streams::StreamEvent;
 use crate::udp::{self, Look, PeerSocket};
 
-/// The largest number of packets, or of other inputs of one kind, that the driver handles in one
-/// batch.
+/// The largest number of inputs in one batch. All inputs in a batch are of the same kind, such as
+/// packets.
 const BATCH_MAX: usize = 64;
 
 /// The number of client writes after which the driver ends a batch and handles other inputs. Such a
@@ -44,8 +44,8 @@ pub(crate) struct Driver {
     pub(crate) alarm: Alarm,
     pub(crate) stream_events: mpsc::Receiver<StreamEvent>,
     pub(crate) requests: Requests,
-    /// Reports changes of the network. The value is `None` on loopback, where the network does not
-    /// change.
+    /// A source of notifications about network changes. The value is `None` on loopback, where the
+    /// network does not change.
     pub(crate) follower: Option<Follower>,
     /// Resolves when the node must stop, or when its owner was dropped.
     pub(crate) stop: oneshot::Receiver<()>,
@@ -123,8 +123,8 @@ impl Driver {
                 match turn {
                     Some(wake) => wake,
                     None => tokio::select! {
-                        // Packets come before timers. Otherwise, the core could
-                        // suspect a member whose answer has already arrived.
+                        // Handle packets before timers. Otherwise, the core could suspect a member
+                        // whose answer has already arrived.
                         biased;
                         _ = &mut stop => Wake::Stop,
                         ready = home.udp.wait() => Wake::Packets(ready),

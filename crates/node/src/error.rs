@@ -28,8 +28,8 @@ pub enum StartError {
         /// The non-loopback address that the node binds or advertises.
         address: IpAddr,
     },
-    /// Several managers are configured to create a cluster, but this manager has no data directory.
-    /// Without data directories, the cluster would be lost when the managers stop.
+    /// Several managers are configured to create a cluster together, but this manager has no data
+    /// directory. Without data directories, the cluster would be lost when the managers stop.
     #[error(
         "{expect} managers create this cluster together, and each needs a disk for its votes: pass \
          --data-dir with a directory of its own; or pass --ephemeral to all of them (then the \

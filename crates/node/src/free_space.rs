@@ -1,7 +1,7 @@
 //! Free space: how many bytes are free on the disk of the data directory.
 //!
 //! A disk can hang. So the `statvfs` call runs in another thread. Only one call runs at a time.
-//! Otherwise, each call would block one more thread while the disk hangs.
+//! Without this limit, a hanging disk would block one more thread with each call.
 
 use std::io;
 use std::path::Path;

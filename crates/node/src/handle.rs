@@ -28,8 +28,9 @@ use crate::timings::Timings;
 /// The state of a node, for health checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Whether the node can be used. A ready node is not leaving, and has found a peer or has
-    /// searched for long enough. A manager with `--expect` is ready only if it also knows a leader.
+    /// Whether the node can be used. To be ready, a node must have found a peer, or must have
+    /// searched for long enough. A leaving node is never ready. A manager with `--expect` is ready
+    /// only if it also knows a leader.
     pub ready: bool,
     /// Whether the node is leaving or has left.
     pub leaving: bool,
@@ -61,7 +62,7 @@ pub struct SharedPage {
     /// The time at which the entries were read, in ms. The time comes from the node's hybrid
     /// logical clock.
     pub at_ms: u64,
-    /// The sequence number of the newest event that these entries reflect. See
+    /// The entries include the changes of all events up to this sequence number. See
     /// [`Sequenced::sequence`](crate::Sequenced::sequence).
     pub sequence: u64,
 }
@@ -123,8 +124,8 @@ impl Handle {
         self.core.ask(move |peer, _| peer.why(id)).await
     }
 
-    /// Returns the results of each discovery provider. Also returns the known peer addresses at
-    /// which there is currently no live member.
+    /// Returns the results of each discovery provider. Also returns the known peer addresses that
+    /// currently have no live member.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -280,8 +281,8 @@ impl Handle {
     /// in the list. If the node has a data directory, the removal is durable when this function
     /// returns.
     ///
-    /// `force` is needed if the member is alive. `force` is also needed if `id` is unknown, that
-    /// is, not a listed member and not a voter.
+    /// `force` is needed if the member is alive. `force` is also needed if `id` is neither a listed
+    /// member nor a voter.
     ///
     /// # Errors
     /// [`HandleError::Forget`], [`HandleError::NotKept`], [`HandleError::Stopped`].

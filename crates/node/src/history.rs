@@ -2,10 +2,10 @@
 //! resume after an interruption.
 //!
 //! All readers share one buffer, which is limited both in the number of events and in bytes. A
-//! reader stores only the sequence number of the last event that it has read. A reader may ask for
-//! events that are no longer kept, or that never existed. In that case, the reader gets a `Reset`
-//! event. The reader must then fetch the current state again, and continue with the newer events.
-//! If a reader needs only some kinds of events, other events do not wake it.
+//! reader stores only the sequence number of the last event that it has read. A reader might ask
+//! for events that are no longer kept, or that never existed. In that case, the reader gets a
+//! `Reset` event. The reader must then fetch the current state again, and continue with the newer
+//! events. If a reader needs only some kinds of events, other events do not wake it.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{pending, poll_fn};
@@ -133,7 +133,7 @@ impl History {
         }
     }
 
-    /// Creates a reader for future events. It returns only the events that `wants` selects.
+    /// Creates a reader for future events. The reader returns only the events that `wants` selects.
     pub(crate) fn subscribe_to(self: &Arc<Self>, wants: Wants) -> EventStream {
         let mut stream = self.subscribe(None);
         stream.wants = wants;
@@ -211,8 +211,8 @@ fn payload_bytes(event: &NodeEvent) -> usize {
 
 /// An ordered stream of a node's events. See [`Handle::subscribe`](crate::Handle::subscribe). A
 /// slow reader gets [`NodeEvent::Reset`] in place of the events that it has missed. The node keeps
-/// only a limited number of events, so a slow reader cannot exhaust its memory. The stream ends
-/// after [`NodeEvent::Leaving`], or when the node stops.
+/// only a limited number of events, so a slow reader cannot exhaust the node's memory. The stream
+/// ends after [`NodeEvent::Leaving`], or when the node stops.
 #[derive(Debug)]
 pub struct EventStream {
     history: Arc<History>,

@@ -89,15 +89,14 @@ fn inode(line: &str, table: &str, address: SocketAddr) -> Option<String> {
     let (ip, port) = local.split_once(':')?;
     let listens = table.starts_with("udp") || *state == LISTENS;
     let everywhere = ip.bytes().all(|digit| digit == b'0');
-    // A socket on the same port causes a conflict, unless the socket is bound to a different IPv4
-    // address of this host.
+    // A socket on the same port normally causes a conflict. The exception is a socket that is bound
+    // to a different IPv4 address of this host.
     let here = everywhere || table.ends_with('6') || Some(ip) == hex(address).as_deref();
     let same_port = u16::from_str_radix(port, 16) == Ok(address.port());
     (listens && here && same_port).then(|| format!("socket:[{inode}]"))
 }
 
-/// An IPv4 address as `/proc/net` writes it: as a number in the machine's byte
-/// order.
+/// An IPv4 address in the format of `/proc/net`: a number in the machine's byte order.
 fn hex(address: SocketAddr) -> Option<String> {
     match address {
         SocketAddr::V4(v4) => Some(format!("{:08X}", u32::from_ne_bytes(v4.ip().octets()))),

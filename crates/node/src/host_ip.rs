@@ -4,8 +4,8 @@
 //! such an address also needs the index of the interface (the zone of RFC 4007). This index has no
 //! meaning on other hosts, so packets and member lists do not contain it. A node uses only one
 //! interface, and reaches all link-local peers through that interface. The node adds the index of
-//! that interface to each link-local address that it passes to a socket. It removes the index from
-//! each address that a socket returns.
+//! that interface to each link-local address that it passes to a socket. The node removes the index
+//! from each address that a socket returns.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
@@ -14,7 +14,7 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 #[derive(Clone, Copy, Debug)]
 pub struct HostIp {
     ip: IpAddr,
-    /// The index of the interface. It is 0 if the index is unknown and not needed.
+    /// The index of the interface. The value is 0 if the index is unknown and not needed.
     interface: u32,
 }
 
@@ -23,7 +23,7 @@ impl HostIp {
         Self { ip, interface }
     }
 
-    /// The address without its interface, as it is advertised to other nodes.
+    /// The address without its interface. This form is advertised to other nodes.
     pub fn ip(self) -> IpAddr {
         self.ip
     }

@@ -32,7 +32,7 @@ pub(crate) struct Interface {
 }
 
 impl Interface {
-    /// Finds the interface that has `address` now.
+    /// Finds the interface to which `address` is currently assigned.
     ///
     /// # Errors
     /// If no interface has this address, or the operating system cannot list the interfaces.

@@ -111,7 +111,7 @@ mod tests {
     /// A line of the log: its level, and its fields as text.
     type Line = (Level, BTreeMap<&'static str, String>);
 
-    /// Collects the lines that the log of a program would show.
+    /// Collects the lines that a program would write to its log.
     #[derive(Clone, Default)]
     struct Log(Arc<Mutex<Vec<Line>>>);
 

@@ -2,8 +2,8 @@
 //!
 //! First, the new sockets are opened. Then all packets in the old sockets are read, and the old
 //! sockets are closed. Finally, the node announces its new address to the other nodes. Packets can
-//! be lost until the move is complete. If another program uses the port at the new address, the
-//! node keeps its old sockets and tries again.
+//! be lost during the move. If another program uses the port at the new address, the node keeps its
+//! old sockets and tries again.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -56,8 +56,8 @@ impl Home {
         })
     }
 
-    /// The address to which the sockets are bound. The returned channel reports each change of this
-    /// address.
+    /// The address to which the sockets are bound. The returned channel is notified of each change
+    /// of this address.
     pub(crate) fn bound(&self) -> watch::Receiver<SocketAddr> {
         self.bound.subscribe()
     }
@@ -167,8 +167,8 @@ impl Moving {
             return false;
         };
         if open.to.is(&home.location) {
-            // The target is the address that the node already uses: the network has changed back.
-            // So no move is needed.
+            // The node already uses the target address, because the network has returned to its
+            // previous state. So no move is needed.
             return false;
         }
         let Err(error) = home.move_to(&open.to, shell, buffer).await else {

@@ -39,7 +39,7 @@ use crate::tags::check_tags;
 use crate::{clock, entries, names, own_keys, own_tags};
 
 /// A running node. If this value is dropped, the node stops at once, without telling the cluster
-/// that it leaves. [`Node::stop`] does the same.
+/// that it is leaving. [`Node::stop`] does the same.
 #[derive(Debug)]
 pub struct Node {
     member: Member,
@@ -326,7 +326,7 @@ impl Node {
     }
 }
 
-/// Listens for changes of the network, if the kernel allows that.
+/// Subscribes to the kernel's notifications about network changes, if possible.
 fn watch_network() -> Option<Watch> {
     let watch = Watch::new();
     if let Err(error) = &watch {
@@ -433,8 +433,8 @@ fn promises(store: &Store, state: &mut State) -> Result<Written, StartError> {
     }
     record_file::put_aside(dir, clock::wall_ms()).map_err(failed)?;
     let written = Written::default();
-    // Write the record file before the caller saves the state. The saved state has `founding` set,
-    // which means that the record file must exist.
+    // Write the record file before the caller saves the state. In the saved state, `founding` is
+    // `true`, which means that the record file must exist.
     record_file::write(store, state.id, &written).map_err(failed)?;
     state.founding = true;
     Ok(written)

@@ -11,11 +11,11 @@ use dui_core::{ClusterName, Keyring, NodeName, Role};
 use crate::place::{self, Place};
 use crate::tags::Tags;
 
-/// A port, and whether an operator has set it. If the node runs on loopback and its default port is
-/// in use, the node takes the next free port.
+/// A port number, and whether an operator has set this number. If the node runs on loopback and its
+/// default port is in use, the node takes the next free port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Port {
-    /// The number of the port. With 0, the kernel chooses one.
+    /// The number of the port. If the number is 0, the kernel chooses a free port.
     pub number: u16,
     /// `true` if the port was set by a flag, an environment variable or a configuration file.
     pub asked: bool,
@@ -183,12 +183,12 @@ pub struct Options {
     /// The address of all sockets. Default 127.0.0.1. With an interface or `Auto`, the node
     /// switches to a new address when the host's addresses change. A fixed address never changes.
     pub bind: Place,
-    /// If set, this address is advertised to other nodes instead of the bound address. If the value
-    /// resolves to a different address later, the node advertises the new address.
+    /// If this is set, other nodes are told to use this address instead of the bound address. If
+    /// the value resolves to a different address later, the node advertises the new address.
     pub advertise: Option<Place>,
     /// The address that an orchestrator has assigned to this node. In Kubernetes, this is
-    /// status.podIP. The value is used only if `bind` and `advertise` specify no address. It is
-    /// ignored if this machine does not have the address.
+    /// status.podIP. The value is ignored if `bind` or `advertise` specifies an address. It is also
+    /// ignored if this machine does not have the assigned address.
     pub pod_ip: Option<IpAddr>,
     /// The peer port, for UDP and TCP. Default 7781.
     pub peer_port: Port,
@@ -206,18 +206,19 @@ pub struct Options {
     /// The longest time for leaving the cluster. Default 8 s, because Docker kills a stopping
     /// container after 10 s.
     pub leave_timeout: Duration,
-    /// The memory limit for shared entries, in bytes. It includes overhead, and does not include
-    /// tombstones. Default 256 MiB. A write that would exceed the limit is refused. Existing
-    /// entries are never evicted. Every node stores all entries, so use the same value on all
-    /// nodes.
+    /// The memory limit for shared entries, in bytes. Overhead counts towards this limit, but
+    /// tombstones are not counted. Default 256 MiB. A write that would exceed the limit is refused.
+    /// Existing entries are never evicted. Every node stores all entries, so use the same value on
+    /// all nodes.
     pub shared_bytes_max: u64,
-    /// The memory limit for tombstones, in bytes. It includes overhead. Default 128 MiB. Each
-    /// deleted or expired entry leaves a tombstone of about 100 bytes, which is kept for
+    /// The memory limit for tombstones, in bytes. Overhead counts towards this limit. Default 128
+    /// MiB. Each deleted or expired entry leaves a tombstone of about 100 bytes, which is kept for
     /// `tombstone_life`. If the limit is exceeded, writes are refused. Use the same value on all
     /// nodes.
     pub tombstone_bytes_max: u64,
     /// How long tombstones are kept. Default 30 days. If two nodes are separated for longer than
-    /// this, they exchange no entries until an operator decides which entries to keep.
+    /// this, they stop exchanging entries. They continue after an operator has decided which
+    /// entries to keep.
     pub tombstone_life: Duration,
     /// How far this node's clock is allowed to be ahead of the median of its peers' clocks. If the
     /// clock is further ahead, the node refuses to write shared entries and to publish events. A
@@ -226,16 +227,16 @@ pub struct Options {
     pub clock_ahead_max: Duration,
     /// The memory limit for requests from clients and other nodes, in bytes. It covers the request
     /// bodies, and the answers that have not been read yet. Default 64 MiB. Above this limit,
-    /// requests are refused, and calls between nodes wait. A request is always accepted if no other
-    /// request is in progress.
+    /// requests are refused, and calls between nodes wait. As an exception, a request is always
+    /// accepted if it is the only request in progress.
     pub request_bytes_max: u64,
     /// How many managers create the cluster together, including this manager: 1 to 15, preferably
-    /// an odd number. Default `None`. If this is `None`, the first manager on loopback creates the
-    /// cluster alone. A manager on a non-loopback address then never creates a cluster, and can
-    /// only join one.
+    /// an odd number. Default `None`. With `None`, the first manager on loopback creates the
+    /// cluster alone. On other addresses, a manager with `None` never creates a cluster: it can
+    /// only join an existing cluster.
     pub expect: Option<u32>,
-    /// Allows managers without a data directory to create a cluster together on non-loopback
-    /// addresses. If all these managers fail at once, their replicated state is lost.
+    /// Allows managers on non-loopback addresses to create a cluster together, even if they have no
+    /// data directory. If all these managers fail at once, their replicated state is lost.
     pub ephemeral: bool,
     /// The highest number of managers that vote. The other managers are stand-bys: they can replace
     /// a voter. Default 5.

@@ -2,8 +2,8 @@
 //!
 //! The key of the entry ends with the node's id. Like every shared entry, this entry spreads to all
 //! nodes, is durable, and may be larger than a packet. The entry expires after a day, but a running
-//! node renews the entry before that. So if a node never comes back with the same id, its entry
-//! disappears by itself.
+//! node renews the entry before it expires. So if a node never comes back with the same id, its
+//! entry disappears by itself.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use crate::handle::Handle;
 use crate::shared::{SharedWrite, WriteFailure};
 
 const LIFE: Duration = Duration::from_secs(24 * 3_600);
-/// The node renews its own shared entry when less than this time remains before the entry expires.
-/// If the entry has expired while the machine was suspended, the node writes the entry again soon
-/// after the machine wakes up.
+/// When the remaining lifetime of the node's own shared entry is shorter than this, the node renews
+/// the entry. If the entry has expired while the machine was suspended, the node writes the entry
+/// again soon after the machine wakes up.
 const RENEW_BELOW: Duration = Duration::from_secs(16 * 3_600);
 /// How often a node checks whether it must renew its own shared entry.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(60);
@@ -42,7 +42,7 @@ pub(crate) struct OwnEntry<'a> {
     key: EntryKey,
 }
 
-/// The entry, as it is stored now.
+/// The currently stored entry.
 pub(crate) struct Present {
     pub(crate) value: Vec<u8>,
     left: Duration,
@@ -99,8 +99,8 @@ impl<'a> OwnEntry<'a> {
         self.store(SharedWrite::Delete { key }).await
     }
 
-    /// Carries out the write, and repeats it until it is accepted. A write can be refused for a
-    /// while, for example because a clock is wrong or a disk is full.
+    /// Carries out the write, and repeats it until it is accepted. Writes might be refused
+    /// temporarily, for example because a clock is wrong or a disk is full.
     async fn store(&self, write: SharedWrite) -> Result<(), HandleError> {
         let mut told = false;
         loop {

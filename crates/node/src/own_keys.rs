@@ -1,12 +1,12 @@
 //! Own keys: replaces the cluster keys of a running node, and publishes their
 //! fingerprints.
 //!
-//! Members that have only one key can communicate only if they have the same key. In that case, no
-//! fingerprints are needed. As soon as one node has several keys or gets a new key, every node
-//! publishes the fingerprints of its keys.
+//! If each member has a single key, all members that can communicate must have the same key. So no
+//! fingerprints are needed in that case. As soon as one node has several keys or gets a new key,
+//! every node publishes the fingerprints of its keys.
 //!
 //! Each node writes its fingerprints to its [own entry](crate::own_entry) `dui/keys/ID`, as a JSON
-//! object such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is the one that encrypts. The
+//! object such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is used for encryption. The
 //! fingerprints show whether the next step of a key rotation is safe: see [`dui_core::rotation`].
 //! The keys themselves are never sent.
 
@@ -28,8 +28,8 @@ const KEYS: Kind = Kind {
     remedy: "\"dui keys\" shows no keys of this node until its shared entries can be written; it keeps trying",
 };
 
-/// How often this node checks whether another node has published key fingerprints. If so, this node
-/// publishes the fingerprints of its own keys too.
+/// How often this node checks whether another node has published key fingerprints. If this node
+/// finds such fingerprints, it publishes the fingerprints of its own keys too.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// The JSON value of the shared entry in which a node publishes the fingerprints of its keys.
@@ -46,9 +46,9 @@ impl Handle {
 
     /// Replaces the cluster keys. The first key encrypts, and all keys decrypt. If a key is
     /// removed, the streams that were opened with it are closed. Returns the live members that can
-    /// no longer communicate with this node after the change. A member is not returned if its keys
-    /// are unknown. Two nodes can communicate only if each node has the key with which the other
-    /// node encrypts.
+    /// no longer communicate with this node after the change. Members with unknown keys are left
+    /// out of the result. Two nodes can communicate only if each node has the key with which the
+    /// other node encrypts.
     ///
     /// # Errors
     /// [`HandleError::Keys`] if the change would turn encryption on or off. In that case, the keys

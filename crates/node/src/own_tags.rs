@@ -2,7 +2,8 @@
 //!
 //! Each node with tags has an [own entry](crate::own_entry) with the key `dui/tags/ID`. The entry
 //! contains the tags as a JSON object with string values. Any client can change the tags by writing
-//! this entry. When the node restarts, it overwrites the entry with its configured tags.
+//! this entry. When the node restarts, it replaces the contents of the entry by the configured
+//! tags.
 
 use dui_core::NodeId;
 use tokio::time::sleep;
@@ -33,7 +34,8 @@ impl Handle {
     }
 }
 
-/// Keeps the entry with this node's tags up to date, until the node stops.
+/// Publishes this node's tags in a shared entry, and keeps the entry up to date. Runs until the
+/// node stops.
 pub(crate) async fn keep(handle: Handle, tags: Tags) {
     tokio::select! {
         () = handle.core.stopped() => {}

@@ -1,9 +1,9 @@
 //! Ports: opens the sockets of a node, and chooses another port if the default port is in use.
 //!
-//! The node chooses another port only on loopback, and only if no operator has set the port. In
-//! that case, the node takes the next free port, so several nodes can run on one host without
-//! flags. In all other cases, a port that is in use is an error, because other nodes and clients
-//! expect the node at the configured port.
+//! The node can choose another port if two conditions are true: the node runs on loopback, and the
+//! operator has not set the port. In that case, the node takes the next free port, so several nodes
+//! can run on one host without flags. In all other cases, a port that is in use is an error,
+//! because other nodes and clients expect the node at the configured port.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -95,8 +95,7 @@ fn listen(address: SocketAddr, spare: &mut Option<Socket>) -> io::Result<TcpList
     let socket = bound(address, spare, || {
         let socket = socket(address, Type::STREAM, Protocol::TCP)?;
         // Without this option, a restarted node could not use its port while old connections are in
-        // the state TIME_WAIT. Even with this option, a port cannot be bound while another socket
-        // listens on it.
+        // the state TIME_WAIT. The option does not allow two sockets to listen on the same port.
         socket.set_reuse_address(true)?;
         Ok(socket)
     })?;
@@ -151,7 +150,7 @@ mod tests {
 
     use super::*;
 
-    /// An address that only this test uses, so that its ports are free.
+    /// No other test uses this address, so the ports at this address are free.
     fn ip(last: u8) -> IpAddr {
         IpAddr::from([127, 0, 91, last])
     }

@@ -20,7 +20,7 @@ const QUEUES: Interest = Interest::READABLE.add(Interest::ERROR);
 /// The polling interval for a socket that could not be registered with the tokio runtime.
 const RETRY: Duration = Duration::from_millis(10);
 
-/// The peer socket, and the event that the node waits for before it reads the socket again.
+/// The peer socket, and the event that triggers the next read of this socket.
 #[derive(Debug)]
 pub(crate) struct Readiness {
     socket: Arc<PeerSocket>,
@@ -71,8 +71,8 @@ impl Readiness {
     }
 
     /// Waits until the node has to read the socket. Returns which kernel queues to read: the
-    /// packets, the error reports, or both. Further calls return at once, until [`Self::drained`]
-    /// is called. Safe to cancel.
+    /// packets, the error reports, or both. After that, this function returns immediately each
+    /// time, until [`Self::drained`] is called. Safe to cancel.
     pub(crate) async fn wait(&mut self) -> io::Result<Ready> {
         let mut queues = Ready::READABLE | Ready::ERROR;
         match &self.wakes {

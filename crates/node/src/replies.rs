@@ -4,9 +4,9 @@
 //! time. So the results are grouped by tokio runtime, and each group is passed to one helper task
 //! on its runtime. The helper task then wakes the waiting tasks without further system calls.
 //!
-//! It is slow to free memory that another thread has allocated, or to update a reference count that
-//! another thread also updates. So the memory that holds a result is both allocated and freed on
-//! the thread of the waiting task.
+//! Two operations are slow: freeing memory that another thread has allocated, and updating a
+//! reference count from several threads. So the memory that holds a result is both allocated and
+//! freed on the thread of the waiting task.
 
 use std::fmt;
 

@@ -2,8 +2,8 @@
 //! when a checkpoint is written.
 //!
 //! When the core accepts a write, it returns a ticket (a number that identifies the write). The
-//! result comes later, when the write is durable on this node and on as many other members as
-//! requested. All writes of one request are answered together.
+//! result comes later, when the write is durable on this node and on the requested number of other
+//! members. All writes of one request are answered together.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -88,13 +88,13 @@ pub(crate) struct WriteRequest {
     pub(crate) reply: ReplyTo<Answer>,
 }
 
-/// The results of a request, and its original writes. The writes are returned so that the caller
-/// frees them. Freeing memory is faster on the thread that has allocated the memory. If the request
-/// waits for other members, the list of writes is empty.
+/// The results of a request, and the original writes of that request. The writes are returned so
+/// that the caller frees them. Freeing memory is faster on the thread that has allocated the
+/// memory. If the request waits for other members, the list of writes is empty.
 type Answer = (Vec<WriteResult>, Vec<SharedWrite>);
 
-/// Write requests that wait for their results from the core. The map key is the ticket of a
-/// request's first write.
+/// The pending requests to write entries. They wait for their results from the core. The map key is
+/// the ticket of a request's first write.
 #[derive(Debug, Default)]
 pub(crate) struct Writes {
     requests: BTreeMap<Ticket, Waiting>,
@@ -156,9 +156,9 @@ impl Writes {
             }
             if acks != Acks::Here {
                 // Free the writes now instead of keeping them until the reply. Acks from other
-                // members can take a minute, and the caller might give up earlier. If the writes
-                // were kept after that, their memory would no longer count towards the node's
-                // memory limit for requests.
+                // members can take a minute, and the caller might give up earlier. After the caller
+                // has given up, the writes no longer count towards the node's memory limit for
+                // requests. So keeping the writes could exceed that limit.
                 writes = Vec::new();
             }
             let waiting = Waiting {

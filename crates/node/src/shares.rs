@@ -1,9 +1,9 @@
 //! Shares: limits how much of a resource one client can use.
 //!
 //! A fixed limit per client would be too low if there is only one client, and too high if there are
-//! many clients. So the limit depends on what is still free: the amount that a client uses can be
-//! at most 15 times the amount that remains free. A single client gets 15/16 of the resource. Two
-//! clients get 15/31 each. So there is always something left for another client.
+//! many clients. So the limit depends on the free amount. A client can use at most 15 times the
+//! amount that remains free. A single client gets 15/16 of the resource. Two clients get 15/31
+//! each. So there is always something left for another client.
 //!
 //! Source: Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory
 //! Packet Switches", IEEE/ACM Transactions on Networking 6(2), 1998.
@@ -127,7 +127,7 @@ mod tests {
         Some(Consumer::Named(name.into()))
     }
 
-    /// Takes one unit for each client in turn, until none of them can take more.
+    /// Takes one unit for each client in turn, until no client can take more.
     fn fill(shares: &mut Shares, limit: usize, consumers: &[Option<Consumer>]) -> Vec<usize> {
         let mut taken = vec![0; consumers.len()];
         loop {

@@ -1,7 +1,7 @@
 //! Shell: passes inputs to the core, and carries out the outputs of the core.
 //!
-//! The order of the outputs matters. If the core asks to persist an urgent record, the shell must
-//! make this record durable before it sends any later packet or frame.
+//! The order of the outputs matters. The core can ask the shell to store an urgent record. The
+//! shell must make this record durable before the shell sends any later packet or frame.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,8 +26,7 @@ use crate::streams::Streams;
 use crate::udp::PeerSocket;
 use crate::{clock, journal};
 
-/// The largest number of peer addresses that the node uses as hints when it selects its own
-/// address.
+/// When the node selects its own address, it uses at most this many peer addresses as hints.
 const KNOWN_MAX: usize = 8;
 
 /// The writers of a data directory.
@@ -39,7 +38,7 @@ pub(crate) struct DataDir {
     pub(crate) entries: entries::Writer,
 }
 
-/// The core (the protocol logic), and the I/O resources that execute the actions that it requests.
+/// The core (the protocol logic), and the I/O resources for the core's actions.
 #[derive(Debug)]
 pub(crate) struct Shell {
     /// The core. It is boxed because its size is 7 KiB. Without the box, each move of the shell
@@ -69,9 +68,9 @@ pub(crate) struct Shell {
     /// Streams that ended while `carry_out` was processing the core's outputs. `carry_out` reports
     /// these streams to the core after it has processed all outputs.
     ended: Vec<(StreamId, EndOfStream)>,
-    /// The sequence number of a batch of entries that `carry_out` must still report to the core as
-    /// stored. The field is used only if there is no data directory. In that case, each batch
-    /// counts as stored at once.
+    /// Without a data directory, each batch of entries counts as stored immediately. This field is
+    /// the sequence number of such a batch. `carry_out` must tell the core that this batch is
+    /// stored. With a data directory, the field is not used.
     stored: Option<u64>,
     /// The sequence number of the last batch that was sent to the thread that writes entries.
     last_batch: u64,
@@ -226,8 +225,8 @@ impl Shell {
         if self.last_batch > earlier_batch {
             self.wait_for_batch(self.last_batch).await?;
         }
-        // `carry_out` ignores a failed write. So write the state, which now includes `choice`, once
-        // more and check the result.
+        // The state now includes `choice`. But `carry_out` ignores a failed write. So write the
+        // state once more, and check the result.
         if let Some(dir) = &mut self.data_dir {
             let written = dir.state.write(self.peer.to_keep(true)).await;
             let event = "storage_recovered";
@@ -258,8 +257,8 @@ impl Shell {
         Err(HandleError::Stopped)
     }
 
-    /// Calls the core if the core's timer is due. If the node is leaving and the leave timeout has
-    /// expired, stops waiting for confirmations from peers.
+    /// Calls the core if the core's timer is due. Also checks the timeout of a leaving node. After
+    /// that timeout, the node stops waiting for confirmations from peers.
     pub(crate) async fn take_due_timers(&mut self) {
         let now = clock::mono();
         if self.wake_at.is_some_and(|at| at <= now) {
@@ -339,7 +338,7 @@ impl Shell {
     }
 
     /// Returns the current time for the next input to the core. If the process was suspended, this
-    /// function first reports the suspension to the core, and passes a new random seed.
+    /// function first reports the suspension to the core, and gives the core a new random seed.
     ///
     /// Returns `None` if the system cannot provide the seed. The node must then send nothing,
     /// because it might use a nonce twice.

@@ -1,4 +1,4 @@
-//! Tags: labels with a key and a value that a node publishes about itself.
+//! Tags: labels that a node publishes about itself. Each label has a key and a value.
 
 use std::collections::BTreeMap;
 

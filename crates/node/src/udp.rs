@@ -5,11 +5,11 @@
 //! would wake the node after each sent packet.
 //!
 //! With `IP_RECVERR`, the kernel stores the ICMP errors for a socket. The error *port unreachable*
-//! can show that no process uses the port any more. The node uses this error only if the packet's
-//! destination host has reported it. All other errors are ignored, because they concern the route:
-//! for example, a router or a firewall reports them. The sender address of an ICMP message can be
-//! forged. But the message quotes a part of the original packet. This module passes the quoted
-//! bytes to the core, which checks that this node really sent that packet.
+//! can show that no process uses the port any more. The node uses this error only if it comes from
+//! the host to which the packet was sent. All other errors are ignored, because they concern the
+//! route: for example, they come from a router or a firewall. The sender address of an ICMP message
+//! can be forged. But the message quotes a part of the original packet. This module passes the
+//! quoted bytes to the core, which checks that this node really sent that packet.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -66,7 +66,8 @@ pub(crate) enum Look<T> {
     Empty,
 }
 
-/// A host has reported that no process uses the port to which a packet was sent.
+/// A packet was sent to a port, and the destination host has reported that no process uses this
+/// port.
 #[derive(Debug)]
 pub(crate) struct PortUnreachable {
     /// The address to which the packet was sent. The report comes from the same
@@ -144,8 +145,8 @@ impl PeerSocket {
         }
     }
 
-    /// Returns the next ICMP *port unreachable* report. Returns `Useless` if the next error report
-    /// does not show that a port is closed.
+    /// Reads the next error report. Returns the report if it is an ICMP *port unreachable* error.
+    /// Returns `Useless` for any other report.
     pub(crate) fn refusal(&self) -> Look<PortUnreachable> {
         match self.next_error() {
             Ok(Some(refusal)) => Look::Found(refusal),

@@ -18,7 +18,7 @@ thread_local! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(feature = "simulation"), allow(unreachable_pub))]
 pub enum Bug {
-    /// Before a read, a leader does not ask the other voters whether it still leads.
+    /// Before a read, a leader does not ask the other voters whether it is still the leader.
     SkippedReadIndex,
     /// A leader that was restarted continues to lead in its old term, without a new
     /// election.

@@ -1,5 +1,5 @@
-//! Codec: encodes the records of the managers' log, and the data that the Raft
-//! library stores with them.
+//! Codec: encodes the records of the managers' log. It also encodes the data that the Raft library
+//! stores with these records.
 //!
 //! The encoding is Protocol Buffers. A record is one message. Some of its fields are defined here,
 //! and the fields of a [`Command`] are defined in `dui-managers`. An unknown field is skipped. But

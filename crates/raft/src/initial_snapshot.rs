@@ -2,9 +2,9 @@
 //!
 //! After a cluster is lost, a single manager creates a new cluster from its own copy of the agreed
 //! state, or from a backup. The state is written as a snapshot, and the log begins after the
-//! snapshot. The manager syncs both to disk, and then saves its membership in the new cluster. The
-//! snapshot and the log are used only after this last step. Managers that join later receive the
-//! snapshot in the usual way.
+//! snapshot. The manager syncs the snapshot and the log to disk, and then saves its membership in
+//! the new cluster. The snapshot and the log are used only after this last step. Managers that join
+//! later receive the snapshot in the usual way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -204,8 +204,8 @@ mod tests {
             last = token;
             group.stop().await;
         }
-        // Without the snapshot, the records before the start of the log are lost. So the
-        // group must refuse to start.
+        // The snapshot replaces the records before the start of the log. If it is missing, these
+        // records are lost. So the group must refuse to start.
         std::fs::remove_file(dir.path().join("snapshot")).unwrap();
         let place = Some(Directory::new(dir.path()));
         let transport = Arc::new(NoPeers);

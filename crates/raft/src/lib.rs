@@ -1,9 +1,9 @@
 //! The Raft group of the managers, run by the library openraft.
 //!
 //! [`group`] runs Raft on one manager. [`store`] is the manager's log on disk. [`initial_snapshot`]
-//! writes the first state of a group that continues an earlier group. No other crate uses openraft
-//! directly. `dui-managers` defines the state that the group agrees on, and the decisions of its
-//! managers.
+//! writes the first state of a new group that takes over the data of an earlier group. No other
+//! crate uses openraft directly. `dui-managers` defines the replicated state of the group, and the
+//! decisions of the managers.
 //!
 //! The feature `simulation` makes a group deterministic: its behavior depends only on a random
 //! seed. Only `dui-groups` enables this feature.

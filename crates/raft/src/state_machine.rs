@@ -4,9 +4,9 @@
 //! The state is in memory. The log is on disk. From time to time, a snapshot replaces the oldest
 //! records of the log.
 //!
-//! Readers watch [`Agreed`], which changes at most once for each batch of records. Records that
-//! change the consistent entries do not wake these readers, because there can be thousands of such
-//! records a second. Only a [`KvObserver`] is notified of such records.
+//! Readers watch [`Agreed`], which changes at most once for each batch of records. If a record
+//! changes the consistent entries, it does not wake these readers. The reason is that there can be
+//! thousands of such records per second. Only a [`KvObserver`] is notified of such records.
 //!
 //! A state can have a million entries, and reading, writing or freeing so many entries takes up to
 //! a second. This work runs on other threads, so it does not block the node. After a start, a
@@ -34,8 +34,8 @@ use crate::runtime::spawn_blocking;
 use crate::store::{LogStore, Pieces, Snapshots, StoreError};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
 
-/// The largest number of records that `apply` handles without yielding afterwards. After a
-/// larger batch, `apply` yields, so that other tasks can run.
+/// If a batch has more records than this, `apply` yields after the batch, so that other tasks can
+/// run.
 const BATCH_MAX: usize = 64;
 
 /// The agreed state, together with the id of the last record that was applied to it.
@@ -53,7 +53,7 @@ impl Agreed {
         self.membership.voter_ids().map(|id| id.0).collect()
     }
 
-    /// Whether no voter has a disk.
+    /// Whether all voters run without a disk.
     pub fn is_ephemeral(&self) -> bool {
         let membership = self.membership.membership();
         let mut voters = membership.voter_ids();
@@ -105,8 +105,8 @@ impl Agreed {
 /// An observer of the consistent entries. If a batch of records affects these entries, the observer
 /// is notified after the batch is applied. The node provides the observer.
 pub trait KvObserver: Debug + Send + Sync + 'static {
-    /// Reports that all commands up to the time `agreed_ms` are applied. `is_visible` is
-    /// `false` if these commands have only renewed leases.
+    /// Reports that all commands up to the time `agreed_ms` are applied. `is_visible` is `false` if
+    /// the only effect of these commands was to renew leases.
     fn applied(&self, agreed_ms: u64, is_visible: bool);
 }
 
@@ -187,8 +187,9 @@ pub(crate) struct Loading {
 }
 
 impl Loading {
-    /// Reads the state, and then calls `begin`. With a million entries, reading takes about
-    /// a second. Tasks that wait for the state continue only after `begin` has returned.
+    /// Reads the state, and then calls `begin`. With a million entries, reading takes about a
+    /// second. Other tasks may be waiting for the state. They continue only after `begin` has
+    /// returned.
     pub(crate) fn run(self, begin: impl FnOnce()) {
         let (agreed, loaded) = (self.agreed.clone(), self.loaded.clone());
         let read = self.read().map(|state| {
@@ -281,7 +282,7 @@ impl StateMachine {
     }
 }
 
-/// Saves a snapshot of the state as it was when this builder was created.
+/// Saves a snapshot. The snapshot contains the state from the time when this builder was created.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     /// The state to save. `None` if the state could not be read, or if it was already saved.
@@ -355,9 +356,9 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(())
     }
 
-    /// Returns the snapshot that openraft asks for. While the state is still being loaded, openraft
-    /// needs only the metadata of the snapshot on disk. After loading, openraft needs a snapshot
-    /// that it can send to another manager, so this method returns the newest state.
+    /// Returns the snapshot that openraft asks for. Until the state has been loaded, openraft needs
+    /// only the metadata of the snapshot on disk. After loading, openraft needs a snapshot that it
+    /// can send to another manager, so this method returns the newest state.
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         if !self.loaded.is_over() {
             let saved = self.saved.clone();

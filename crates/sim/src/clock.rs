@@ -2,7 +2,7 @@
 //!
 //! Monotonic time runs at the rate of the host's oscillator. The wall clock runs at the same rate,
 //! and can also be set to any time. The *true time* is the global time of the simulation. A host
-//! cannot read the true time, and both of its clocks can differ from it.
+//! cannot read the true time. Both clocks of a host can differ from the true time.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ const MILLION: i128 = 1_000_000;
 pub struct Clock {
     /// How far the wall clock is ahead of the true time, in ms.
     wall_ahead_ms: i64,
-    /// How much faster than the true time both clocks run, in parts per million.
+    /// The drift of both clocks, in parts per million. A positive value means that they run too
+    /// fast.
     drift_ppm: i32,
     /// The true time at which `drift_ppm` was last set. `mono` is the monotonic time at
     /// that moment.

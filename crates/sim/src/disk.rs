@@ -1,9 +1,9 @@
 //! Disk: the simulated data directory of a host. Its data survives a restart of the process.
 //!
-//! A node saves its state as a record. The simulator writes this record by the same rules as a real
-//! node. An urgent record is written at once, before the node continues. Other records are written
-//! at most once in five seconds. After a failed write, the node continues, and tries again after
-//! ten seconds.
+//! A node saves its state as a record. The simulator and a real node use the same rules to write
+//! this record. An urgent record is written at once, before the node continues. For other records,
+//! there is at most one write every five seconds. After a failed write, the node continues, and
+//! tries again after ten seconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,8 +38,8 @@ impl Disk {
         self.durable.as_ref()
     }
 
-    /// Writes a record now, or keeps it as the pending record. If the record is still
-    /// pending, returns the time at which to call [`Disk::retry`].
+    /// Writes a record now, or keeps it for a later write (the record is then *pending*). If the
+    /// record was not written, returns the time at which to call [`Disk::retry`].
     pub(crate) fn write(&mut self, now: Ns, record: Record) -> Option<Ns> {
         if !self.kept {
             return None;
@@ -67,7 +67,7 @@ impl Disk {
         self.full.then_some(self.not_before)
     }
 
-    /// Whether a record is pending, and the time to write it has come.
+    /// Whether a pending record must be written now.
     pub(crate) fn is_due(&self, now: Ns) -> bool {
         self.pending.is_some() && now >= self.not_before
     }

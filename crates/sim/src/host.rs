@@ -1,6 +1,6 @@
 //! Host: one simulated machine. It has an address, clocks, a disk, and at most one process.
 //!
-//! While a process is stopped or busy, incoming packets wait in its sockets. If the sockets are
+//! When a process is stopped or busy, incoming packets wait in its sockets. If the sockets are
 //! full, further packets are dropped. A process first reads a batch of input, then checks its
 //! timer, and then repeats both steps. A real node works in the same order.
 
@@ -20,7 +20,7 @@ use crate::queue::Ns;
 /// The index of a host. Hosts are numbered in the order in which they were built.
 pub type Place = usize;
 
-/// The largest number of bytes that wait in a socket (Linux: rmem_default).
+/// The size of a socket's receive buffer, in bytes (Linux: rmem_default).
 const SOCKET_BYTES_MAX: usize = 212_992;
 /// The number of bytes that each packet occupies in a socket buffer, in addition to its own
 /// length.
@@ -46,8 +46,8 @@ pub struct Host {
     pub id: NodeId,
     /// The address that the node advertises.
     pub address: SocketAddr,
-    /// The address at which other hosts see this host. It differs from `address` if the
-    /// host is behind a NAT, or if the host's address has changed and the node was not
+    /// The address at which other hosts see this host. It differs from `address` if the host is
+    /// behind a NAT. It also differs if the host's address has changed and the node was not
     /// informed.
     pub outer: SocketAddr,
     /// The cluster that the node belongs to.
@@ -170,15 +170,16 @@ pub(crate) struct Process {
     pub(crate) peer: Box<Peer>,
     pub(crate) pause: Pause,
     pub(crate) leaving: bool,
-    /// The time at which the core (`Peer`) must be called next, and the timer that expires at this
-    /// time. The time is measured on the host's own clock.
+    /// The next timer of the `Peer`, and the time at which this timer expires. The time is measured
+    /// on the host's own clock.
     pub(crate) wake: Option<(Mono, Timer)>,
     /// The simulated time of this process's current `Wake` event in the event queue. The queue can
     /// also hold outdated `Wake` events, which are ignored.
     pub(crate) armed: Option<Ns>,
     /// The simulated time until which the process is busy and reads no input.
     pub(crate) busy_until: Ns,
-    /// CPU time that the process has used, but that is not yet charged to a shared CPU core.
+    /// CPU time that the process has used, but that is not yet added to the busy time of a shared
+    /// CPU core.
     pub(crate) computed: Ns,
     /// Whether a `GoOn` event for this process is in the queue.
     pub(crate) goes_on: bool,

@@ -4,8 +4,8 @@
 //! A [`World`] is one simulation. It has hosts on a [`Network`]. The processes on these hosts can
 //! stall, crash and move. The network can lose, duplicate and delay packets. Clocks can be wrong,
 //! and disks can be full. One seed determines all random choices. Two runs with the same seed have
-//! the same [`Trace`], in debug and release builds. To guarantee this, the simulator reads no wall
-//! clock, starts no thread, and never iterates in hash order.
+//! the same [`Trace`], even if one is a debug build and the other is a release build. To guarantee
+//! this, the simulator reads no wall clock, starts no thread, and never iterates in hash order.
 //!
 //! The crate has several layers. The lowest layer does not depend on dui, and consists of [`Dice`]
 //! (random numbers), `queue` and `slab`. [`Network`] decides what happens to a packet. [`Host`] is

@@ -1,10 +1,10 @@
 //! Network: decides whether a packet arrives, and when.
 //!
-//! Each packet must pass four checks. The first is the partition: hosts in different groups cannot
-//! reach each other. The second is the link between the two hosts, which can be cut in each
-//! direction separately. The third is the size limit of the path. Finally, random numbers decide
-//! whether the packet is lost, delayed or duplicated. Streams use the same network, but a lost
-//! frame is retransmitted.
+//! Each packet must pass four checks. The first check is the partition: hosts in different groups
+//! cannot reach each other. The second check is the link between the two hosts. Each direction of a
+//! link can be cut separately. The third check is the size limit of the path. Finally, random
+//! numbers decide whether the packet is lost, delayed or duplicated. Streams use the same network,
+//! but a lost frame is retransmitted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -120,14 +120,15 @@ pub struct Network {
     pub duplication_ppm: u32,
     /// How many packets per million are delayed, so that later packets overtake them.
     pub reorder_ppm: u32,
-    /// The longest additional delay of a packet that is delayed because of `reorder_ppm`.
+    /// The longest additional delay that `reorder_ppm` can cause.
     pub reorder_by: Duration,
     /// Largest packet in bytes. Larger packets are lost.
     pub packet_bytes_max: usize,
     /// Whether beacons reach the other hosts of their domain.
     pub multicast: bool,
     /// Whether a sender notices that a receiver is missing. If `true`, a closed port answers with
-    /// ICMP or a reset, and the streams of a process are closed when the process exits.
+    /// an ICMP error or a TCP reset. In addition, the streams of a process are closed when the
+    /// process exits.
     pub evidence: bool,
     nics: Vec<Nic>,
     links: BTreeMap<(Place, Place), Link>,
@@ -246,8 +247,8 @@ impl Network {
         !self.is_lost(from, to, dice) && !self.is_lost(to, from, dice)
     }
 
-    /// Chooses a random one-way delay, without packet loss. Resets and ICMP messages use this delay
-    /// directly, so the simulator never loses them.
+    /// Chooses a random one-way delay, without packet loss. TCP resets and ICMP messages get only
+    /// this delay, so they are never lost.
     pub(crate) fn latency(&self, from: Place, to: Place, dice: &mut Dice) -> Ns {
         let special = self.link(from, to).and_then(|link| link.latency);
         let delay = self.nic(from).delay + self.nic(to).delay;

@@ -1,8 +1,7 @@
 //! Queue: future events, in chronological order.
 //!
-//! If two events have the same time, the one that was added first comes first. The heap contains
-//! only small keys, which are cheap to move. The events themselves are stored separately, in a
-//! `Slab`.
+//! Events with the same time keep the order in which they were added. The heap contains only small
+//! keys, which are cheap to move. The events themselves are stored separately, in a `Slab`.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -124,14 +124,15 @@ impl Town {
         self.start(name)
     }
 
-    /// Gives the node `name` the node id of `original`. Both nodes keep their addresses.
+    /// Copies the node id of `original` to the node `name`. Both nodes keep their addresses.
     pub fn copy_identity(&mut self, original: &str, name: &str) -> &mut Self {
         let (id, place) = (self.id(original), self.place(name));
         self.world.host_mut(place).id = id;
         self
     }
 
-    /// Starts a node that only diagnoses the cluster, as in `dui doctor`.
+    /// Starts a node that diagnoses the cluster, like `dui doctor`. The node does not become a
+    /// member.
     pub fn start_examiner(&mut self, name: &str) -> &mut Self {
         let place = self.place(name);
         self.world.host_mut(place).examiner = true;
@@ -312,7 +313,7 @@ impl Town {
         self.peer(viewer).member(id).map(|member| member.state)
     }
 
-    /// The leader news that `viewer` has.
+    /// The announcement of the leader that `viewer` has stored.
     pub fn leader_news(&self, viewer: &str) -> Option<&LeaderNews> {
         self.peer(viewer).leader_news()
     }
@@ -393,8 +394,8 @@ impl Town {
         place.unwrap_or_else(|| panic!("nobody is called {name}"))
     }
 
-    /// Moves new events from `world.news` to the event list of the node that reported them.
-    /// If a new process reports an event, the list of its host is cleared first.
+    /// Takes the new events from `world.news`, and adds each event to the list of the node that
+    /// reported it. If a new process reports an event, the list of its host is cleared first.
     fn listen(&mut self) {
         for news in self.world.news.drain(..) {
             let (life, events) = &mut self.told[news.place];

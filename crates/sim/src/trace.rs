@@ -1,8 +1,8 @@
 //! Trace: records everything that happens in a world, as a fingerprint or as text.
 //!
-//! The fingerprint covers the time, host, kind and bytes of every input and output. Two
-//! runs with the same seed have the same fingerprint, in every build. The text also shows
-//! the reason for each timer.
+//! The fingerprint covers the time, host, kind and bytes of every input and output. Two runs with
+//! the same seed have the same fingerprint, in every build. The text also shows why each timer was
+//! set.
 
 use std::fmt::{self, Write};
 
@@ -35,9 +35,8 @@ impl Trace {
         }
     }
 
-    /// Records a fingerprint of the inputs only. This takes half as much time as `hashed`.
-    /// The inputs determine the outputs, so two different runs still have different
-    /// fingerprints.
+    /// Records a fingerprint of the inputs only. This takes half as much time as `hashed`. The
+    /// inputs determine the outputs, so the inputs are enough to distinguish two runs.
     pub fn inputs() -> Self {
         Self {
             outputs: false,

@@ -36,8 +36,8 @@ pub struct Minute {
     pub suspected: u64,
     /// Number of reports that a member failed.
     pub failed: u64,
-    /// Number of failure reports in which both the reporter and the failed member are healthy
-    /// hosts. All hosts except the first count as healthy.
+    /// Number of times that a healthy host reported another healthy host as failed. All hosts
+    /// except the first count as healthy.
     pub wronged: u64,
     /// Number of reports that a member is alive.
     pub alive: u64,
@@ -51,10 +51,10 @@ pub struct Outcome {
     /// Time from the beginning of the fault until the last report of a failed member. `None` if
     /// there was no such report.
     pub settled_after: Option<Duration>,
-    /// The event counts for each minute of the trial.
+    /// The number of events in each minute of the trial.
     pub minutes: Vec<Minute>,
     /// A histogram of how many live members the nodes listed at the end of the fault. The key is a
-    /// number of live members. The value is the number of nodes that listed this many.
+    /// number of live members. The value is the number of nodes that listed this many live members.
     pub alive: BTreeMap<usize, usize>,
     /// Time from the end of the fault until all nodes agreed. `None` if it took
     /// more than two minutes.

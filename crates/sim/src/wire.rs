@@ -3,7 +3,8 @@
 //! Frames arrive complete and in order. While the network is cut, frames wait at the sender. The
 //! simulated kernel retransmits the frames at growing intervals, until the connection times out. So
 //! a frame that is sent during a cut arrives only after the cut has ended. If one side closes the
-//! stream, the other side sees the close only after the last frame.
+//! stream, the other side first receives all earlier frames, and then sees that the stream is
+//! closed.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -14,9 +15,9 @@ use dui_core::StreamId;
 use crate::host::Place;
 use crate::queue::Ns;
 
-/// The time after which a connection attempt fails if no answer arrives.
+/// A connection attempt fails if no answer arrives within this time.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// The time after which a handshake fails if the accepting side does not answer.
+/// A handshake fails if the accepting side does not answer within this time.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest time that the accepting side waits for the first frame. After this time, it
 /// closes the stream.
@@ -54,8 +55,8 @@ pub(crate) struct End {
     pub(crate) backlog: VecDeque<Segment>,
     blocked_since: Ns,
     wait: Duration,
-    /// The arrival time of the segment that this side sent last. The next segment cannot
-    /// arrive earlier.
+    /// The arrival time of the most recent segment from this side. The next segment cannot arrive
+    /// earlier.
     last_at: Ns,
 }
 

@@ -24,8 +24,9 @@ fn an_arrival_costs_each_node_the_same_at_every_size() {
     }
 }
 
-/// While 400 nodes join one after another, their member lists always differ. Nodes should not
-/// reconcile these lists during this time, because that would only add packets.
+/// 400 nodes join one after another. Their member lists differ until the last node has joined.
+/// Nodes should not reconcile these lists during this time, because the additional packets would be
+/// useless.
 #[test]
 fn a_long_wave_of_arrivals_causes_few_packets_and_ends_with_complete_views() {
     let (packets, complete) = arrive(World::new(1), 400, ms(20), QUICK);
@@ -100,7 +101,7 @@ fn pauses_hide_no_crash_and_cause_no_suspicion_of_a_live_node() {
         let took = world.until_every(ms(10), secs(10), old_ones_know);
         assert!(took.is_some_and(|took| took < ms(500)), "{seed}: {took:?}");
         // A newcomer may have missed the rumor about the crash. Such a newcomer learns of the
-        // failure only when its own suspicion times out, so wait for this timeout.
+        // failure only when its own suspicion times out. So wait for this timeout.
         world.run(secs(8));
         assert!(all_see(&world, 49), "seed {seed}");
         for peer in world.hosts().iter().filter_map(|host| host.peer()) {
@@ -137,16 +138,17 @@ fn nodes_that_run_late_send_no_more_than_others() {
     }
 }
 
-/// When two nodes meet, only one of them should start a reconciliation. If both started
-/// one, the same member records would be sent twice.
+/// When two nodes meet, only one of them should start a reconciliation. If both nodes started a
+/// reconciliation, the same member records would be sent twice.
 #[test]
 fn a_node_that_knows_far_more_members_lets_the_newcomer_that_it_greets_compare() {
     for (members, compares) in [(6, 1), (7, 0), (40, 0)] {
         let mut town = Town::of_size(1, members);
         let (newcomer, from) = (town.id("n1"), town.address("n1"));
         let (mut peer, now) = town.take_out("n0");
-        // `Thawed` makes the node behave as if it had just started. The node compares its member
-        // list with the lists of other members, until three members have the same list as the node.
+        // `Thawed` makes the node behave as if it had just started. The node then compares its
+        // member list with the lists of other members. It stops when three of these lists are equal
+        // to its own list.
         peer.handle(now, Input::Thawed { seed: [7; 32] });
         let before = peer.counters().reconciliations;
         let mut welcome = Packet::new(newcomer);

@@ -1,5 +1,5 @@
-//! Bugs: proves that each checker finds a deliberately injected bug, and that the chaos test
-//! triggers the bug within a few seeds.
+//! Bugs: proves that each checker finds a deliberately injected bug. Also proves that the chaos
+//! test triggers the bug within a few seeds.
 //!
 //! These tests need `--features bugs`. In each test, all nodes have the same bug. The bug
 //! breaks a rule, and the checker of this rule must report a violation.
@@ -55,8 +55,8 @@ fn a_duplicate_window_without_the_run_swallows_news() {
 
 #[test]
 fn a_suspicion_that_outlives_its_refutation_never_rests() {
-    // With this bug, a member is declared failed although it still runs. The member refutes the
-    // failure report, and is then wrongly declared failed again.
+    // With this bug, a running member is declared failed. The member refutes the failure report,
+    // and is then wrongly declared failed again.
     is_caught_by(Bug::StaleSuspicion, &["answering", "agreement", "bounds"]);
 }
 

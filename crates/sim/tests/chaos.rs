@@ -44,8 +44,8 @@ fn play_share(share: u64) {
     }
 }
 
-/// Each of these seeds has revealed a bug in a node or in a checker. A seed can reproduce its bug
-/// only as long as the simulator generates the same random numbers.
+/// Each of these seeds has revealed a bug in a node or in a checker. If a change to the simulator
+/// changes its random numbers, these seeds no longer reproduce their bugs.
 #[test]
 fn what_was_found_once_is_not_there_again() {
     for seed in [44, 107, 775, 2655, 2768, 2850, 3259, 3857] {

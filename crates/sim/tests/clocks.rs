@@ -45,8 +45,9 @@ fn say(town: &mut Town, to: &str, from: SocketAddr, packet: &Packet) {
     town.inject(to, from, &clear(&packet));
 }
 
-/// Returns the cookie that a sender must send back to the node `of`, to prove that it has the
-/// address `from`. Returns `None` if the node has already verified this address.
+/// Returns the cookie that the node `of` requires for the address `from`. A sender sends this
+/// cookie back to prove that it has this address. Returns `None` if the node has already verified
+/// this address.
 fn cookie(town: &mut Town, of: &str, from: SocketAddr, id: NodeId) -> Option<u64> {
     let asks = clear(&Packet::new(id));
     let bytes = &asks[..];
@@ -210,8 +211,8 @@ fn a_clock_that_jumps_back_and_forth_takes_no_entry_away() {
             30_000,
         ] {
             town.set_clock_ahead("ann", ahead);
-            // The node has handled no input since its clock jumped. Even in this state, a read must
-            // find the entry.
+            // The node's clock has jumped, and the node has not handled any input yet. Even in this
+            // state, a read must find the entry.
             assert_eq!(read(&town, "ann", "day").as_deref(), Some("v"), "{ahead}");
             town.run(secs(10));
             for name in names {
@@ -296,8 +297,8 @@ fn a_newcomer_whose_clock_is_ahead_takes_in_what_has_not_run_out() {
     town.run(secs(2));
     put_for(&mut town, "hours", "ann", DAY / 4);
     town.run(secs(1));
-    // Set the clock of "cy" less than a day ahead. Otherwise, the other nodes would refuse the
-    // incarnation of "cy".
+    // Set the clock of "cy" ahead by less than a day. With a larger offset, the other nodes would
+    // refuse the incarnation of "cy".
     town.reserve("cy", "town", dui_core::Keyring::default());
     town.set_clock_ahead("cy", 20 * HOUR_MS).start("cy");
     let met = town.until(secs(5), |town| read(town, "cy", "hours").is_some());
@@ -406,7 +407,8 @@ fn a_forged_event_from_the_future_is_not_taken_in() {
 fn what_was_published_before_a_node_started_is_told_as_replayed() {
     for seed in 20..30 {
         let mut town = Town::of(seed, ["ann", "bo", "cy"]);
-        // One clock is ahead and another is behind, but both stay within the allowed limit.
+        // One clock is ahead and another clock is behind, but both offsets stay within the allowed
+        // limit.
         let skews = [(20_000, -20_000), (-25_000, 25_000), (0, 0)];
         let (ann, cy) = skews[seed as usize % 3];
         town.set_clock_ahead("ann", ann).set_clock_ahead("cy", cy);

@@ -175,7 +175,7 @@ fn mere_loss_makes_no_detour_for_long() {
 }
 
 /// A new node claims the address of a dead member. Messages on a stream do not prove that the node
-/// really has this address. Only a UDP answer from the address is a proof.
+/// really has this address. The only proof is a UDP answer from this address.
 #[test]
 fn a_newcomer_at_a_reused_address_is_believed_once_packets_get_through() {
     let mut town = Town::new(9);
@@ -203,8 +203,8 @@ fn a_newcomer_at_a_reused_address_is_believed_once_packets_get_through() {
 
 /// "ann" reaches "bo" through a TCP stream (a detour) instead of UDP. After a network cut ends,
 /// this stream stays blocked until TCP's next retransmission. During this wait, "ann" must not
-/// suspect "bo", even if no other node can probe "bo" for "ann". Finally, "ann" must switch back to
-/// UDP.
+/// suspect "bo", even if no other node can help with an indirect probe. Finally, "ann" must switch
+/// back to UDP.
 #[test]
 fn a_detour_whose_stream_was_cut_is_left_once_packets_get_through() {
     for (seed, cut) in (0..10).flat_map(|seed| [8, 14, 20, 26].map(|cut| (seed, cut))) {

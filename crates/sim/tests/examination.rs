@@ -214,8 +214,8 @@ fn an_examiner_finds_everybody_and_nobody_lists_it() {
 }
 
 /// A hello message can arrive on a stream, because a node also uses streams to look for lost peers.
-/// The source port of such a stream is ephemeral. So the node that runs the diagnosis must test the
-/// address in the message, and not the source address of the stream.
+/// The source port of such a stream is ephemeral. So the diagnosis must test the address in the
+/// message, and not the source address of the stream.
 #[test]
 fn who_greets_an_examiner_by_stream_is_examined_where_it_listens() {
     let mut town = town(11, &["ann"], &Keyring::default());
@@ -392,8 +392,8 @@ fn of_a_large_cluster_a_sample_is_examined_and_lost_ones_come_first() {
     assert!(answers.detail.contains("35 others left out"), "{answers:?}");
 }
 
-/// Any node that has the cluster key can ask a member to take part in any number of network
-/// diagnoses. This member must still send only a limited number of packets.
+/// Any node with the cluster key can ask a member to take part in a network diagnosis. Even after
+/// many such requests, the member must limit the number of packets that it sends.
 #[test]
 fn what_is_done_for_one_examination_is_bounded() {
     let mut town = town(10, &["ann", "bo"], &Keyring::default());

@@ -38,8 +38,8 @@ fn who_comes_later_refuses_it_though_nobody_is_left_who_heard_the_operator() {
         town.kill("cy").run(secs(8));
         assert_eq!(forget(&mut town, "ann", cy), Ok(true));
         town.run(secs(2));
-        // "dee" and "eve" join at the same time. So each of them might get its first information
-        // about the cluster from the other newcomer, instead of from an old member.
+        // "dee" and "eve" join at the same time. So each newcomer might first learn about the
+        // cluster from the other newcomer, and not from an old member.
         town.move_in("dee").move_in("eve").run(secs(3));
         assert!(all_refuse(&town, &["dee", "eve"], &[cy]), "seed {seed}");
         town.kill("ann").kill("bo").run(secs(10));

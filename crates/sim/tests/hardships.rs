@@ -305,14 +305,15 @@ fn who_asks_for_a_thousand_relays_blinds_nobody() {
     assert!(doubted(&town), "ann does not see that bo is silent");
 }
 
-/// An ICMP error proves that "bo" is dead while a probe of "bo" is still pending. The probe fails
-/// later. This late probe failure must not change the awareness score of "ann". It must also not
-/// change the reason that "ann" reports for the failure of "bo".
+/// A probe of "bo" is pending. Then an ICMP error proves that "bo" is dead. The probe fails later.
+/// This late probe failure must not change the awareness score of "ann". "ann" must also keep the
+/// reason that it has reported for the failure of "bo".
 #[test]
 fn a_death_that_is_settled_is_the_end_of_the_story() {
     for seed in 0..20 {
         let mut town = Town::of(seed, ["ann", "bo"]);
-        // With some of these seeds, "ann" sends a ping while "bo" is stopped.
+        // With some of these seeds, "ann" sends a ping after "bo" is stopped and before "bo" is
+        // killed.
         town.stop("bo").run(ms(300)).kill("bo").run(secs(5));
         let why = town.peer("ann").why(town.id("bo")).unwrap();
         assert_eq!(why.member.state, MemberState::Failed);

@@ -275,9 +275,8 @@ fn a_late_rumor_of_older_news_ends_with_whoever_knows_better() {
             let peers = town.world.hosts().iter().filter_map(|host| host.peer());
             peers.map(|peer| peer.counters().rumors_sent).sum()
         };
-        // "n0" misses the rumor with revision 2 because of a partition. The partition is
-        // shorter than the suspicion timeout, and ends between two repair messages for this
-        // rumor.
+        // "n0" misses the rumor with revision 2 because of a partition. The partition is shorter
+        // than the suspicion timeout. It ends between two repair messages for this rumor.
         town.partition(&["n0"])
             .tell_leader("n1", news(2))
             .run(ms(340));

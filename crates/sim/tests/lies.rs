@@ -1,5 +1,5 @@
-//! Lies: tests that an attacker cannot damage the cluster with one forged packet that uses the id
-//! of a member.
+//! Lies: tests that an attacker cannot damage the cluster with a single forged packet, even if the
+//! packet has the id of a member.
 
 #![allow(clippy::unwrap_used)]
 
@@ -66,8 +66,8 @@ fn was_ever_told(town: &Town, news: &LeaderNews) -> Option<String> {
     names(town).into_iter().find(tells)
 }
 
-/// Forged announcements of a leader. If a node accepted one of them, the node would later reject
-/// the genuine announcement.
+/// Forged announcements of a leader. If a node accepted such an announcement, the node would later
+/// reject the genuine announcement.
 fn lies() -> Vec<LeaderNews> {
     let next = news(21);
     let stranger = LeaderNews {
@@ -245,7 +245,7 @@ fn a_rumor_in_anothers_name_with_a_counter_out_of_reach_silences_nobody() {
     let mut town = Town::of_size(10, 6);
     let (origin, run) = (town.id("n1"), town.peer("n1").record().info.run);
     // Forge three rumors that seem to come from "n1", each with a different message counter. The
-    // first two values are impossibly high, so nodes drop these rumors. The third value is
+    // first two counters are impossibly high, so nodes drop these two rumors. The third counter is
     // plausible, so "n1" must raise its own counter above this value.
     for counter in [u64::MAX, 1 << 62, 1 << 20] {
         let mut packet = Packet::new(town.id("n4"));

@@ -1,5 +1,5 @@
-//! A million entries: tests the cost of comparing and storing this many entries, and of joining a
-//! cluster that has them.
+//! A million entries: tests the cost of comparing and storing this many entries. Also tests the
+//! cost of joining a cluster that has this many entries.
 
 #![allow(clippy::unwrap_used)]
 
@@ -65,7 +65,8 @@ fn two_stores_of_a_million_that_differ_in_ten_exchange_some_kilobytes() {
     println!("equal after {took:?} and {spent} bytes");
     assert!(spent <= 64 << 10, "{spent} bytes");
 
-    // The probes show that both nodes have the same entries. So the nodes must send only probes.
+    // The probes show that both nodes have the same entries. So the nodes must send nothing except
+    // probes.
     town.run(secs(5));
     let (before, probes) = (bytes(&town), town.sent());
     town.run(secs(20));

@@ -232,9 +232,9 @@ fn who_takes_over_the_address_of_a_failed_member_leaves_no_ghost() {
             });
             assert!(superseded, "{viewer}");
         }
-        // "eve" starts again at another address. The other nodes accept "eve" again, because they
-        // had removed it only as superseded (replaced by another node at its address). Such a
-        // removal is not permanent.
+        // "eve" starts again at another address. The other nodes have removed "eve" because another
+        // node took its address ("superseded"). Such a removal is not permanent, so they accept
+        // "eve" again.
         town.start("eve");
         town.world.network.multicast = true;
         agreed(&mut town, &NAMES, secs(5));
@@ -255,7 +255,7 @@ fn who_leaves_while_it_moves_has_left() {
     }
 }
 
-/// The number of times that `name` reported that its peers see it at another address.
+/// How many times the node `name` reported that its peers see a different address for this node.
 fn mismatches(town: &Town, name: &str) -> usize {
     let mismatch = |(_, event): &&(_, Event)| matches!(event, Event::AddressMismatch { .. });
     town.events(name).iter().filter(mismatch).count()

@@ -17,8 +17,8 @@ use dui_sim::{Town, ms, secs};
 
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// Starts a town without crash evidence: a dead member only stops answering. Its host sends
-/// no ICMP errors and closes no streams.
+/// Starts a test cluster in which the only sign of a crash is that the member stops answering. The
+/// member's host sends no ICMP errors and closes no streams.
 fn silent_town(seed: u64, members: usize) -> Town {
     let mut town = Town::of_size(seed, members);
     town.world.network.evidence = false;
@@ -101,8 +101,9 @@ fn swim_who_answers_others_is_not_doubted_by_one() {
 
 /// SWIM, section 4.2: "Alive overrides Suspect of a lower incarnation, Suspect overrides Alive of
 /// its own or a lower one, Confirm overrides both". Each row of `table` has the stored state of a
-/// member, the state in a rumor, and the expected result. SWIM's Confirm is `Failed` in dui, and
-/// applies to only one incarnation. So a failed member can return with a higher incarnation.
+/// member, the state in a rumor, and the expected result. In dui, SWIM's Confirm is called
+/// `Failed`. Unlike Confirm, `Failed` applies to only one incarnation. So a failed member can
+/// return with a higher incarnation.
 #[test]
 fn swim_incarnations_decide_which_news_win() {
     use MemberState::{Alive, Failed, Left, Suspect};
@@ -131,8 +132,8 @@ fn swim_incarnations_decide_which_news_win() {
     ];
     for (case, (held, heard, then)) in table.into_iter().enumerate() {
         let mut town = Town::of(1, ["ann", "bo", "cy"]);
-        // Cut "ann" off. Otherwise "cy" would refute the forged rumors that "ann" gets
-        // below.
+        // Disconnect "ann". If "ann" stayed connected, "cy" would refute the forged rumors that
+        // "ann" gets below.
         town.partition(&["ann"]);
         let told = town.peer("ann").member(town.id("cy")).unwrap();
         let base = told.incarnation.0;
@@ -196,7 +197,7 @@ fn rumor_of(
 }
 
 /// SWIM, section 4.2: a member learns that it is suspected, and refutes the suspicion with a higher
-/// incarnation. Only the suspect is allowed to raise its incarnation. All members then cancel the
+/// incarnation. No other member is allowed to raise this incarnation. All members then cancel the
 /// suspicion.
 #[test]
 fn swim_a_suspicion_is_refuted_by_a_higher_incarnation_and_by_nobody_else() {

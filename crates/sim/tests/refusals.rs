@@ -26,8 +26,8 @@ fn told(town: &Town, viewer: &str) -> Vec<&'static str> {
     events.filter_map(|(_, event)| name(event)).collect()
 }
 
-/// Starts nodes. The last node advertises a wrong address. If `refuses` is set, this
-/// address belongs to a host that answers with ICMP errors. Otherwise no host has this
+/// Starts nodes. The last node advertises a wrong address. If `refuses` is set, this address
+/// belongs to a host that answers with ICMP errors. If `refuses` is not set, no host has this
 /// address.
 fn with_a_wrong_address(seed: u64, names: &[&str], refuses: bool, keys: &Keyring) -> Town {
     let mut town = Town::new(seed);
@@ -49,9 +49,9 @@ fn with_a_wrong_address(seed: u64, names: &[&str], refuses: bool, keys: &Keyring
     town
 }
 
-/// Checks that the last node in `names` stays alive in the views of all other nodes, and
-/// that these nodes report few events. Returns how many of these nodes learned that the
-/// address of the last node is wrong.
+/// Checks that all other nodes keep the last node in `names` listed as alive. Also checks that
+/// these nodes report only a few events. Returns how many of these nodes learned that the address
+/// of the last node is wrong.
 fn settles(mut town: Town, names: &[&str], label: &str) -> usize {
     let (wrong, right) = names.split_last().unwrap();
     let count =
@@ -116,8 +116,8 @@ fn nor_is_it_failed_again_and_again_where_its_address_is_silent() {
 }
 
 /// One member advertises a wrong address. In a large cluster, a node rarely gets packets from this
-/// member, and so has no direct proof that the member is alive. Even so, the node must report only
-/// a few member events.
+/// member. So the node has no direct proof that the member is alive. Even so, the node must report
+/// only a few member events.
 #[test]
 fn among_many_a_wrong_address_is_seldom_news() {
     let names: Vec<String> = (0..64).map(|number| format!("n{number}")).collect();
@@ -254,9 +254,9 @@ fn what_was_quoted_once_is_no_evidence_again() {
     assert_eq!(town.anybody_failed(), None);
 }
 
-/// Starts ten more nodes, waits for `after`, and then stops "ann" for 18 ms. (While many nodes
-/// start, a real node can stop reading packets for this long.) During the stop, the other nodes get
-/// forged ICMP errors about "ann". Returns whether any node reported a failure.
+/// Starts ten more nodes, waits for `after`, and then stops "ann" for 18 ms. (When many nodes
+/// start, a real node can pause this long before it reads its packets.) During the stop, the other
+/// nodes get forged ICMP errors about "ann". Returns whether any node reported a failure.
 fn fails_by_a_pause(seed: u64, after: Duration) -> bool {
     let mut town = Town::new(seed);
     for name in NAMES {

@@ -63,8 +63,8 @@ fn nor_with_next_to_no_room_for_tombstones() {
             })
             .count();
     }
-    // Check that the test has reached the tombstone limits. If no delete was refused, the
-    // limits were too high.
+    // Check that the nodes have reached their limits for tombstones. If no delete was refused, the
+    // test has set these limits too high.
     assert!(
         refused > 0 && beyond > 0,
         "{refused} refused, {beyond} beyond"
@@ -152,7 +152,7 @@ impl Story {
                 self.town.kill(&one);
             }
             (3..=5, _, Some(gone)) => {
-                // Free the disk first, because a node does not start with a full disk.
+                // Free some disk space first, because a node does not start with a full disk.
                 host(&mut self.town, &gone).disk.full = false;
                 self.town.start(&gone);
             }
@@ -321,8 +321,8 @@ fn nothing_is_held_that_nobody_wrote(held: &Held, deeds: &[Deed]) -> Result<(), 
 }
 
 /// The stored version of a key must be at least as new as each acknowledged write or delete of this
-/// key. There is one exception: the loss of a write is allowed if only one node had stored it, and
-/// this node has lost its disk.
+/// key. There is one exception: a write can be lost if the only node that stored it has lost its
+/// disk.
 fn no_acknowledged_write_is_lost(
     held: &Held,
     deeds: &[Deed],
@@ -344,8 +344,8 @@ fn no_acknowledged_write_is_lost(
     Ok(())
 }
 
-/// The versions that a node reports for a key must never decrease, unless the node restarts. For
-/// example, an old value must not come back after a delete.
+/// A node reports a version for each key. Between two restarts of the node, this version must never
+/// decrease. For example, an old value must not come back after a delete.
 fn versions_never_go_back(told: &[(Mono, Event)]) -> Result<(), String> {
     let mut newest: BTreeMap<&str, Version> = BTreeMap::new();
     for (at, event) in told {

@@ -354,8 +354,8 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
             }
         }
     }
-    // Wait until gossip has sent its last repair messages. After that, the nodes must send only
-    // probes.
+    // Wait until gossip has sent its last repair messages. After that, the nodes must send nothing
+    // except probes.
     town.run(secs(3));
     let bytes = town.world.traffic();
     town.run(secs(10));
@@ -364,8 +364,8 @@ fn under_steady_writes_and_kills_nothing_acknowledged_is_lost() {
 }
 
 /// Regression test. With seed 2, the new node has the lowest id. In an earlier version, such a node
-/// mistook every complete answer to its own request for a concurrent request from its peer. So the
-/// node waited forever for the entries.
+/// misread every complete answer to its own request. It treated the answer as a concurrent request
+/// from its peer. So the node waited forever for the entries.
 #[test]
 fn a_newcomer_that_heard_a_few_rumors_gets_the_rest() {
     for seed in 0..4 {

@@ -148,8 +148,8 @@ fn is_proven_dead(town: &Town, viewer: &str, member: &str) -> bool {
     member.is_some_and(|member| member.crashed)
 }
 
-/// Whether the first `MemberFailed` event that `viewer` reported is marked as a proven crash.
-/// Returns `None` if there is no such event.
+/// Finds the first `MemberFailed` event that `viewer` reported. Returns whether this event is
+/// marked as a proven crash, or `None` if there is no such event.
 fn is_told_of_a_crash(town: &Town, viewer: &str) -> Option<bool> {
     let mut events = town.events(viewer).iter();
     events.find_map(|(_, event)| match event {
@@ -217,8 +217,8 @@ fn a_member_that_is_only_cut_off_is_never_proven_dead() {
     }
 }
 
-/// As in SWIM, a member that does not answer is declared failed, even if there is no other evidence
-/// of a crash.
+/// If a member does not answer, it is declared failed, even without other evidence of a crash. SWIM
+/// has the same rule.
 #[test]
 fn silence_alone_makes_failed_in_the_end() {
     let mut town = Town::of_size(2, 10);
@@ -276,8 +276,8 @@ fn a_node_stopped_for_three_seconds_fails_nobody_and_is_not_failed() {
     }
 }
 
-/// While a node gets no CPU time, its suspicion timers must pause, because a refutation might still
-/// be waiting in the node's socket.
+/// When a node gets no CPU time, its suspicion timers must pause. The reason is that an unread
+/// refutation might be in the node's socket.
 #[test]
 fn a_starved_node_gives_its_suspects_the_time_that_it_missed() {
     let mut town = Town::of(5, ["ann", "bo"]);

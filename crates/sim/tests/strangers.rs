@@ -112,8 +112,8 @@ fn a_packet_recorded_in_another_life_gains_nothing_from_its_senders_proof() {
         .unwrap();
     town.run(ms(5));
     let recorded = town.world.recorded.take().unwrap();
-    // Both nodes restart. Afterwards neither node has the event, and neither node knows the salt
-    // with which the other node encrypts its packets.
+    // Both nodes restart. Each node loses the event, and the salt that the other node uses to
+    // encrypt its packets.
     town.kill("ann").kill("bo").run(secs(1)).start("bo");
     let ann = town.address("ann");
     for (_, _, bytes) in recorded.iter().filter(|(from, ..)| *from == ann) {
@@ -129,7 +129,7 @@ fn who_is_leaving_does_not_come_back_to_answer_for_its_id() {
     let mut town = Town::of(25, ["ann", "bo"]);
     town.run(secs(2));
     town.with("ann", dui_core::Peer::leave);
-    // "bo" sends "ann" an old `Alive` rumor, which an earlier process of "ann" has created.
+    // "bo" sends an old `Alive` rumor to "ann". An earlier process of "ann" has created this rumor.
     let mut packet = Packet::new(town.id("bo"));
     let ann = town.peer("ann").this().member;
     let earlier = MemberInfo {

@@ -178,9 +178,9 @@ fn two_sides_that_have_filled_their_budgets_meet_and_hold_the_same() {
     }
 }
 
-/// "cy" has much lower memory limits than the other nodes. It stores as many tombstones as fit, and
-/// reports that it has reached its limit. If another node deletes an entry that "cy" stores, "cy"
-/// still applies this delete. When the limit of "cy" is raised, it catches up with the other nodes.
+/// "cy" has much lower memory limits than the other nodes. It stores tombstones until it reaches
+/// its limit, and then reports this. Even at the limit, "cy" applies a delete from another node if
+/// "cy" stores the deleted entry. When the limit is raised, "cy" catches up with the other nodes.
 #[test]
 fn a_node_with_too_little_room_shows_no_deleted_value_and_catches_up() {
     for seed in 0..20 {

@@ -202,7 +202,7 @@ impl Liar {
         }
     }
 
-    /// Encrypts a packet. If `channel` is `None`, `body` is a stream frame. A frame is
+    /// Encrypts a packet. If `channel` is `None`, `body` is a frame of a stream. Such a frame is
     /// returned unchanged, because streams have their own encryption.
     pub(crate) fn seal(&mut self, channel: Option<Channel>, body: &[u8]) -> Vec<u8> {
         match channel {

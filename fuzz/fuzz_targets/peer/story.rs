@@ -116,8 +116,8 @@ struct Stage {
     now: Now,
     wake: Option<Duration>,
     streams: Vec<StreamId>,
-    /// The batch id from the node's last request to store entries. The field becomes `None` when
-    /// the test answers this request.
+    /// The node asks the test to store entries in batches. This is the id of the last requested
+    /// batch. The field becomes `None` when the test answers this request.
     stored: Option<u64>,
     /// The last packet to each address.
     sent: BTreeMap<SocketAddr, Vec<u8>>,
@@ -291,8 +291,8 @@ impl Stage {
                     true => SharedChoice::Keep,
                     false => SharedChoice::Discard,
                 };
-                // Ignore the error. It only means that the node is not in the state
-                // *parted*, so the node has nothing to recover.
+                // Ignore the error. It means that the node has nothing to recover, because it is
+                // not in the state *parted*.
                 let _ = self.peer.recover_shared(self.now, choice);
                 self.drain();
                 self.store();
@@ -358,8 +358,7 @@ impl Stage {
         }
     }
 
-    /// Advances the simulated clock by `time`. Wakes the node at each wake-up time that the
-    /// node has requested.
+    /// Advances the simulated clock by `time`. Calls the node each time that its timer expires.
     fn wait(&mut self, time: Duration) {
         let end = self.now.mono + time;
         let wakes_max = WAKES_MAX * (1 + time.as_secs() as usize);

@@ -159,8 +159,8 @@ mod tests {
 
     #[test]
     fn who_is_served_depends_on_the_host_the_token_and_nothing_else() {
-        // The rows are the policies. The columns are: no token, a wrong token, and
-        // a token with the role `read`.
+        // Each row is a policy. The columns show the result for: no token, a wrong token, and a
+        // token with the role `read`.
         let tokens = [None, Some("guess"), Some("grafana")];
         let here = [
             ["admin"; 3],

@@ -138,8 +138,8 @@ async fn exchange<T: Message + Default>(
     T::decode(answer).map_err(|why| Refusal::new(Code::Internal, why.to_string()))
 }
 
-/// Converts a gRPC status to a refusal. If it is unknown whether the request was
-/// executed, the refusal gets the code from the parameter `unanswered`.
+/// Converts a gRPC status to a refusal. If it is unknown whether the request was executed, the
+/// refusal gets the error code `unanswered` (the second argument).
 pub(crate) fn refusal(status: &Status, unanswered: Code) -> Refusal {
     let message = status.message();
     let mut refused = REFUSED.iter();

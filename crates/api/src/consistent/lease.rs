@@ -73,9 +73,9 @@ pub(crate) async fn keep_alive(
     Segment(id): Segment,
 ) -> Result<Json<Lease>, Refusal> {
     let request = LeaseId { id: lease(&id)? };
-    // Use `read`, although a renewal changes the lease. Unlike `read`, `write` returns a special
-    // error if the outcome is unknown. The client does not need this error, because renewing twice
-    // is harmless.
+    // A renewal changes the lease, but it is sent with `read`. The function `write` would return a
+    // special error if the outcome is unknown. The client does not need that error, because it can
+    // safely renew the lease again.
     let kept: LeaseTtl = read(&app, KEEP_ALIVE, &request).await?;
     if kept.ttl == 0 {
         let detail = "there is no such lease: it has ended or never existed; GET /v1/leases \

@@ -97,7 +97,7 @@ pub(crate) struct LeaseTtl {
     pub(crate) ttl: i64,
 }
 
-/// The message `LeaseKeepAliveRequest`. It is also an item of [`Leases`].
+/// The message `LeaseKeepAliveRequest`. [`Leases`] also uses this type for the items of its list.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct LeaseId {
     #[prost(int64, tag = "1")]
@@ -120,8 +120,8 @@ pub(crate) struct Watched {
     pub(crate) created: bool,
     #[prost(bool, tag = "4")]
     pub(crate) canceled: bool,
-    /// If the watch needs revisions that were compacted, this is the oldest revision
-    /// that is still kept. Otherwise this is 0.
+    /// Normally 0. If compaction has removed revisions that the watch needs, this field holds the
+    /// oldest available revision.
     #[prost(int64, tag = "5")]
     pub(crate) compact_revision: i64,
     #[prost(string, tag = "6")]

@@ -26,9 +26,9 @@ use crate::refusal::{Refusal, short};
 
 /// The longest wait of one request. To wait longer, a client sends another request.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The time that is added to the client's `wait` to get the timeout of a request. The timeout is
-/// needed because the wait restarts each time the managers elect a new leader. This value must
-/// exceed 5 s, because a node needs 5 s to report that there is no leader.
+/// The timeout of a request is the client's `wait` plus this time. A request needs a timeout
+/// because the wait restarts after each Raft leader election. This value must exceed 5 s, because a
+/// node needs 5 s to report that there is no leader.
 const GRACE: Duration = Duration::from_secs(6);
 /// The maximum length of the name of a lock or election, in bytes.
 const NAME_BYTES_MAX: usize = 1_000;

@@ -29,8 +29,8 @@ use crate::openapi::{AgreedWrites, Always};
 use crate::refusal::Refusal;
 use crate::target;
 
-/// The maximum body size of a transaction in bytes. The managers have a lower limit,
-/// but that limit applies to the protobuf encoding, which is smaller than JSON.
+/// The maximum body size of a transaction in bytes. The managers have a lower limit, but they
+/// measure the protobuf encoding. That encoding is smaller than the JSON body.
 pub(crate) const TXN_BYTES_MAX: usize = 4 << 20;
 /// The maximum number of items in each list of a transaction.
 const OPERATIONS_MAX: usize = 128;

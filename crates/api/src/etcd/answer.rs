@@ -30,8 +30,8 @@ pub(super) struct Answer {
     in_flight: Option<InFlight>,
     is_stream: bool,
     /// Checks before each frame of a stream whether the client's token is still valid. The future
-    /// in `Length::Stream` also checks the token, but only while no frame is ready. That is not
-    /// enough: if the client reads slowly, the next frame is always ready.
+    /// in `Length::Stream` also checks the token, but it is polled only when the body waits for a
+    /// frame. If the client reads slowly, the body never waits. So this additional check is needed.
     permit: Option<Permit>,
     length: Length,
     _slots: Slots,
@@ -39,7 +39,8 @@ pub(super) struct Answer {
 
 /// The state of a response body.
 enum Length {
-    /// The body has never had to wait for a frame. Most responses finish without waiting.
+    /// So far, every frame of the body was ready immediately. Most responses stay in this state
+    /// until they end.
     Short(Client),
     /// The response is a stream. It is closed when this future resolves.
     Stream(End),

@@ -55,8 +55,8 @@ pub(crate) async fn handle(
         slots.request = Some(turn(turns.clone()).await?);
     }
     // `Etcd` needs the client's identity only for watches and logins. So pass the identity only if
-    // the call could be one of these. A watch is never `Length::Short`, and a login always has
-    // `Access::Anyone`.
+    // the call could be a watch or a login. A watch is never `Length::Short`, and a login always
+    // has `Access::Anyone`.
     let for_caller = (length != Length::Short || access == Access::Anyone).then(|| {
         app.etcd().for_caller(Caller {
             consumer: in_flight.clone().and_then(InFlight::into_client),
@@ -118,8 +118,8 @@ async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
         return Ok(request);
     };
     let is_allowed = client(request.extensions())?.role() >= needs.role();
-    // Some methods count as a write with any body, even with an empty one. For such a method, there
-    // is no need to read the real body.
+    // If a method is a write even with an empty body, it is a write with every body. In that case,
+    // the real body does not need to be read.
     if is_allowed || !Etcd::only_reads(request.uri().path(), &Bytes::new()) {
         return Ok(request);
     }

@@ -104,9 +104,9 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         .serve_connection(TokioIo::new(socket), service);
     let mut http = pin!(http);
     if !keep_alive {
-        // The server has accepted this connection only to refuse the client, so every request gets
-        // an error response. Give the client `head_timeout` to read the response, and then close
-        // the connection.
+        // The server has accepted this connection only so that it can send an error response. Every
+        // request on the connection is refused. Give the client `head_timeout` to read the
+        // response, and then close the connection.
         let _ = timeout(head_timeout, http).await;
         return Ok(());
     }

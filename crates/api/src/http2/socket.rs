@@ -90,9 +90,9 @@ impl Socket {
         read
     }
 
-    /// Updates the state after a completed flush. A flush does not prove that hyper has
-    /// sent all frames, because hyper also flushes when its buffer is full. All frames
-    /// are known to be sent only if hyper has written nothing since the previous flush.
+    /// Updates the state after a completed flush. A flush does not prove that hyper has sent all
+    /// frames, because hyper also flushes when its buffer is full. But if hyper has written nothing
+    /// after the previous flush, then all frames have been sent.
     fn flushed(&mut self, context: &mut Context<'_>) {
         if self.patience.end() {
             self.streams.go_on();

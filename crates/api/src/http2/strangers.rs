@@ -1,8 +1,9 @@
 //! Strangers: limits the open requests of *strangers* on an HTTP/2 connection. A request is from a
 //! stranger if it is unauthenticated, or if the access check (module `guard`) has refused it.
 //!
-//! If a stranger has too many open requests, the node closes the connection. An error response
-//! would not save memory, because hyper keeps each response until the client reads it.
+//! If a stranger has too many open requests, the node closes the connection. Sending an error
+//! response instead would not save memory, because hyper keeps each response until the client reads
+//! it.
 //!
 //! Each port has a small memory budget for strangers. On each connection, the first few open
 //! requests of strangers are not charged to this budget. All further requests of strangers are
@@ -16,8 +17,8 @@ use dui_node::{Account, Budget, Consumer};
 
 use crate::in_flight::REQUEST_BYTES;
 
-/// How many unauthenticated or refused requests can be open on one connection before further
-/// requests are charged to a memory budget.
+/// The number of free open requests that strangers have on each connection. Further requests of
+/// strangers are charged to a memory budget.
 const FREE_REQUESTS: usize = 8;
 
 /// Counts the open requests of *strangers* on one connection: the requests that are unauthenticated
@@ -29,7 +30,8 @@ pub(super) struct Strangers {
     /// Each [`Slot`] holds a clone of this `Arc`. So the reference count shows how many
     /// requests are open.
     open: Arc<()>,
-    /// The answered requests whose response headers may still be in hyper's buffer.
+    /// The slots of requests that have been answered. Their response headers may still be in
+    /// hyper's buffer.
     unsent: Mutex<Vec<Arc<Slot>>>,
     has_unsent: AtomicBool,
     is_exceeded: AtomicBool,

@@ -1,9 +1,9 @@
 //! Streams: counts the open requests of one HTTP/2 connection.
 //!
 //! A client is *known* if its request has passed the access check (module `guard`). A connection is
-//! idle unless a known client has an open request on it. The server can close an idle connection to
-//! make room for a new connection. So an unauthenticated client cannot occupy a connection slot
-//! permanently.
+//! busy while a known client has an open request on it. At all other times, the connection is idle.
+//! The server can close an idle connection to make room for a new connection. So an unauthenticated
+//! client cannot occupy a connection slot permanently.
 //!
 //! With HTTP/2 flow control, a client can keep reading from the socket, but leave one response
 //! unread. hyper (the HTTP library) keeps such a response in memory. So this module sets a time
@@ -32,8 +32,8 @@ use crate::socket::UNREAD_INTERVAL;
 /// waiting, the client must read all of them within that time.
 const READ_BYTES_MIN: usize = 1 << 20;
 
-/// The largest number of unsent header-only responses that one connection can have. Responses stay
-/// unsent while the client does not read.
+/// How many responses without a body can wait to be sent on one connection. Responses stay unsent
+/// while the client does not read.
 const UNSENT_HEADS_MAX: usize = 1_024;
 /// The minimum size of a response's HEADERS frame (RFC 9113, section 4.1).
 const HEAD_BYTES_MIN: usize = 10;
@@ -49,7 +49,7 @@ pub(super) struct Streams {
     /// Whether any request on this connection has passed the access check.
     is_known: AtomicBool,
     pub(super) strangers: Strangers,
-    /// Whether a write waits because the client does not read from the socket.
+    /// Whether writing is blocked because the client does not read from the socket.
     is_blocked: AtomicBool,
     /// The estimated number of unsent responses that have no body. Responses stay unsent while the
     /// client does not read from the socket.

@@ -46,8 +46,8 @@ impl Process {
         // spaces and parentheses, so split at the last closing parenthesis.
         let (_, stat) = stat.rsplit_once(") ")?;
         let stat: Vec<_> = stat.split_ascii_whitespace().collect();
-        // `field` is numbered as in `proc(5)`, starting at 1. The split above has
-        // removed the first two fields, so field 3 has the index 0.
+        // `field` is a field number from the manual page `proc(5)`. These numbers start at 1. The
+        // split above has removed the first two fields, so field 3 has the index 0.
         let ticks = |field: usize| stat.get(field - 3)?.parse::<f64>().ok();
         let kib = |name| number_after(status, name).map(|kib| kib * 1024);
         Some(Self {

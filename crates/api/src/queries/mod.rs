@@ -27,7 +27,7 @@ use crate::permit::Permit;
 use crate::refusal::Refusal;
 pub(crate) use taken::Taken;
 
-/// The default for how long to wait for answers.
+/// The default timeout for the answers to a query.
 const TIME: Duration = Duration::from_secs(5);
 /// The default timeout of a request that fetches the next query.
 const WAIT: Duration = Duration::from_secs(1);
@@ -155,7 +155,7 @@ pub(crate) async fn answer(
     Err(Refusal::new(Code::UnknownQuery, detail))
 }
 
-/// The members that are alive or suspected. Only these can answer a query.
+/// The members that are alive or suspected. Other members cannot answer a query.
 pub(crate) async fn live(app: &App) -> Result<Vec<Member>, Refusal> {
     let mut members = ask(app.handle().members()).await?;
     members.retain(|it| matches!(it.state, MemberState::Alive | MemberState::Suspect));

@@ -2,8 +2,8 @@
 //!
 //! A program asks for the next query, works on it, and sends the answer. If a query arrives between
 //! two requests of the program, the node queues the query. If the program sends no request for a
-//! while, the node assumes that the program has exited, and stops queuing its queries. So the
-//! sender of a query does not wait for an answer that will never come.
+//! while, the node assumes that the program has exited, and stops queuing its queries. If the node
+//! kept queuing them, their senders would wait for answers that never come.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +18,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::refusal::Refusal;
 
-/// How long the queue for a query name is kept after the last request to fetch a query from it.
+/// Each query name has a queue. The queue is removed if no program asks for a query during this
+/// time.
 const KEPT: Duration = Duration::from_secs(30);
 /// The maximum number of query names for which queries are kept at the same time.
 const NAMES_MAX: usize = 1_024;

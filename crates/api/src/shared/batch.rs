@@ -94,8 +94,8 @@ pub(crate) async fn batch(
     let operations = parse(&body, &options)?;
     drop(body);
     let count = operations.len();
-    // Reserve memory for the results before the writes are executed. Once a write is
-    // stored, the client must get its result.
+    // Reserve memory for the results before the writes are executed. After a write is stored, the
+    // client must get its result, even if the memory budget is full.
     let keys = operations.iter().map(|it| text_bytes(&it.key));
     in_flight.answer_more(count * WRITTEN_BYTES + keys.sum::<usize>())?;
 

@@ -22,7 +22,7 @@ use crate::refusal::Refusal;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait that a request can ask for.
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
-/// The extra time that the API waits for the node after the timeout of a write has expired. If the
+/// After the timeout of a write has expired, the API waits this much longer for the node. If the
 /// node has not answered by then, the API reports that the node is stalled.
 const MARGIN: Duration = Duration::from_secs(3);
 /// The longest time to live of a shared entry: 100 years.

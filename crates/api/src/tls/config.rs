@@ -199,9 +199,8 @@ mod tests {
         format!("-----BEGIN {kind}-----\n{text}\n-----END {kind}-----\n").into()
     }
 
-    /// A certificate is checked against the start time of its connection. If it were
-    /// checked against the current time, a reload of the node's TLS files would close
-    /// every connection whose certificate has expired since the handshake.
+    /// A certificate is checked against the start time of its connection. So if a certificate
+    /// expires after the handshake, a reload of the node's TLS files does not close the connection.
     #[test]
     fn a_certificate_may_expire_during_its_connection() {
         let key = KeyPair::generate().unwrap();

@@ -1,9 +1,9 @@
 //! Consistent feed: sends the changes of consistent entries to a watch.
 //!
-//! A watch stores its position, called its *place*. A place has a revision, and the
-//! number of changes of this revision that were already sent. All nodes have the same
-//! revisions. So a client can resume from its place at any node, and misses nothing.
-//! Another cluster has other revisions, so a place also contains the cluster id.
+//! A watch stores its position, which is called its *place*. A place consists of a revision and a
+//! count. The count says how many changes of this revision were already sent. All nodes have the
+//! same revisions. So a client can resume from its place at any node, and misses nothing. Another
+//! cluster has other revisions, so a place also contains the cluster id.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -73,8 +73,8 @@ pub(super) struct ConsistentFeed {
     prefix: String,
     /// The position in the history directly after the last change that was sent.
     pub(super) place: Place,
-    /// Messages that are ready for the client. Each is paired with the position that
-    /// the watch has after this message is sent.
+    /// Messages that are ready for the client. Each message is stored with the position directly
+    /// after that message.
     ready: VecDeque<(News, Place)>,
     /// The responses of the managers. When the managers end the watch, this stream ends or yields
     /// an item that is `None`.

@@ -1,7 +1,7 @@
 //! Leader feed: reports each change of the leader to a watch.
 //!
-//! The leader that a node reports can change for three reasons: an announcement from the managers,
-//! a member failure, or a timeout on a manager. The feed compares the current leader with the last
+//! A node can report a different leader for three reasons: an announcement from the managers, a
+//! member failure, or a timeout on a manager. The feed compares the current leader with the last
 //! leader that it has sent. This comparison runs after every event that can change the leader. The
 //! comparison also runs once a second, because timeouts produce no events.
 
@@ -16,7 +16,7 @@ use crate::app::App;
 use crate::ask::ask;
 use crate::convert;
 
-/// The time between two checks for a leader change, if no event triggers a check earlier.
+/// How often the feed checks whether the leader has changed. Events can trigger additional checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reports each change of the leader to one client.

@@ -233,7 +233,7 @@ fn seen(headers: &HeaderMap) -> Result<(Option<&str>, Option<Place>), Refusal> {
 #[derive(Debug, PartialEq, Eq)]
 struct Filter {
     members: bool,
-    /// Whether the client wants changes of the leader, and views.
+    /// Whether the client wants leader changes and new views.
     leader: bool,
     events: bool,
     /// If set, the client gets a user event only if the event has this name.
@@ -266,8 +266,8 @@ impl Filter {
         })
     }
 
-    /// Whether the client watches anything other than consistent entries. All other events have
-    /// sequence numbers that are valid only on this node.
+    /// Whether the client watches members, the leader, user events or shared entries. The sequence
+    /// numbers of these events are valid only on this node.
     fn wants_node(&self) -> bool {
         self.members || self.leader || self.events || self.shared.is_some()
     }
@@ -448,8 +448,8 @@ impl Feed {
         Some(Some(self.placed(message, self.events.position())))
     }
 
-    /// Returns the next message with an existing shared entry. These messages follow a `reset`
-    /// event. After the last entry, returns the message `complete`.
+    /// After a `reset` event, the node sends all existing shared entries. This function returns the
+    /// message for the next entry. After the last entry, returns the message `complete`.
     ///
     /// Returns `Some(None)` if another event must be sent first, or if nothing is left. Returns
     /// `None` if the node does not answer. In that case the stream is closed, and the client
@@ -518,9 +518,9 @@ impl Feed {
         }?;
         Some(match &self.present {
             _ if !self.filter.wants_node() => self.with_id(message, String::new()),
-            // The existing shared entries are still being sent. If the client resumes
-            // with this id, the node sends its whole current state again, but the
-            // changes of consistent entries continue without a gap.
+            // The node has not sent all existing shared entries yet. If the client resumes with
+            // this id, the node sends its whole current state again. The changes of consistent
+            // entries continue without a gap.
             Some(_) => self.with_id(message, format!("{}-present", self.run)),
             None => self.placed(message, self.events.position()),
         })

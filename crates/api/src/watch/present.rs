@@ -1,5 +1,4 @@
-//! Present: sends the current state, that is, all shared entries that exist when a
-//! watch begins.
+//! Present: sends all existing shared entries to a new watch.
 //!
 //! There may be a million entries, and they do not fit into one event. So the entries are read and
 //! sent in pages.

@@ -189,8 +189,8 @@ async fn connections_end_when_the_authority_of_their_client_is_removed() {
     let stream = ends.get("/v1/watch").await;
     assert_eq!(stream.status(), StatusCode::OK);
     // Open TCP connections, but do not start TLS yet. The node accepts connections in order, and
-    // the watch below connects later. So once the watch has started, the node has accepted all
-    // these connections with the old CAs.
+    // the watch below connects later. So when the watch starts, the node has already accepted all
+    // these connections. They use the old CAs.
     let mut begun = Vec::new();
     for _ in 0..20 {
         begun.push(TcpStream::connect(address).await.unwrap());

@@ -1,4 +1,4 @@
-//! Tests of the API on real nodes: its answers, its effects and its errors.
+//! Tests the responses, the effects and the errors of the API on real nodes.
 
 #![allow(clippy::unwrap_used)]
 

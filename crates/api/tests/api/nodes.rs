@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tower::ServiceExt;
 
-/// The longest wait of a test. All steps take less time, even on a busy machine.
+/// The timeout for each step of a test. Every step is faster than this, even on a busy machine.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 
 const ANY_PORT: Port = Port {
@@ -47,7 +47,7 @@ impl TestNode {
         Self::start_with(name, join, |_| {}).await
     }
 
-    /// The same as [`Self::start`], with other options.
+    /// Starts a node like [`Self::start`], but with custom options.
     pub(crate) async fn start_with(
         name: &str,
         join: &[SocketAddr],
@@ -119,7 +119,7 @@ impl TestNode {
             .unwrap_or_else(|_| unreachable!("one node per name"))
     }
 
-    /// The names of the members that this node sees alive.
+    /// The names of the members that are alive according to this node.
     pub(crate) async fn alive(&self) -> Vec<String> {
         let alive = self.client.members(&[dui_client::MemberState::Alive]).await;
         alive

@@ -9,7 +9,7 @@ use crate::nodes::{TestNode, eventually};
 
 const MIB: usize = 1 << 20;
 
-/// Starts a node with this much memory for requests and answers.
+/// Starts a node with the given memory budget for requests and responses.
 async fn small(bytes: usize) -> TestNode {
     TestNode::start_with("ann", &[], |options| {
         options.request_bytes_max = bytes as u64;

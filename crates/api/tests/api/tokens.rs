@@ -1,5 +1,5 @@
-//! Tokens: tests what each token allows, for all routes, from every host, and with any
-//! host name for the node.
+//! Tokens: tests what each token allows. The tests cover all routes, clients on other hosts, and
+//! requests that address the node by a host name.
 
 use std::convert::Infallible;
 

@@ -191,7 +191,7 @@ async fn who_reads_nothing_costs_little_and_later_learns_what_is() {
     let mut first = [0; 16];
     stuck.read_exact(&mut first).await.unwrap();
 
-    // While the client does not read, produce far more events than the node keeps.
+    // The client is not reading now. Produce far more events than the node can keep.
     for round in 0..200 {
         put(&ann.client, &format!("{}", round % 8), &"x".repeat(200_000)).await;
     }

@@ -17,7 +17,8 @@ use crate::failure::Failure;
 use crate::local;
 use crate::token::{self, Secret};
 
-/// How long to wait for the answer of another node on this host. Slower nodes are ignored.
+/// How long a command waits for each node when it searches for nodes on this host. Slower nodes are
+/// ignored.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// The addresses that a command uses, with the token and the files for TLS.
@@ -76,8 +77,8 @@ fn is_variable(at: &Address) -> bool {
     variable.is_ok_and(|text| text.split(',').eq(at.addr.iter().map(String::as_str)))
 }
 
-/// Creates a client for the nodes that the user has given. The client uses the first node that
-/// answers.
+/// Creates a client for the node addresses that the user has specified. The client uses the first
+/// node that answers.
 pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
     let Target {
         mut addresses,

@@ -19,8 +19,8 @@ use crate::text::Text;
 use crate::time::{self, Clock};
 
 /// The maximum number of bytes that are read for a value. This is one byte more than the largest
-/// allowed value of any entry. So an oversized value is still too large after truncation, and the
-/// node refuses it.
+/// allowed value of any entry. If the input is longer, it is truncated. The extra byte makes the
+/// node refuse the truncated value.
 const VALUE_BYTES_READ: u64 = (3 << 19) + 1;
 
 /// Writes a value.

@@ -14,7 +14,8 @@ use crate::text::Text;
 use crate::time::Clock;
 
 /// The maximum number of bytes that are read for a payload. This is one byte more than a node
-/// accepts. So an oversized payload is still too large after truncation, and the node refuses it.
+/// accepts. If the input is longer, it is truncated. The extra byte makes the node refuse the
+/// truncated payload.
 const PAYLOAD_BYTES_READ: u64 = 8 * 1024 + 1;
 
 /// Publishes an event.

@@ -26,8 +26,8 @@ use crate::text::Text;
 /// 1 MiB, and JSON needs at most six characters for each byte.
 const LINE_BYTES_MAX: u64 = 8 << 20;
 /// The maximum number of entries that `dui import` sends in one request. `BATCH_BYTES_MAX` limits
-/// the size of a request, unless the request has only one entry. A node accepts up to 1,000 entries
-/// and 8 MiB per request.
+/// the size of a request that has several entries. A node accepts up to 1,000 entries and 8 MiB per
+/// request.
 const BATCH_ENTRIES_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 

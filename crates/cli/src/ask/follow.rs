@@ -1,4 +1,4 @@
-//! Following: a watch that reports each event of a cluster once, even if the watched node stops.
+//! Following: a watch that continues when the watched node stops. It reports no event twice.
 //!
 //! When the watched node stops, the watch connects to another node. The new node first sends the
 //! current state of the cluster. The watch reports only the differences from the last known state,
@@ -40,8 +40,8 @@ pub(super) struct Following {
 
 impl Following {
     /// Starts the watch. The watch always requests member events, even if `wanted` does not include
-    /// them. The reason is that a node sends the current state only to a watch that requests member
-    /// events.
+    /// them. The watch needs the current member list, and the node sends that list together with
+    /// member events.
     pub(super) async fn start(client: Client, wanted: WatchFilter) -> Result<Self, Error> {
         let mut memory = Memory::default();
         for event in kept(&client, &wanted).await? {
@@ -112,8 +112,8 @@ impl Following {
             Some((_, number)) => self.client.views(Some(*number)).await?.views,
             None => Vec::new(),
         };
-        // Below this line, no step is allowed to fail. The code below marks events in `memory` as
-        // reported. After an early return, the marked events would never reach the user.
+        // The code below must not return early with an error. It marks events in `memory` as
+        // reported. After an early return, the user would never see these events.
         let mut missed: Vec<WatchEvent> = Vec::new();
         if self.begun {
             missed.extend(self.memory.changes(&list));
@@ -159,7 +159,7 @@ impl Following {
             // The watched node is leaving. Do not report this event, because the watch continues on
             // another node.
             WatchEvent::Leaving => false,
-            // The node has already filtered all other kinds of events.
+            // For all other kinds of events, the node sends only the events that the user wants.
             _ => true,
         }
     }

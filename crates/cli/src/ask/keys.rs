@@ -112,8 +112,8 @@ fn about(list: &KeyList, of: &KeyUse) -> String {
     }
 }
 
-/// Advice about a member that has failed or left. Returns `None` if the member can rejoin with its
-/// current keys, both now and after the next step of the key rotation.
+/// Returns advice about a member that has failed or left. Returns `None` if the member can rejoin
+/// with its current keys, both now and after the next step of the key rotation.
 fn missed(list: &KeyList, member: &MemberKeys) -> Option<String> {
     if is_live(member) || list.keys.is_empty() {
         return None;

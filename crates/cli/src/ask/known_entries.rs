@@ -16,20 +16,19 @@ use tokio::time::Instant;
 
 use super::told::Told;
 
-/// How long a reconnected watch waits for the node to send the previously reported entries again.
-/// The timer restarts whenever one of these entries arrives. When the timer expires, the entries
-/// that have not arrived are reported as deleted.
+/// After a reconnection, the node sends the known entries again. This is how long the watch waits
+/// for them. The timer restarts whenever one of these entries arrives. When the timer expires, the
+/// entries that have not arrived are reported as deleted.
 const MISSING_MAX: Duration = Duration::from_secs(3);
 
 /// The entries that were reported, by key. Their values are not stored.
 #[derive(Debug, Default)]
 pub(super) struct KnownEntries {
     entries: BTreeMap<String, Entry>,
-    /// The entries that were reported earlier, but that the node has not sent again since the watch
-    /// reconnected.
+    /// The known entries that the node has not sent again after the reconnection.
     missing: BTreeMap<String, Entry>,
-    /// The start time of the timer that limits the wait for the entries in `missing`. `None` while
-    /// the node is still sending its current entries.
+    /// When the watch began to wait for the entries in `missing`, or last restarted this wait.
+    /// `None` while the node is still sending its current entries.
     waits_since: Option<Instant>,
     /// Whether the `Complete` event was already reported. It is reported only once.
     was_complete: bool,

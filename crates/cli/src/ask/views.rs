@@ -27,7 +27,7 @@ pub(crate) async fn views(args: ViewsArgs) -> Result<(), Failure> {
     let (mut shown, mut names) = (Shown::default(), Names::default());
     let mut begun = false;
     while let Some(watched) = watch.next().await {
-        // Only these two events indicate that there may be new views.
+        // New views are possible only after a `Reset` or `ViewChanged` event.
         if !matches!(
             watched?.event,
             WatchEvent::Reset(_) | WatchEvent::ViewChanged(_)

@@ -37,7 +37,7 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Records the member names that an event contains. The names are needed later, because a view
+/// Records the names of the members in an event. The names are needed later, because a view
 /// identifies failed and departed members by id, without their names.
 fn learn(names: &mut Names, event: &WatchEvent) {
     match event {

@@ -1,10 +1,10 @@
 //! Keys: creates and deletes the entries that the requests of the benchmark use. No other entries
 //! are changed.
 //!
-//! The entries are created before the measurement. So a get finds a value and a put replaces a
-//! value, unless the benchmark has deleted the entry. All benchmark runs use the same keys. New
-//! keys for each run would take more and more memory, because nodes remember deleted keys for 30
-//! days.
+//! The entries are created before the measurement. So a `get` request finds a value, and a `put`
+//! request replaces a value. The exception is an entry that the benchmark has deleted. All
+//! benchmark runs use the same keys. New keys for each run would take more and more memory, because
+//! nodes remember deleted keys for 30 days.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

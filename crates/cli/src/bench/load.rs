@@ -16,8 +16,8 @@ use super::plan::{Course, Next, Pace, Plan};
 use super::recorder::Recorder;
 use crate::bar::Bar;
 
-/// How long a client waits after an error. A node may refuse requests very quickly. Without this
-/// wait, such a node would get far more requests than a node that serves them.
+/// How long a client waits after an error. A node can refuse a request much faster than it can
+/// serve one. Without this wait, the clients would flood a node that refuses their requests.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The time between two updates of the progress bar.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

@@ -2,8 +2,9 @@
 //!
 //! Without `--rate`, a client sends its next request when its previous request is answered (a
 //! *closed loop*). If the node stalls for a second, each client sees only one slow answer. Without
-//! the stall, the clients would have sent many more requests in that second. These requests are
-//! missing from the results. This measurement error is called *coordinated omission*.
+//! the stall, the clients would have sent many more requests in that second. These unsent requests
+//! would have been slow too, but they are missing from the results. This measurement error is
+//! called *coordinated omission*.
 //!
 //! With `--rate`, each request is due at a fixed time. Its latency is measured from that time, even
 //! if the request is sent later.
@@ -38,8 +39,8 @@ pub(super) enum Length {
 pub(super) struct Pace {
     /// Requests per second.
     pub(super) rate: u32,
-    /// How many requests are due at the same time. At a high rate, a thread cannot sleep briefly
-    /// enough to wake up for each single request.
+    /// How many requests are due at the same time. At a high rate, requests are sent in batches,
+    /// because the gap between two requests is shorter than the shortest sleep of a thread.
     pub(super) batch: u32,
 }
 
@@ -117,8 +118,9 @@ impl Course {
         (in_time && self.is_planned(due)).then(|| self.next(due))
     }
 
-    /// Returns the next overdue request that no client was free to send. Call this after the run.
-    /// The results must include these requests. Otherwise, the longest waits would be missing.
+    /// Returns the next request that was not sent because all clients were busy. Call this after
+    /// the run. The results must include these requests. Otherwise, the longest waits would be
+    /// missing.
     pub(super) fn take_unsent(&mut self) -> Option<Next> {
         let due = self.plan.pace?.due(self.taken);
         // A run without an end time ends only after all its requests are sent. So such a run has no
@@ -147,7 +149,7 @@ impl Course {
         }
     }
 
-    /// How long the measurement has taken until now.
+    /// The time that has passed since the measurement began.
     pub(super) fn measured(&self, now: Duration) -> Duration {
         let end = self.end.map_or(now, |end| end.min(now));
         end.saturating_sub(self.plan.warm_up)

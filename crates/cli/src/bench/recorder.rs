@@ -1,8 +1,8 @@
 //! Recorder: counts the results of requests.
 //!
-//! The latency of a request is recorded if the node executed the request, or if the request timed
-//! out. If timeouts were left out, the node would look faster than it is. If a request was refused
-//! at once, its latency is not recorded.
+//! The latency of a request is recorded if the node executed the request. It is also recorded if
+//! the request timed out. If timeouts were left out, the node would look faster than it is. If a
+//! request was refused at once, its latency is not recorded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub(super) struct Recorder {
     pub(super) timeline: Timeline,
     /// The failures, by the code of the error.
     pub(super) failures: BTreeMap<String, Failures>,
-    /// How many reads and deletes found no value. They count as successful.
+    /// How many reads and deletes found no value. These requests count as successful.
     pub(super) missing: u64,
     /// How many requests were due but not sent, because all clients were busy.
     pub(super) unsent: u64,
@@ -90,7 +90,7 @@ impl Recorder {
         self.timeline.record(at, latency);
     }
 
-    /// Counts a request that was not sent. `waited` is the time since it was due.
+    /// Counts a request that was not sent. `waited` is how long the request has been overdue.
     pub(super) fn count_unsent(&mut self, request: &Next, waited: Duration) {
         let Some(at) = request.at else { return };
         self.unsent += 1;

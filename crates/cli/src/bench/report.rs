@@ -21,7 +21,7 @@ pub(super) struct Report<'a> {
     pub(super) recorder: &'a Recorder,
 }
 
-/// The latency quantiles that the last columns of the table show.
+/// The latency quantiles in the last columns of the table.
 const QUANTILES: [f64; 5] = [0.5, 0.9, 0.99, 0.999, 1.0];
 
 impl Report<'_> {

@@ -33,7 +33,7 @@ pub(crate) struct Context {
     pub(crate) client_key: Option<PathBuf>,
 }
 
-/// All contexts, and the one that commands use by default.
+/// All contexts, and the name of the default context.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Contexts {
     #[serde(default)]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-/// The maximum number of changes in a batch. etcd accepts 128 operations in a transaction, and one
-/// operation is needed to write the progress marker of the migration (`Note`).
+/// The maximum number of changes in a batch. etcd accepts 128 operations in a transaction. One of
+/// them is reserved for the migration's progress marker (`Note`).
 const CHANGES_MAX: usize = 127;
-/// The maximum size of a batch in bytes, with the values encoded as base64. Such a batch is safely
-/// below etcd's limit of 1.5 MiB of decoded data.
+/// The maximum size of a batch in bytes, with the values encoded as base64. After decoding, a batch
+/// of this size is well below etcd's request limit of 1.5 MiB.
 const BYTES_MAX: usize = 1 << 20;
 
 /// The changes that one transaction writes. Each key appears at most once. A change without a value
@@ -24,8 +24,8 @@ impl Batch {
         self.changes.insert(key, value);
     }
 
-    /// Whether `changes` fit into the batch in addition to its current changes. An empty batch
-    /// accepts any changes, even if they exceed the limits.
+    /// Whether the batch still has room for `changes`. An empty batch accepts any changes, even if
+    /// they exceed the limits.
     pub(super) fn has_room<'a>(
         &self,
         changes: impl Iterator<Item = (&'a [u8], Option<&'a str>)>,

@@ -1,5 +1,5 @@
-//! Difference: finds the changes that make the entries of the destination equal to those of the
-//! source.
+//! Difference: finds the changes that the destination needs in order to have the same entries as
+//! the source.
 //!
 //! The source and the destination both list their entries, sorted by key. So one pass over both
 //! lists finds all changes. An interrupted copy resumes quickly, because an entry that is equal in
@@ -44,7 +44,7 @@ pub(super) struct Difference<'a> {
     hasher: blake3::Hasher,
 }
 
-/// A change that the destination needs: a key and its new value. `None` means that the key must be
+/// A key that must change at the destination, and its new value. `None` means that the key must be
 /// deleted.
 pub(super) type Change = (Vec<u8>, Option<String>);
 

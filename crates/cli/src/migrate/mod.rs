@@ -34,8 +34,8 @@ use crate::text::Text;
 
 /// How long to wait for the last changes, after the user has told this command to finish.
 const REST_MAX: Duration = Duration::from_secs(30);
-/// The longest time to wait for a message while watching the source for changes. After this time,
-/// the connection might be broken, so the migration opens a new watch.
+/// How long a watch on the source can be silent. If no message arrives in this time, the connection
+/// might be broken. The migration then opens a new watch.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of revisions to collect from the source before writing their changes to the
 /// destination.
@@ -121,9 +121,9 @@ impl Migration {
         };
         let cluster = from.header().await?.cluster_id;
         if to.header().await?.cluster_id == cluster {
-            // Source and destination are the same cluster. The migration records its progress in an
-            // entry at the destination. Each write of that entry would be a new change to copy, so
-            // the migration would loop forever.
+            // Source and destination are the same cluster. Refuse this. The migration records its
+            // progress in an entry at the destination. Each write of that entry would be a new
+            // change to copy, so the migration would loop forever.
             return Err(Failure::usage(
                 "both addresses lead to the same cluster: pass the address of etcd as URL, and the \
                  address of a dui node with --addr",
@@ -153,8 +153,8 @@ impl Migration {
             from: cluster,
             revision,
         };
-        // Write the progress marker before any entries. The new marker makes the writes of earlier
-        // migrations fail. The marker also identifies the source cluster. If this migration is
+        // Write the progress marker before any entries. If an earlier migration is still running,
+        // its writes then fail. The marker also identifies the source cluster. If this migration is
         // interrupted, the next run uses the marker to check that it has the same source.
         let mut noted = None;
         to.write(&Batch::default(), Some(&note), &mut noted).await?;
@@ -172,9 +172,9 @@ impl Migration {
         loop {
             let revision = self.from.header().await?.revision;
             match self.copy_at(revision).await {
-                // The source has compacted `revision` during the copy, so try again with a newer
-                // revision. The next attempt is faster, because it skips the entries that are
-                // already copied.
+                // The source compacted its history during the copy, and no longer has `revision`,
+                // so try again with a newer revision. The next attempt is faster, because it skips
+                // the entries that are already copied.
                 Err(Error::Etcd {
                     code: COMPACTED, ..
                 }) => {}
@@ -219,9 +219,9 @@ impl Migration {
         })
     }
 
-    /// Copies the source's changes that are newer than the full copy. Stops when the destination is
-    /// at most [`STEPS_MAX`] revisions behind. Returns `true` if the source has compacted changes
-    /// that were not copied yet.
+    /// Copies the changes that the source has received since the full copy. Stops when the
+    /// destination is at most [`STEPS_MAX`] revisions behind. Returns `true` if the source has
+    /// compacted changes that were not copied yet.
     async fn catch_up(&mut self) -> Result<bool, Error> {
         loop {
             let last = self.from.header().await?.revision;
@@ -248,7 +248,7 @@ impl Migration {
         Ok(rest.map_err(|_| Failure::failed(late))??)
     }
 
-    /// Watches the source and copies its changes, up to the revision `last` if that is set. After a
+    /// Watches the source and copies its changes. If `last` is set, stops at that revision. After a
     /// transient error, opens a new watch. Returns `true` if the source has compacted changes that
     /// were not copied yet.
     async fn apply_all(&mut self, last: Option<i64>) -> Result<bool, Error> {
@@ -418,7 +418,7 @@ fn steps(changes: Vec<Changed>, last: i64) -> Vec<Step> {
             }),
         }
     }
-    // Revision `last` might have changed only keys that the migration ignores. In that case, add an
+    // The migration might ignore all keys that changed in revision `last`. In that case, add an
     // empty step, so that the recorded progress still advances to `last`.
     if last > steps.last().map_or(0, |step| step.revision) {
         steps.push(Step {

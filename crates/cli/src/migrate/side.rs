@@ -49,8 +49,8 @@ pub(super) struct Entry {
 pub(super) struct Note {
     /// The id of the cluster from which the entries come.
     pub(super) from: String,
-    /// The revision of the source up to which all changes are copied. It is 0 until the initial
-    /// copy of all entries is complete.
+    /// A revision of the source. All changes up to this revision are copied. The value is 0 until
+    /// the first full copy is complete.
     pub(super) revision: i64,
 }
 
@@ -128,7 +128,7 @@ pub(super) struct Changed {
     pub(super) value: Option<String>,
 }
 
-/// Reports all changes of a store.
+/// An open watch, which reports all changes of a store.
 pub(super) struct Watch {
     messages: Messages,
     prefix: String,
@@ -137,12 +137,12 @@ pub(super) struct Watch {
     incomplete: Vec<Event>,
 }
 
-/// The content of one message that a watch has received.
+/// The content of one message from a watch.
 pub(super) enum Told {
     /// The changes of the migrated keys, and a revision. All changes up to that revision have
-    /// arrived. The revision is 0 if this message does not contain the last change of any revision.
+    /// arrived. If this message completes no revision, the revision is 0.
     Changes(Vec<Changed>, i64),
-    /// The store has compacted the revisions that the watch needs next.
+    /// The watch cannot continue, because the store has compacted the next revisions.
     Compacted,
 }
 
@@ -201,7 +201,7 @@ impl Side {
     }
 
     /// Reads a page of entries at `revision`, beginning with the key `from`. Revision 0 means the
-    /// newest revision. Entries with a lease are not migrated. The programs that own these entries
+    /// newest revision. Entries with a lease are not migrated. The programs that own such entries
     /// will write them again at the destination.
     pub(super) async fn page(
         &self,
@@ -245,8 +245,8 @@ impl Side {
     /// is `None`, the transaction deletes the stored marker.
     ///
     /// `noted` is the revision at which this migration last wrote its marker. If the stored marker
-    /// has a different revision, nothing is written. Without this check, a delayed request or an
-    /// earlier migration could undo newer changes.
+    /// has a different revision, nothing is written. This check prevents a delayed request or an
+    /// earlier migration from overwriting newer changes.
     pub(super) async fn write(
         &self,
         batch: &Batch,
@@ -399,8 +399,8 @@ impl Watch {
 }
 
 impl Written {
-    /// Returns the stored progress marker. The response contains the marker only if the condition
-    /// of the transaction was false.
+    /// Returns the stored progress marker. The response contains the marker only if the
+    /// transaction's comparison failed.
     fn there(self) -> Option<Kv> {
         let mut found = self.responses.into_iter();
         let found = found.find_map(|found| found.response_range)?;

@@ -1,15 +1,15 @@
 //! Hint: suggests environment variables as alternatives to the flags in an error message.
 //!
 //! A container usually gets its settings from environment variables. For example, dui's container
-//! image sets `DUI_BIND`. So a message that mentions only flags does not help the users of
-//! containers.
+//! image sets `DUI_BIND`. So container users need the names of the variables, not only the names of
+//! the flags.
 
 use super::source::Source;
 use super::table::{Setting, Settings, TABLE};
 use super::value::Shape;
 
-/// Returns a hint for users of `docker run`. The hint shows the environment variable for each flag
-/// that the message `problem` mentions. Returns `None` if `problem` mentions no flag, or if this
+/// Returns a hint for users of `docker run`. For each flag in the message `problem`, the hint shows
+/// the equivalent environment variable. Returns `None` if `problem` mentions no flag, or if this
 /// process is not in a container. The process is assumed to be in a container if the bind address
 /// comes from `DUI_BIND`, because dui's container image sets that variable.
 pub(crate) fn as_variables(settings: &Settings, problem: &str) -> Option<String> {

@@ -26,8 +26,8 @@ use super::{file, unknown};
 pub(crate) struct Flags(BTreeMap<&'static str, String>);
 
 impl Flags {
-    /// Adds the flags of the settings to `command`, but only the flags that appear in `typed`.
-    /// `typed` contains the command-line arguments of the user.
+    /// Adds a flag to `command` for each setting that appears in `typed`. `typed` contains the
+    /// command-line arguments of the user.
     pub(crate) fn augment_with_typed(command: clap::Command, typed: &[OsString]) -> clap::Command {
         let typed = typed
             .iter()
@@ -127,8 +127,8 @@ pub(crate) struct Loaded {
 
 /// Reads all settings from the flags, the environment of this process, and a file.
 ///
-/// `cli` creates the clap definition of all commands. That definition is needed to recognize the
-/// `DUI_*` variables of other commands, so that they are not reported as unknown.
+/// `cli` creates the clap definition of all commands. That definition lists the `DUI_*` variables
+/// of the other commands. These variables must not be reported as unknown.
 ///
 /// # Errors
 /// The same as for [`load`].
@@ -200,8 +200,8 @@ pub(crate) fn load(
     })
 }
 
-/// Checks the combination of settings. Returns an error if two settings conflict, or if a setting
-/// is set without another setting that it requires.
+/// Checks the combination of settings. Returns an error if two settings conflict. Also returns an
+/// error if one setting requires a second setting, and the second setting is missing.
 fn check_together(settings: &Settings) -> Result<(), Vec<String>> {
     let mut problems = Vec::new();
     let has_tokens = settings.token_file.value.is_some();

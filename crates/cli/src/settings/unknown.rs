@@ -1,4 +1,4 @@
-//! Unknown: reports names that are not settings, and suggests similar ones.
+//! Unknown: reports unknown setting names, and suggests settings with similar names.
 //!
 //! An unknown key in the settings file is an error, because only dui uses that file. An unknown
 //! `DUI_*` variable causes only a warning, because other programs also use the environment.
@@ -25,8 +25,8 @@ pub(super) fn nearest(written: &str) -> Option<&'static str> {
         .map(|(_, name)| name)
 }
 
-/// Finds the `DUI_…` variables that no command reads. Returns each variable with a
-/// remedy. `cli` creates the definition of the whole command line.
+/// Finds the `DUI_…` variables that are set but are unknown to all commands. Returns each variable
+/// with a remedy. `cli` creates the definition of the whole command line.
 pub(super) fn variables(
     cli: fn() -> clap::Command,
     all: impl IntoIterator<Item = (OsString, OsString)>,

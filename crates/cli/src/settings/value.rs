@@ -92,7 +92,7 @@ impl Value for Duration {
 }
 
 /// The value of `--clock-ahead-max`: the largest allowed difference between the clocks of nodes.
-/// The value must not be 0, because the node would then refuse the timestamps of all peers.
+/// The value must not be 0. With 0, the node would refuse the timestamps of all peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ahead(pub(crate) Duration);
 
@@ -164,7 +164,7 @@ impl Value for Quota {
     }
 }
 
-/// How many managers create the cluster together. `None` if it is not set.
+/// How many managers create the cluster together. `None` if the user has not set this number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Expected(pub(crate) Option<u32>);
 
@@ -182,7 +182,8 @@ impl Value for Expected {
     }
 }
 
-/// The type of the two request limits: requests per second, and concurrent requests.
+/// The type of two settings: the limit of requests per second, and the limit of concurrent
+/// requests.
 impl Value for NonZeroU32 {
     const SHAPE: Shape = Shape::Number;
     const EXPECTED: &'static str = "a whole number from 1 to 1000000";
@@ -279,7 +280,7 @@ pub(crate) enum LogFormat {
 
 one_of!(LogFormat: "text" => LogFormat::Text, or "json" => LogFormat::Json);
 
-/// The least urgent level that is logged.
+/// The log level. Events of a less urgent level are not logged.
 pub(crate) type LogLevel = tracing::Level;
 
 one_of!(

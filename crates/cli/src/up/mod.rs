@@ -22,7 +22,7 @@ use crate::stderr;
 use crate::text::{Paint, Text};
 use child::{Child, Event};
 
-/// The longest time that this process needs to notice that a node's process has exited.
+/// When a node's process exits, `dui up` notices the exit within this time.
 const EXIT_KNOWN_MAX: Duration = Duration::from_millis(20);
 /// The longest time to wait for all nodes to leave the cluster. It is a little longer than the
 /// default `--leave-timeout` of a node.

@@ -139,8 +139,8 @@ impl Node {
     }
 
     /// The same as [`Node::start`], but SIGHUP makes the node read its files again, even if the
-    /// test runs in a terminal. For this purpose, the node starts with SIGHUP ignored, as with
-    /// `nohup`.
+    /// test runs in a terminal. To achieve this, a shell sets SIGHUP to "ignored" before it starts
+    /// the node, like `nohup`.
     pub(crate) fn start_without_terminal(run: &Command) -> Self {
         let mut shell = Command::new("sh");
         shell.args(["-c", "trap '' HUP; exec \"$@\"", "sh"]);
@@ -156,7 +156,7 @@ impl Node {
             .into()
     }
 
-    /// Waits for a log line that has this event and for which `fits` returns `true`.
+    /// Waits for a log line with this event. The line must also satisfy `fits`.
     pub(crate) fn says(&self, event: &str, fits: impl Fn(&Value) -> bool) -> Value {
         let deadline = Instant::now() + PATIENCE;
         let mut lines = self.log.lines.lock().unwrap();

@@ -81,7 +81,7 @@ fn a_watch_tells_everything_once_although_its_node_is_killed() {
     let note = stderr(&members);
     assert!(note.contains(&format!("port {second}")), "{note}");
     // `dui leave` uses only the default port, and the node at that port was killed. So the command
-    // must fail, and must not make another node leave.
+    // must fail. It must not make a node at another port leave.
     let leave = output(&mut near(first, &["leave"]));
     assert!(!leave.status.success());
     bo.sees("cy", "alive");

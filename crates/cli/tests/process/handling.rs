@@ -76,8 +76,8 @@ fn each_event_is_handled_once_and_in_order_although_the_node_is_killed() {
         let published = cy.ask(&["event", "deploy", &number.to_string()]);
         assert!(published.status.success());
     };
-    // The watch may miss events that are published before it has started. So publish
-    // events until one arrives.
+    // The watch may miss an event if the event is published before the watch has started. So
+    // publish events until the watch receives an event.
     eventually("the watch has begun", || {
         publish(0);
         (!handled().is_empty()).then_some(())

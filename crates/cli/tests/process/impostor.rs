@@ -2,8 +2,8 @@
 //! dangerous terminal control characters.
 //!
 //! Real nodes refuse most of this text, such as a name with an ESC. But commands must not rely on
-//! this validation. Another program can send such text if it has the cluster key, or if it listens
-//! on the port of a node.
+//! this validation. A hostile program can send such text. It only needs to have the cluster key, or
+//! to listen on the port of a node.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 pub(crate) const HOSTILE: &str = "x\x1b[2J\x1b]0;t\x07\r\nFORGED\t\u{9b}3J\u{202e}\u{2066}\u{2028}\
     \u{2029}\u{200b}\u{feff}y";
 
-/// The number of members that the fake server reports. It is higher than the number of lines of the
-/// test terminal.
+/// The number of members that the fake server reports. So many members do not fit on the test
+/// terminal.
 pub(crate) const MEMBERS: usize = 30;
 
 /// Starts the fake server, and returns its address. The server runs until the test ends.

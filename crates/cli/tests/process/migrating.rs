@@ -56,7 +56,7 @@ impl Migration {
         Self { child, lines }
     }
 
-    /// Reads the next report. It must be about this phase.
+    /// Reads the next report, and checks that its phase is `phase`.
     fn reports(&mut self, phase: &str) -> Value {
         let line = self.lines.as_mut().unwrap().next().unwrap_or_else(|| {
             let mut why = String::new();

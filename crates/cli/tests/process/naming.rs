@@ -127,8 +127,8 @@ fn a_name_of_nobody_is_refused_and_an_empty_one_is_wrong_usage() {
         assert_eq!(refused.status.code(), Some(1));
         assert!(stderr(&refused).contains(said), "{}", stderr(&refused));
     }
-    // An unknown full id may belong to a node that is no longer in the member list. So `forget`
-    // accepts such an id, but only with `--force`.
+    // A complete id can be unknown because its node is no longer in the member list. So
+    // `forget --force` accepts an unknown id. Without `--force`, the id is refused.
     let id = "f".repeat(32);
     let refused = ann.ask(&["forget", &id]);
     assert_eq!(refused.status.code(), Some(1));

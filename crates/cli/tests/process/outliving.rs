@@ -81,8 +81,7 @@ fn write(node: &Node, holder: &Value, value: &str) -> Output {
     output(&mut put)
 }
 
-/// The clients of a test: a process that holds a lock, a process that waits for that lock, a watch,
-/// and a lease.
+/// The clients of a test: the holder of a lock, a waiter for the same lock, a watch, and a lease.
 struct Clients {
     worker: Node,
     holder: Running,
@@ -225,7 +224,7 @@ fn clients_go_on_when_the_last_manager_recovers_their_cluster() {
     assert!(recovered.status.success(), "{}", stderr(&recovered));
 
     // The cluster was recovered from the manager Cy alone. The watch reports a gap (`compacted`),
-    // because Cy might have missed changes that only the lost managers had.
+    // because the lost managers might have had changes that Cy never received.
     assert_eq!(clients.told()["event"], "compacted");
     clients.go_on("after");
     assert!(clients.revision > RAISE);

@@ -80,7 +80,8 @@ fn a_payload_in_the_stderr_of_a_handler_forges_no_line_of_the_log() {
 #[test]
 fn a_handler_has_the_limit_of_open_files_with_which_the_node_was_started() {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
-    // Each test runs in its own process, so this limit does not affect other tests.
+    // Each test runs in its own process, so changing the limit of open files does not affect other
+    // tests.
     setrlimit(Resource::RLIMIT_NOFILE, 333, hard).unwrap();
     let cluster = Cluster::new("handler-files");
     let ann = cluster.start("ann", &["--handler", "echo limit $(ulimit -Sn)"]);

@@ -186,8 +186,7 @@ fn a_full_disk_refuses_writes_keeps_what_is_there_and_recovers() {
     ann.says("entries_not_stored", |line| {
         line["remedy"] == "free some space"
     });
-    // The entry whose write was refused must not exist. The entry whose write was acknowledged must
-    // still exist.
+    // The refused write must not have created an entry. The acknowledged write must not be lost.
     let missing = ann.ask(&["get", &format!("more/{stored}")]);
     assert_eq!(missing.status.code(), Some(1));
     assert_eq!(ann.ask(&["get", "kept"]).stdout.len(), 100_000);

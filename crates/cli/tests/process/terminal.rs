@@ -33,8 +33,8 @@ fn on_a_terminal(command: &mut Command) -> String {
     // would never return.
     command.stdout(Stdio::null()).stderr(Stdio::null());
     let mut seen = Vec::new();
-    // Ignore the error. On Linux, the read ends with EIO when no other process has the terminal
-    // open.
+    // Ignore the error. On Linux, the read fails with EIO after all other processes have closed the
+    // terminal.
     let _ = File::from(ends.master).read_to_end(&mut seen);
     child.wait().unwrap();
     String::from_utf8(seen).unwrap()

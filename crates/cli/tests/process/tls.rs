@@ -1,5 +1,5 @@
-//! TLS: tests a node with certificates, commands that trust these certificates, and the
-//! reload of changed files.
+//! TLS: tests a node that has certificates, and commands that trust these certificates. Also tests
+//! that the node reloads changed files.
 
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt, chown};

@@ -1,5 +1,5 @@
-//! Up: tests that `dui up` without a terminal prints the state of the cluster after
-//! each change, and exits cleanly.
+//! Up: tests `dui up` without a terminal. The command must print the state of the cluster after
+//! each change, and must exit cleanly.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};

@@ -15,7 +15,7 @@ use crate::wire::{PACKET_BYTES_MAX, Way};
 
 /// The total size of the IPv4 and UDP headers, in bytes.
 pub(super) const HEADER_BYTES: u32 = 28;
-/// The smallest MTU, in bytes, with which an interface can send the longest packets of dui.
+/// The MTU, in bytes, that an interface needs for the longest packets of dui.
 pub(super) const MTU_MIN: u32 = PACKET_BYTES_MAX as u32 + HEADER_BYTES;
 
 /// Every check in display order, with its description.
@@ -37,8 +37,8 @@ const CHECKS: &[(&str, &str)] = &[
 
 const OURSELVES: &str = "this node";
 
-/// The checks that are skipped for a peer if this node refuses the peer, or the peer
-/// refuses this node.
+/// These checks are skipped for a peer if this node refuses the peer, or if the peer refuses this
+/// node.
 pub(super) const HIDDEN: [&str; 7] = [
     "udp",
     "packet_size",
@@ -218,16 +218,16 @@ impl Judge {
     fn strangers(&mut self, seen: &Examination) {
         let mut told = Vec::new();
         for refusal in &seen.refusals {
-            // The sender's address is missing only if a timestamp was refused because it was too
-            // far ahead. The clock check reports that problem.
+            // Only one kind of refusal has no sender address: a timestamp that was too far ahead.
+            // The clock check reports that problem.
             let Some(from) = refusal.from() else {
                 continue;
             };
             let known = seen.peers.iter().any(|peer| {
                 peer.address.ip() == from.ip() && (peer.answered() || peer.refusal.is_some())
             });
-            // The source port differs for each stream and each beacon. So compare only
-            // the IP address, to report each host once.
+            // The source port differs for each stream and each beacon. So compare only the IP
+            // address. Each host is then reported only once.
             let kind = (from.ip(), std::mem::discriminant(refusal));
             if known || told.contains(&kind) {
                 continue;
@@ -245,8 +245,8 @@ impl Judge {
 
     /// Checks whether multicast and broadcast work. The check applies if no peer answers, but this
     /// node has refused some nodes on the local network. The refused nodes send beacons by
-    /// multicast and by broadcast. So if no beacon arrives by one of these methods, that method
-    /// does not work.
+    /// multicast and by broadcast. So beacons should arrive by both methods. If a method delivers
+    /// no beacon, that method does not work.
     fn silent_links(&mut self, seen: &Examination, local: &Local) {
         let strangers: Vec<&PeerSeen> = seen
             .peers
@@ -370,8 +370,8 @@ impl Judge {
         }
     }
 
-    /// Lists the possible causes that the diagnosis has excluded: a closed port, a disconnected
-    /// network, and each problem whose check has passed.
+    /// Lists the causes that the diagnosis has ruled out. They include a closed port and a
+    /// disconnected network. Each successful check also rules out one cause.
     fn ruled_out(&self) -> String {
         let failed = |check: &str| self.points.iter().any(|(it, _)| it.code.check() == check);
         let mut out = vec!["a closed port there".to_owned(), "a cut network".to_owned()];

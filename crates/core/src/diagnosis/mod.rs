@@ -26,12 +26,12 @@ pub struct Examination {
     /// Our own peer address, as advertised.
     pub own: SocketAddr,
     /// `true` if a running node made the examination, and `false` if a separate diagnostic process
-    /// made it. Only a running node has a member list. If a peer answers, the peer should be in
+    /// made it. Only a running node has a member list. Each peer that answers is expected to be in
     /// that list.
     pub member: bool,
     /// The examined peers.
     pub peers: Vec<PeerSeen>,
-    /// The number of peers that were omitted from `peers` because there were too many peers.
+    /// How many peers are missing from `peers` because the length of that list is limited.
     pub left_out: usize,
     /// The reasons why recent messages from other dui nodes were refused.
     pub refusals: Vec<Refusal>,
@@ -72,8 +72,8 @@ impl Examination {
 
     /// Removes an item from `refusals` if the refused message used the key of an intentionally
     /// separate cluster. Such refusals are not a problem. This method compares keys and not
-    /// addresses, because an examination cannot find all nodes of the other cluster: only some of
-    /// those nodes send beacons at any one time.
+    /// addresses, because an examination cannot find all nodes of the other cluster. At any moment,
+    /// only some nodes of that cluster send beacons.
     pub fn drop_explained(&mut self) {
         let foreign = self.peers.iter().filter(|peer| self.is_foreign(peer));
         let refusals = foreign.filter_map(|peer| peer.refusal.as_ref());
@@ -105,7 +105,7 @@ pub struct PeerSeen {
     /// Whether the peer is in a member list, or a discovery provider has found the peer. Such a
     /// peer should answer.
     pub expected: bool,
-    /// The transports over which our messages reached the peer, as the peer reports.
+    /// The transports that delivered our messages to the peer, according to the peer.
     pub there: Ways,
     /// The transports over which the peer's messages reached us.
     pub back: Ways,
@@ -118,8 +118,8 @@ pub struct PeerSeen {
     pub refused: bool,
     /// Whether the local operating system refused to send a packet.
     pub denied: bool,
-    /// Whether this node receives packets from the peer, although our packets to the peer's
-    /// address are refused or get no answer.
+    /// Whether packets arrive in one direction only. This node receives packets from the peer. But
+    /// our packets to the peer's address are refused or get no answer.
     pub speaks: bool,
     /// The peer's wall clock minus ours, in ms.
     pub clock_ahead_ms: Option<i64>,
@@ -165,7 +165,7 @@ pub struct Local {
     pub mtu: Option<u32>,
     /// Each configured discovery provider, with its error if it does not work.
     pub providers: Vec<Provider>,
-    /// The ports that are already in use, so that a new node could not listen on them.
+    /// The ports that are already in use. A new node cannot listen on these ports.
     pub taken: Vec<Taken>,
     /// Other problems with settings or addresses that would prevent a node from starting.
     pub unusable: Vec<String>,
@@ -216,8 +216,8 @@ impl Network {
     }
 }
 
-/// The largest acceptable difference between a wall clock and the clocks of the other
-/// nodes.
+/// The largest acceptable difference between the wall clock of one node and the wall clocks of the
+/// other nodes.
 pub const CLOCK_OFF: Duration = Duration::from_secs(60);
 
 /// The result: problems, facts and checks.

@@ -30,9 +30,9 @@ impl Judge {
         }
         if peer.answered() {
             self.pass("answers", label.clone());
-            // The peer has answered, so record the checks of its cluster name, key and version as
-            // passed. A peer of another cluster can also answer. In that case, the finding that
-            // `refused` has added above overrides the passed check.
+            // The peer has answered, so three checks pass: cluster name, key and version. A peer of
+            // another cluster can also answer. In that case, `refused` has added a finding above.
+            // That finding overrides the passed check.
             for check in ["cluster", "key", "version"] {
                 self.pass(check, label.clone());
             }
@@ -60,8 +60,8 @@ impl Judge {
         self.note(Code::OtherCluster, label, detail, APART);
     }
 
-    /// The same as `foreign`, for a cluster with a different key. We cannot
-    /// read the name of such a cluster.
+    /// Adds a note about a peer whose cluster is intentionally separate and has a different key. We
+    /// cannot read the name of such a cluster.
     fn foreign_by_key(&mut self, label: &str) {
         let detail = "it belongs to a cluster with another name and another key";
         self.note(Code::OtherCluster, label, detail, APART);
@@ -290,7 +290,7 @@ impl Judge {
                     peer.address.port()
                 ),
             ),
-            // `unexplained` reports these cases.
+            // The method `unexplained` reports these cases.
             StreamSeen::Silent | StreamSeen::Answered => {}
         }
     }

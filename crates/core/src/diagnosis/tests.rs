@@ -269,7 +269,8 @@ fn a_foreign_cluster_beside_ours_is_a_note_and_nothing_wrong() {
     same_key.expected = false;
     let alone = diagnose(&seen(vec![same_key]), &here());
     assert!(codes(&alone).contains(&"other_cluster"), "{alone:?}");
-    // If the peer has our cluster name, it belongs to our cluster and has a wrong key.
+    // This peer has our cluster name but a different key. So it counts as a node of our cluster
+    // with a wrong key.
     let mut namesake = foreign(3);
     namesake.turned_away.as_mut().unwrap().same_name = true;
     assert_eq!(found(vec![well(2), namesake]), ["other_key"]);
@@ -403,8 +404,8 @@ fn a_peer_that_answers_by_every_way_and_is_no_member_is_a_riddle() {
         ..well(2)
     };
     assert_eq!(found(vec![peer.clone()]), ["unknown"]);
-    // A diagnostic process that is not a running node has no member list, so it does not expect the
-    // peer to be a member.
+    // Here, the process that runs the diagnosis is not a node, so it has no member list. It
+    // therefore does not expect the peer to be a member.
     let examiner = Examination {
         member: false,
         ..seen(vec![peer])

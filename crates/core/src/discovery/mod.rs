@@ -2,8 +2,8 @@
 //! to each address.
 //!
 //! Addresses come from beacons, from providers and from the list of known peers. An address is only
-//! a hint: only the answer to a greeting shows which node has that address. Discovery never ends.
-//! So the parts of a cluster find each other again after a partition of any length.
+//! a hint: the answer to a greeting shows which node really has that address. Discovery never ends,
+//! so the parts of a cluster find each other again after a partition of any length.
 
 mod plans;
 mod trickle;
@@ -29,9 +29,8 @@ const ANSWERS: u64 = 3;
 /// Longest random delay before a node answers a newcomer's beacon. The delay gives other nodes a
 /// chance to answer first.
 const ANSWER_DELAY: Duration = Duration::from_millis(10);
-/// How long this node waits after a member's beacon has shown that the two nodes have different
-/// member lists. Then this node compares the lists. During the delay, gossip can make the lists
-/// equal.
+/// If a member's beacon shows that its member list differs from ours, this node waits this long
+/// before it compares the lists. During the wait, gossip can make the lists equal.
 const DIFFERENCE_OUTLASTS: Duration = Duration::from_millis(200);
 /// The wait before the first retry of an unanswered greeting. Each further wait is twice as
 /// long.
@@ -40,7 +39,7 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 /// The wait before a node repeats its greeting to a newcomer, if the node knows no other
 /// live member.
 const RETRY_ALONE: Duration = Duration::from_millis(250);
-/// A special retry delay, which means that the greeting is sent only once.
+/// A special value for the retry delay: send the greeting one time, and do not retry.
 const ONCE: Duration = Duration::MAX;
 /// The interval between attempts to reach a lost peer (a known address without a live member). In
 /// each interval, a node makes one attempt with the probability (number of lost peers) / (number of
@@ -56,11 +55,12 @@ pub(crate) const WINDOW: Duration = Duration::from_secs(1);
 const LATEST: usize = 8;
 /// Maximum number of addresses from one provider.
 const NAMED_MAX: usize = 1_024;
-/// Rate limits for two reactions to a received packet: sending a greeting, and starting a
-/// comparison of member lists. The first limit is per address, and the second is for all addresses
-/// together. The limits are needed because anybody can trigger greetings by replaying a recorded
-/// beacon. Without a cluster key, forged beacons trigger greetings, too. The limits are high enough
-/// for a normal start: a newcomer sends three beacons, and thousands of nodes can start at once.
+/// Rate limits for the greetings and the comparisons of member lists that received packets trigger.
+/// The first rate is per address, and the second rate is for all addresses together.
+///
+/// The limits are needed because anybody can trigger greetings by replaying a recorded beacon.
+/// Without a cluster key, forged beacons trigger greetings, too. The limits are high enough for a
+/// normal start: a newcomer sends three beacons, and thousands of nodes can start at once.
 const CAUSED: [Rate; 2] = [
     Rate {
         per_second: 2,
@@ -114,8 +114,8 @@ struct Catch {
     found: BTreeSet<SocketAddr>,
     heard: u64,
     last_ms: Option<u64>,
-    /// Whether this provider has found another node. This is the case if a live member had an
-    /// address in `found`, or if a beacon arrived through this provider.
+    /// Whether this provider has found another node. Becomes `true` when an address in `found`
+    /// belongs to a live member, or when a beacon arrives through this provider.
     answered: bool,
 }
 
@@ -251,10 +251,10 @@ impl Discovery {
             self.plans.remove(sighting.address);
             return;
         }
-        // Only a few nodes should answer a beacon, so each receiver answers with
-        // probability 3 / (number of receivers). A node that has just started knows few
-        // members, and would underestimate the number of receivers. So the estimate also
-        // uses the number of recent beacons from unknown nodes.
+        // Only a few nodes should answer a beacon. So each receiver answers with probability 3 /
+        // (number of receivers), and estimates that number from its member list. A node that has
+        // just started knows few members, and would underestimate the number of receivers. So the
+        // estimate also uses the number of recent beacons from unknown nodes.
         let strangers = self.strangers.heard(now.mono, !sighting.known);
         let hearers = members.max(strangers).max(1) as u64;
         let chosen = rng.next_u64() % hearers < ANSWERS;
@@ -279,15 +279,15 @@ impl Discovery {
     }
 
     /// Whether the rate limits allow a greeting to `address`. If so, this call uses up a part of
-    /// the limits. The limits apply only to greetings that another node's packet triggers. They do
-    /// not apply when this node greets a remembered peer, or an address that an operator has
+    /// the limits. The limits apply only if a packet from another node triggers the greeting. They
+    /// do not apply when this node greets a remembered peer, or an address that an operator has
     /// configured.
     pub(crate) fn may_greet(&mut self, now: Mono, address: SocketAddr) -> bool {
         self.caused.admit(now, address)
     }
 
-    /// Sets the new address of this node. Announces the address at once with beacons and
-    /// greetings, as after a start.
+    /// Sets the new address of this node. Announces the address immediately with beacons and
+    /// greetings, in the same way as at startup.
     pub(crate) fn readdressed(&mut self, now: Mono, me: SocketAddr) {
         self.me = me;
         self.trickle = Trickle::new(now);
@@ -363,9 +363,8 @@ impl Discovery {
 
     // --- time ---
 
-    /// Returns when to call [`Discovery::on_time`] next, and which timer is due then. The timer
-    /// that retries lost peers (known addresses without a live member) is ignored if there are no
-    /// such peers.
+    /// Returns when to call [`Discovery::on_time`] next, and which timer is due then. If there are
+    /// no lost peers (known addresses without a live member), ignores the timer for greeting them.
     pub(crate) fn deadline(&self, departures: u64) -> (Mono, Timer) {
         let plan = self.plans.deadline().map(|at| (at, Timer::Greeting));
         let beacon = (self.trickle.deadline(), Timer::Beacon);
@@ -375,8 +374,9 @@ impl Discovery {
         plan.into_iter().chain(lost).fold(beacon, Ord::min)
     }
 
-    /// Returns the tasks that are due now. `departures` is a counter that grows whenever an address
-    /// might have lost its live member. `lives` returns whether a live member has a given address.
+    /// Returns the tasks that are due now. The counter `departures` grows whenever a live member
+    /// might have stopped using an address. `lives` returns whether a live member has a given
+    /// address.
     pub(crate) fn on_time(
         &mut self,
         now: Mono,
@@ -423,9 +423,9 @@ impl Discovery {
         }
         if now >= self.lost_at {
             // Each node calls `try_lost` at its own random offset within `LOST_INTERVAL`. Keep this
-            // offset even if the current call is late. Otherwise one beacon that wakes up many
-            // nodes could synchronize their timers, and they would all send their greetings at
-            // once.
+            // offset even if the current call is late. Otherwise one beacon could wake up many
+            // nodes and synchronize their timers. These nodes would then all send their greetings
+            // at the same time.
             let late = (now - self.lost_at).as_nanos() % LOST_INTERVAL.as_nanos();
             self.lost_at = now + LOST_INTERVAL - Duration::from_nanos(late as u64);
             calls.extend(self.try_lost(departures, alive, lives, rng));
@@ -569,8 +569,8 @@ mod tests {
         assert!(wakes_for_lost(1, false) > 4);
     }
 
-    /// A join must not invalidate the cached list of lost peers. Otherwise every node would scan
-    /// its whole member list once a second while other nodes are starting.
+    /// When a member joins, the cached list of lost peers must stay valid. Otherwise every node
+    /// would scan its whole member list once a second while other nodes are starting.
     #[test]
     fn members_that_join_cause_no_further_search_for_lost_peers() {
         let mut rng = ChaCha12Rng::seed_from_u64(1);

@@ -7,12 +7,12 @@
 //! sends a burst of beacons. The burst ends when the node receives a beacon or meets a member.
 //!
 //! A node does not wake up only to begin an interval. Instead, the node updates its state when the
-//! next beacon arrives, or when its own beacon could first be due.
+//! next beacon arrives, or at the earliest possible time for its own beacon.
 //!
 //! Source: RFC 6206. In the RFC, a message with different content shortens the interval. In dui, a
 //! beacon that shows a different member list does not shorten the interval. Instead, the receivers
-//! contact the sender directly. Otherwise all nodes would send beacons all the time while hundreds
-//! of nodes join.
+//! contact the sender directly. With the rule of the RFC, all nodes would send beacons all the time
+//! while hundreds of nodes join.
 
 use std::time::Duration;
 
@@ -26,10 +26,10 @@ const INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// each other within about this time.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// The longest tolerated delay of the beacon timer. After a longer delay, unread beacons might be
-/// waiting in the socket. The node then postpones its own beacon once, by this duration, and reads
-/// the waiting beacons first.
+/// waiting in the socket. The node then postpones its own beacon by this duration, so that it can
+/// read those beacons first. A beacon is postponed at most once.
 const LATE: Duration = Duration::from_millis(20);
-/// The number of beacons that this node must receive in an interval to skip its own beacon.
+/// If this node receives this many beacons in an interval, it skips its own beacon.
 const ENOUGH: u32 = 2;
 /// The times of the first beacons, measured from the start of the node.
 const BURST: [Duration; 3] = [
@@ -245,8 +245,8 @@ mod tests {
             let now = late(&trickle);
             assert!(!trickle.on_time(now, &mut rng));
             (0..others).for_each(|_| trickle.heard(now, &mut rng));
-            // A beacon is postponed only once, even if the timer fires late again.
-            // Otherwise other nodes would never find a slow machine.
+            // A beacon is postponed only once, even if the timer fires late again. Otherwise a slow
+            // machine would never send a beacon, and other nodes would never find it.
             assert_eq!(trickle.on_time(late(&trickle), &mut rng), speaks);
         }
     }

@@ -17,8 +17,8 @@ use crate::wire::{self, Given, NAME_BYTES, Part, PartOf, Path, Span, section};
 /// Maximum number of frames in one answer. Four frames contain up to 256 KiB, and take a
 /// few milliseconds to transfer.
 const ANSWER_FRAMES: usize = 4;
-/// Maximum number of frames with entries that a node sends without a request. If the peer
-/// needs more entries, it requests them.
+/// Maximum number of frames in which a node sends entries that the peer has not requested. If the
+/// peer needs more entries, it requests them.
 const PUSHED_FRAMES: usize = 1;
 /// Maximum number of packets in which this node sends entries in response to one received packet.
 const ANSWER_PACKETS: usize = 24;
@@ -30,8 +30,8 @@ const PART_BYTES: usize = 60 * 1024;
 /// The encoded size of one `Contact` in a message, in bytes.
 const CONTACT_BYTES: usize = 32;
 
-/// The packets or frames of one answer. If some entries did not fit, `next` is the name
-/// of the first such entry.
+/// The packets or frames of one answer. `next` is the name of the first entry that did not fit, if
+/// there is such an entry.
 struct Load {
     packets: Vec<(Vec<Entry>, Vec<Key>)>,
     next: Option<Key>,
@@ -160,7 +160,7 @@ pub(super) fn describe(state: &State, Span { lo, hi }: Span) -> Range {
     Range { lo, hi, body }
 }
 
-/// Whether this node has very few entries in a range in which the peer has many.
+/// Whether the peer has many entries in `range`, but this node has very few entries there.
 pub(super) fn lacks_most_of(state: &State, range: &Range) -> bool {
     let RangeBody::Fingerprint(Fingerprint { count, .. }) = range.body else {
         return false;

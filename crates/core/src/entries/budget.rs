@@ -1,8 +1,8 @@
 //! Budget: limits the memory for entries, and decides which entries are
 //! refused.
 //!
-//! Values have one budget, and tombstones have another. A local write is checked against the budget
-//! for its kind, so tombstones never prevent a write of a value. A value with a ttl becomes a
+//! Values and tombstones have separate budgets. A local write is checked against the budget for its
+//! kind of entry, so tombstones never prevent a write of a value. A value with a ttl becomes a
 //! tombstone when it expires, even if memory is full. So the memory for that tombstone is reserved
 //! when the value is written.
 //!
@@ -10,8 +10,8 @@
 //! this node refused these writes, its entries would differ from those of all other nodes. So this
 //! node accepts these writes even if both budgets are full, up to one overall limit. This limit is
 //! large enough to merge the two sides of a partition, even if each side has filled its tombstone
-//! budget. A tombstone that replaces a value frees memory, and is always accepted. So a lack of
-//! memory never keeps a deleted value in the store.
+//! budget. If a tombstone replaces a value, memory is freed, so such a tombstone is always
+//! accepted. So a lack of memory never keeps a deleted value in the store.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use crate::clock::Mono;
 use crate::entry::{Kind, WriteError};
 use crate::types::Event;
 
-/// Shortest time between two reports to the application that a budget is full.
+/// When a budget is full, the application gets at most one report in this interval.
 const TELL_EVERY: Duration = Duration::from_secs(60);
 
 /// The limits of the two budgets. Also stores when each budget was last reported as full

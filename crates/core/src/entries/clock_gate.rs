@@ -1,10 +1,10 @@
 //! Clock gate: decides what time it is, and which timestamps are acceptable.
 //!
 //! Timestamps from the hybrid logical clock define the order of writes and events. A node refuses a
-//! timestamp that is too far ahead of its own clock and of its peers' clocks. Otherwise a write
-//! with this timestamp would win against all other writes until the clocks reach the timestamp.
-//! Some decisions cannot be undone, such as dropping an old tombstone. For these decisions, the
-//! node does not use a time that is far ahead of the median of all clocks.
+//! timestamp that is too far ahead of its own clock and of its peers' clocks. If the node accepted
+//! such a timestamp, that write would override all other writes until the clocks reach the
+//! timestamp. Some decisions cannot be undone, such as dropping an old tombstone. For these
+//! decisions, the node does not use a time that is far ahead of the median of all clocks.
 
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ use crate::id::NodeId;
 /// How long a restarted node suspends the expiry of entries while it waits for a peer to
 /// send its time.
 const DOUBT: Duration = Duration::from_secs(60);
-/// Maximum number of members that this node asks for their time when it first meets them.
+/// When this node first meets a member, it can ask the member for the time. It asks at most this
+/// many members.
 const ASK_TIME_MAX: usize = 3;
 
 /// See the [module](self).
@@ -38,7 +39,7 @@ pub(crate) struct ClockGate {
     /// All writes since the start have higher timestamps.
     loaded: Timestamp,
     started: Mono,
-    /// Number of members that this node has asked for their time when it first met them.
+    /// How many members this node has asked for the time at the first contact.
     asked: usize,
 }
 
@@ -91,8 +92,8 @@ impl ClockGate {
         Some(Duration::from_millis(ahead_ms)).filter(|ahead| !ahead.is_zero())
     }
 
-    /// The same as [`Self::ahead`], but returns `None` unless the difference exceeds `ahead_max`.
-    /// While the difference is that large, this node must not create timestamps.
+    /// Returns how far this node's clock is ahead of the median, if that is more than `ahead_max`.
+    /// As long as the clock is so far ahead, this node must not create timestamps.
     pub(crate) fn too_far_ahead(&self, now: Now) -> Option<Duration> {
         self.ahead(now).filter(|ahead| *ahead > self.ahead_max)
     }
@@ -121,14 +122,14 @@ impl ClockGate {
     }
 
     /// Returns the time that decides when entries expire. If the clock has jumped forward, the
-    /// result does not include the jump until [`Self::jumped`] has handled the jump.
+    /// result includes the jump only after [`Self::jumped`] has handled it.
     pub(super) fn life_ms(&self, now: Now) -> u64 {
         let (at_ms, most_ms) = (self.sober_ms(now), self.jump_ms());
         self.steady.bound(now.mono, at_ms, most_ms)
     }
 
-    /// The same as [`Self::life_ms`], for one entry. Returns 0 while the expiry of this
-    /// entry is suspended.
+    /// Returns the time that decides whether the entry with `version` has expired (see
+    /// [`Self::life_ms`]). Returns 0 while the expiry of this entry is suspended.
     pub(super) fn life_ms_of(&self, now: Now, version: Version) -> u64 {
         let Version { timestamp, origin } = version;
         let of_this_run = origin == self.me && timestamp > self.loaded;
@@ -202,9 +203,9 @@ impl ClockGate {
         self.clocks.tend(now);
     }
 
-    /// Called at the first contact with a member. Returns `true` if this node should ask
-    /// the member for the time now. Only the first few members are asked, and only until
-    /// one of them has sent its time.
+    /// Called at the first contact with a member. Returns `true` if this node should ask the member
+    /// for the time now. This node asks only the first few members. It stops asking as soon as one
+    /// member has sent its time.
     pub(crate) fn asks(&mut self, id: NodeId) -> bool {
         let asks = self.clocks.is_empty() && self.asked < ASK_TIME_MAX && id != self.me;
         self.asked += usize::from(asks);
@@ -212,8 +213,8 @@ impl ClockGate {
     }
 
     /// If the hybrid clock is too far ahead and the wall clock is correct, resets the hybrid clock
-    /// to the wall clock. After a reset, returns the upper limit for timestamps, in ms. All data
-    /// that this node has written with a timestamp above this limit needs a new timestamp.
+    /// to the wall clock. After a reset, returns the upper limit for timestamps, in ms. If this
+    /// node has written data with a timestamp above this limit, that data needs a new timestamp.
     pub(crate) fn rewind(&mut self, now: Now) -> Option<u64> {
         let bound_ms = self.bound_ms(now);
         if self.clock.ms(now) <= bound_ms {
@@ -229,8 +230,8 @@ impl ClockGate {
         Some(bound_ms)
     }
 
-    /// Checks whether the clock that decides when entries expire has jumped since the last call. If
-    /// so, returns the jump.
+    /// Returns the jump if the expiry clock has jumped since the last call. The expiry clock
+    /// decides when entries expire.
     pub(super) fn jumped(&mut self, now: Now) -> Option<Jump> {
         let (at_ms, most_ms) = (self.sober_ms(now), self.jump_ms());
         self.steady.jumped(now.mono, at_ms, most_ms)
@@ -256,8 +257,8 @@ impl ClockGate {
         self.steady = Steady::default();
     }
 
-    /// Suspends the expiry of entries from other nodes until this node has been running for the
-    /// duration `DOUBT`. Called when such an entry arrives.
+    /// Called when an entry from another node arrives. Suspends the expiry of such entries. The
+    /// suspension ends when the uptime of this node reaches `DOUBT`, or when a peer sends its time.
     pub(super) fn doubt_foreign(&mut self) {
         self.doubt_until.get_or_insert(self.started + DOUBT);
     }

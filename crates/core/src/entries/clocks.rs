@@ -1,18 +1,17 @@
 //! Clocks: tracks the wall clocks of other nodes, to find out which clock is wrong.
 //!
-//! The version of a write contains the time of its writer's clock. If this clock is an hour ahead,
-//! the write wins against all other writes for an hour. To detect such a clock, each node computes
-//! the median of all clocks, including its own. One wrong clock does not change the median. If
-//! there are only two clocks and they differ, the node cannot know which clock is right. The node
-//! then uses the earlier time, because a slow clock does less harm than a fast clock.
+//! The version of a write contains a timestamp from the clock of the writing node. If that clock is
+//! an hour ahead, the write wins against all other writes for an hour. To detect such a clock, each
+//! node computes the median of all clocks, including its own. One wrong clock does not change the
+//! median. If there are only two clocks and they differ, the node cannot know which clock is right.
+//! The node then uses the earlier time, because a slow clock does less harm than a fast clock.
 //!
 //! The peers' clocks are stored as offsets from our monotonic clock. So a change of our wall clock
 //! does not affect these offsets.
 //!
-//! A peer's clock is used only if the peer is a live member and has sent its time in
-//! answer to our own probe. Otherwise anybody with the cluster key could move the median
-//! by sending times under many ids. A clock is used for [`AGE_MAX`] after the peer's last
-//! answer.
+//! A peer's clock is used only if the peer is a live member and has sent its time in answer to our
+//! own probe. Without this rule, anybody with the cluster key could move the median by sending
+//! times under many ids. A clock is used for [`AGE_MAX`] after the peer's last answer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,9 +22,8 @@ use crate::id::NodeId;
 /// Maximum number of peers whose clocks are stored. More clocks would not improve the
 /// median.
 const CLOCKS_MAX: usize = 256;
-/// How long this node keeps a peer's clock after the peer has last sent its time. This node learns
-/// the time of one peer every 8 s. So in a large cluster, this node stores the clocks of about 75
-/// peers.
+/// How long a reading of a peer's clock stays valid. This node learns the time of one peer every 8
+/// s. So in a large cluster, this node stores the clocks of about 75 peers.
 const AGE_MAX: Duration = Duration::from_secs(600);
 
 /// See the [module](self).
@@ -34,7 +32,7 @@ pub(crate) struct Clocks {
     told: BTreeMap<NodeId, Told>,
     /// The offsets of the peers' wall clocks from our monotonic clock, in ms, in ascending order.
     sorted: Vec<i64>,
-    /// When the oldest clock reading expires.
+    /// The time at which the oldest clock reading expires.
     ages_at: Option<Mono>,
 }
 
@@ -75,7 +73,7 @@ impl Clocks {
         }
     }
 
-    /// Whether no peer's clock is known.
+    /// Returns `true` if this node has no clock reading from any peer.
     pub(crate) fn is_empty(&self) -> bool {
         self.told.is_empty()
     }

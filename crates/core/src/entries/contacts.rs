@@ -1,8 +1,9 @@
-//! Contacts: when this node last exchanged entries with each other node.
+//! Contacts: records, for each peer, when this node last exchanged entries with that peer.
 //!
-//! Nodes drop a tombstone after 30 days. A node that was away for longer may still hold entries
-//! that were deleted meanwhile, and would bring them back. Such a node is *lost*. This node
-//! exchanges no entries with a lost node until an operator has chosen which side keeps its entries.
+//! Nodes drop a tombstone after 30 days. If a node was away for longer, it may still hold entries
+//! that the other nodes have deleted. It would bring these entries back. Such a node is *lost*.
+//! This node stops exchanging entries with a lost node. The exchange resumes after an operator has
+//! chosen which side of the partition keeps its entries.
 //!
 //! If two nodes have never met, they do not consider each other lost. But a new node copies the
 //! entries of an existing member, so it also copies that member's list of lost nodes. A node
@@ -20,8 +21,7 @@ use crate::entry::SharedChoice;
 use crate::id::NodeId;
 use crate::wire::Contact;
 
-/// Maximum number of nodes for which the time of the last contact is stored. The oldest contact is
-/// dropped first.
+/// Maximum number of stored contact times, one for each node. The oldest contact is dropped first.
 const CONTACTS_MAX: usize = 4_096;
 /// Maximum number of nodes in one report to a peer. The report lists the nodes with which this node
 /// has had no contact for a long time.
@@ -81,17 +81,18 @@ impl Contacts {
         true
     }
 
-    /// Handles a report from the peer `by`. The report says that at `at_ms`, an operator chose
-    /// which entries to keep after a long partition. If `at_ms` is later than our last contact with
-    /// `by`, this node is allowed to exchange entries with `by` again.
+    /// Handles a report from the peer `by`. The report says that an operator has chosen which
+    /// entries to keep after a long partition. `at_ms` is the time of that choice. If `at_ms` is
+    /// later than our last contact with `by`, this node is allowed to exchange entries with `by`
+    /// again.
     pub(crate) fn decided(&mut self, now_ms: u64, by: NodeId, at_ms: u64) {
         if self.at_ms.get(&by).is_some_and(|last| *last < at_ms) {
             self.at_ms.insert(by, now_ms);
         }
     }
 
-    /// Stores a peer's last contact with a third node as if it were our own contact. Does
-    /// nothing if we already have a contact time for the third node.
+    /// Copies a contact time from a peer: the time of that peer's last contact with a third node.
+    /// Does nothing if we already have a contact time for the third node.
     pub(crate) fn inherit(&mut self, contact: Contact) {
         if contact.id != self.me && self.at_ms.len() < CONTACTS_MAX {
             self.at_ms.entry(contact.id).or_insert(contact.at_ms);
@@ -99,8 +100,8 @@ impl Contacts {
     }
 
     /// Returns a report for our peers. The report lists the nodes that have been out of contact for
-    /// a long time. If an operator has recently chosen on this node which entries to keep after a
-    /// partition, the report also contains the time of that choice.
+    /// a long time. After a partition, an operator can tell this node which entries to keep. If
+    /// that happened recently, the report also says when.
     pub(crate) fn lost(&self, now_ms: u64) -> Vec<Contact> {
         let lost = self.at_ms.iter().map(|(id, at_ms)| Contact {
             id: *id,

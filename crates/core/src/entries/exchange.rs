@@ -26,8 +26,8 @@ use crate::wire::{Part, PartOf, Span};
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// Maximum number of entry names in one request.
 const ASK_NAMES: usize = 1_000;
-/// Maximum number of queued ranges, names and spans. Items above these limits are dropped,
-/// and the next reconciliation finds them again.
+/// Maximum number of queued ranges, names and spans. If a queue is full, further items are dropped.
+/// The next reconciliation finds them again.
 const RANGES_WAIT_MAX: usize = 8_192;
 const NAMES_WAIT_MAX: usize = 65_536;
 const SPANS_WAIT_MAX: usize = 256;
@@ -76,8 +76,8 @@ impl Exchange {
         self.peer
     }
 
-    /// Whether this exchange is searching for differences. It is not searching if it only
-    /// requests entries whose names are already known.
+    /// Whether this exchange is searching for differences. Requests for entries with known names do
+    /// not count as a search.
     pub(crate) fn searches(&self) -> bool {
         let asks = matches!(self.asked, Some((Ask::Compare(_) | Ask::Span(_), _)));
         asks || !self.ranges.is_empty() || !self.spans.is_empty()
@@ -123,9 +123,9 @@ impl Exchange {
         self.large.extend(names.take(room));
     }
 
-    /// Returns the next request, unless a request is in flight. Queued requests for specific
-    /// entries come before the search for more differences, because the search would make that
-    /// queue even longer.
+    /// Returns the next request, or `None` if a request is already in flight. Queued requests for
+    /// specific entries are sent first. The search for more differences must wait, because it would
+    /// make the queue even longer.
     pub(crate) fn ask(&mut self, now: Mono) -> Option<Ask> {
         if self.asked.is_some() {
             return None;
@@ -279,8 +279,8 @@ mod tests {
         );
         exchange.given(None);
         assert!(exchange.is_idle());
-        // If a large entry does not arrive or is too large, the node does not
-        // ask again.
+        // The node gives up on a large entry if the entry is missing from the answer or exceeds the
+        // size limit.
         exchange.want_large([name(7)]);
         exchange.ask(Mono::ZERO);
         assert_eq!(exchange.take_part(&part(0, b"abcde"), 4), None);

@@ -5,7 +5,7 @@
 //! node receives an unknown name, it requests the entry over a stream. The node forwards the rumor
 //! after the entry has arrived. If the writer waits for acknowledgements, the rumor has a flag that
 //! requests them. Each receiver then stores the write durably, and sends an ack to the writer's
-//! node. If members have not acknowledged the write, the writer's node asks them again.
+//! node. If acks are missing, the writer's node requests them again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(super) struct Gossip {
 }
 
 impl Gossip {
-    /// When the waiting writes are sent.
+    /// The time at which the queued writes must be sent.
     pub(super) fn deadline(&self) -> Option<Mono> {
         self.fresh_at
     }
@@ -95,10 +95,12 @@ impl Gossip {
     }
 }
 
-/// Handles a member's rumor that contains entries. The caller has checked that this node is allowed
-/// to exchange entries with that member. Returns whether the rumor contained a new entry. Also
-/// returns the names of the entries that must be requested from that member. A rumor about a large
-/// entry is forwarded only after the entry has arrived.
+/// Handles a rumor with entries that a member has sent. The caller has checked that this node is
+/// allowed to exchange entries with that member.
+///
+/// Returns whether the rumor contained a new entry. Also returns the names of the entries that must
+/// be requested from that member. A rumor about a large entry is forwarded only after the entry has
+/// arrived.
 pub(super) fn handle_rumor(
     state: &mut State,
     at: Moment<'_>,

@@ -25,9 +25,9 @@ use crate::clock::Timestamp;
 use crate::entry::{Entry, HEAD, Kind, Version, Write};
 use crate::id::NodeId;
 
-/// The memory overhead of a value, in bytes. The overhead is the memory for the value's nodes in
-/// the store's two trees, and for the allocator's bookkeeping. It excludes the encoded entry and
-/// the second copy of the key. Measured with a million values of 133 bytes
+/// The memory overhead of a value, in bytes. The overhead is the space that the value needs in the
+/// two trees of the store, plus the allocator's bookkeeping. It excludes the encoded entry and the
+/// second copy of the key. Measured with a million values of 133 bytes
 /// (`bench/shows/entries-memory`): each value takes 304 bytes in total, or 330 after loading.
 const VALUE_OVERHEAD_BYTES: u64 = 160;
 
@@ -75,9 +75,8 @@ pub(crate) struct Origins {
 pub(crate) struct Cost {
     /// Memory of values.
     pub(crate) values: u64,
-    /// The memory for tombstones, in bytes. This number includes reserved memory for each value
-    /// with a ttl, because such a value becomes a tombstone when it expires, even if memory is
-    /// full.
+    /// The memory for tombstones, in bytes. This number includes a reserve for each value with a
+    /// ttl. When such a value expires, it becomes a tombstone, even if memory is full.
     pub(crate) tombstones: u64,
 }
 
@@ -253,8 +252,8 @@ impl Cost {
         }
     }
 
-    /// The memory of a tombstone, or of the stub of an expired value. Both have the same
-    /// cost, so one can replace the other without more budget.
+    /// The memory of a tombstone, or of the stub of an expired value. A tombstone and a stub have
+    /// the same cost. So replacing a stub with a tombstone, or the reverse, needs no extra memory.
     fn of_tombstone(key_bytes: usize) -> Self {
         Self {
             values: 0,

@@ -126,8 +126,8 @@ impl Entries {
         self.state.store.fingerprint()
     }
 
-    /// Returns, for each other node, when this node last exchanged entries with it. The
-    /// caller persists this list.
+    /// Returns the time of the last exchange of entries with each peer. The caller persists this
+    /// list.
     pub(crate) fn contacts(&self) -> Vec<(NodeId, u64)> {
         self.state.parting.contacts()
     }
@@ -138,12 +138,12 @@ impl Entries {
         self.state.gate.reckoning()
     }
 
-    /// The clock gate, to read the time.
+    /// Returns the [`ClockGate`], so that the caller can read the time.
     pub(crate) fn gate(&self) -> &ClockGate {
         &self.state.gate
     }
 
-    /// Mutable access to the clock gate, to report a peer's clock or to create a
+    /// Returns the [`ClockGate`], so that the caller can record a peer's time or create a
     /// timestamp.
     pub(crate) fn gate_mut(&mut self) -> &mut ClockGate {
         &mut self.state.gate
@@ -217,8 +217,8 @@ impl Entries {
     /// dropped.
     ///
     /// # Errors
-    /// Returns [`NotParted`] if this node is not parted from any member, so no choice is
-    /// needed.
+    /// Returns [`NotParted`] if no choice is needed, because this node already exchanges entries
+    /// with all members.
     pub(crate) fn recover(
         &mut self,
         at: Moment<'_>,
@@ -268,8 +268,8 @@ impl Entries {
         writes::handle_failed(&mut self.state, now.mono, batch, reason, full);
     }
 
-    /// Handles a member's rumor that contains entries. Returns `true` if the rumor contained a new
-    /// entry.
+    /// Handles a rumor with entries that a member has sent. Returns `true` if the rumor contained a
+    /// new entry.
     pub(crate) fn handle_rumor(
         &mut self,
         at: Moment<'_>,
@@ -288,8 +288,8 @@ impl Entries {
         is_news
     }
 
-    /// Handles a peer's acks for writes of this node. Also handles the peer's requests
-    /// for acks of its own writes.
+    /// Handles a peer's acks for writes of this node. Also handles requests in which the peer asks
+    /// this node to acknowledge the peer's writes.
     pub(crate) fn handle_acks(&mut self, at: Moment<'_>, from: NodeId, said: &section::Entries) {
         gossip::handle_stored(&mut self.state, from, &said.stored);
         if self.leaving || !self.state.shares_with(at, from) {

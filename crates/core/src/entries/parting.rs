@@ -44,8 +44,8 @@ impl Parting {
     }
 
     /// Returns a report for our peers. The report lists the nodes that have been out of contact for
-    /// a long time. If an operator has recently chosen on this node which entries to keep after a
-    /// partition, the report also contains the time of that choice.
+    /// a long time. After a partition, an operator can tell this node which entries to keep. If
+    /// that happened recently, the report also says when.
     pub(super) fn lost(&self, at_ms: u64) -> Vec<Contact> {
         self.contacts.lost(at_ms)
     }

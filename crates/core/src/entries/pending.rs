@@ -1,9 +1,9 @@
 //! Pending: writes that are not durable on this node yet.
 //!
-//! A write of this node is invisible, even to local readers, until the write is durable on this
-//! node. So a write that fails has no effect. A write of a peer is already durable on another node,
-//! so readers see it at once. This node also writes the peer's entry to disk, and retries if the
-//! disk write fails.
+//! A write of this node becomes visible only after it is durable on this node. This rule also
+//! applies to local readers. So a write that fails has no effect. A write of a peer is already
+//! durable on another node, so readers see it at once. This node also writes the peer's entry to
+//! disk, and retries if the disk write fails.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,8 +30,8 @@ pub(crate) struct Batch {
     own: Vec<Taken>,
     foreign: Vec<Entry>,
     gone: Vec<Entry>,
-    /// Acks to send when this batch is durable. Each has the node that waits for the ack,
-    /// and the name of the write.
+    /// Acks to send when this batch is durable. Each item is a pair: the receiver of the ack, and
+    /// the name of the write.
     confirm: Vec<(NodeId, Key)>,
 }
 
@@ -39,8 +39,8 @@ pub(crate) struct Batch {
 #[derive(Debug, Default)]
 pub(crate) struct Durable {
     pub(crate) own: Vec<Taken>,
-    /// Acks that can be sent now. Each has the node that waits for the ack, and the name
-    /// of the write.
+    /// Acks that can be sent now. Each item is a pair: the receiver of the ack, and the name of the
+    /// write.
     pub(crate) confirm: Vec<(NodeId, Key)>,
 }
 
@@ -123,7 +123,7 @@ impl Pending {
 
     /// Returns the next batch, if there is one: its sequence number, the entries to store, and the
     /// entries to remove. A failed disk write is retried only if `held` reports that the entry is
-    /// still in the in-memory store. Otherwise the retry could overwrite a newer entry.
+    /// still in the in-memory store. Without this check, the retry could overwrite a newer entry.
     pub(crate) fn next_batch(
         &mut self,
         now: Mono,
@@ -197,8 +197,8 @@ impl Pending {
         std::mem::replace(&mut self.stored, later).into_values()
     }
 
-    /// Subtracts entries from the memory counters, after they have become durable or have
-    /// failed.
+    /// Subtracts the size of entries from the memory counters. Called when the disk write of these
+    /// entries has succeeded or failed.
     fn forget(&mut self, own: &[Taken], foreign: &[Entry]) {
         for Taken { entry, .. } in own {
             self.own = self.own - Cost::of(entry);

@@ -28,10 +28,9 @@ const LARGE_MAX: usize = 1_024;
 /// A task for the caller of this module.
 #[derive(Debug)]
 pub(crate) enum Act {
-    /// Forward this output to the code that runs the core, or to the application.
+    /// Forward this output to the application, or to the code that runs the core.
     Output(Output),
-    /// Report to the application that this node is now parted from this member: the two
-    /// nodes exchange no more entries.
+    /// Tell the application that this node has stopped exchanging entries with this member.
     Parted(NodeId),
     /// Send this section to a member's address.
     SendTo(NodeId, Box<section::Entries>),
@@ -50,7 +49,7 @@ pub(crate) enum Act {
     Spread(EntryNews),
     /// Forward a rumor, but not to the member that sent the rumor.
     PassOn(Rumor, NodeId),
-    /// Report that a timestamp from this node id was refused, because it is too far
+    /// Report that a timestamp from the given node was refused, because the timestamp is too far
     /// ahead.
     RefuseAhead(NodeId, Timestamp),
     /// Persist the [record](crate::Record) soon.
@@ -183,8 +182,8 @@ impl State {
         self.large.insert(name, (rumor.clone(), told_by));
     }
 
-    /// Handles an entry from a peer. Returns `true` if the entry is new. `waits` is the
-    /// node that wants an ack when the entry is durable on this node.
+    /// Handles an entry from a peer. Returns `true` if the entry is new. If `waits` names a node,
+    /// that node gets an ack after this node has stored the entry durably.
     pub(super) fn handle_entry(&mut self, now: Now, entry: Entry, waits: Option<NodeId>) -> bool {
         let version = entry.version();
         let found = self.store.search(entry.key_bytes());
@@ -273,8 +272,8 @@ impl State {
     /// Handles the result of comparing our digest with the digest of node `id`. Equal digests show
     /// that both nodes have the same entries and tombstones. In that case, node `id` cannot bring
     /// deleted entries back, even after a long absence. But digests are short, and can be equal by
-    /// chance. So if this node has stopped exchanging entries with `id`, it resumes only after two
-    /// matches in a row.
+    /// chance. So if this node has stopped exchanging entries with `id`, it resumes the exchange
+    /// only after the digests were equal twice in a row.
     pub(super) fn compares(&mut self, at: Moment<'_>, id: NodeId, equal: bool) {
         if !equal {
             return self.parting.differs(id);
@@ -322,8 +321,8 @@ impl State {
         fits
     }
 
-    /// Refuses an entry whose timestamp is too far ahead. Otherwise the entry would win
-    /// against all other writes until the clocks reach its timestamp.
+    /// Refuses an entry whose timestamp is too far ahead. If this node accepted the entry, it would
+    /// override all other writes until the clocks reach its timestamp.
     fn hold_ahead(&mut self, now: Now, name: Key, entry: &Entry) {
         let bound_ms = self.gate.bound_ms(now);
         let version = entry.version();

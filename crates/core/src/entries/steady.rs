@@ -1,4 +1,4 @@
-//! Steady: keeps entries from expiring early when a clock jumps.
+//! Steady: makes sure that a clock jump does not make entries expire early.
 //!
 //! Wall clocks decide when a ttl expires. But a wall clock can be set: by an operator, by NTP after
 //! a boot, or by mistake on all hosts at once. Nobody can set the monotonic clock. If the two
@@ -41,8 +41,8 @@ pub(crate) struct Jump {
 }
 
 impl Steady {
-    /// Creates a detector that assumes that the wall time was `ms` at the monotonic time `at`, even
-    /// if the wall clock disagrees.
+    /// Creates a detector with a known starting point: the wall time was `ms` at the monotonic time
+    /// `at`. The detector trusts this pair even if the wall clock disagrees.
     pub(crate) fn reckoned(at: Mono, ms: u64) -> Self {
         Self {
             seen: Some((at, ms)),

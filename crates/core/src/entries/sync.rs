@@ -29,7 +29,7 @@ const UNSTORED_MAX: u64 = 16 << 20;
 /// Minimum time between the starts of two reconciliations with the same peer.
 const OPEN_AGAIN: Duration = Duration::from_millis(800);
 const OPENED_MAX: usize = 256;
-/// The interval at which a node without free memory still requests entries.
+/// If a node has no free memory, it requests entries only once in this interval.
 const ASK_OVERFULL: Duration = Duration::from_secs(5);
 
 /// This node's open exchanges. An exchange is a sequence of requests that fetches entries from one
@@ -42,7 +42,7 @@ pub(super) struct Sync {
     /// When the latest comparison with each peer began. The flag is `true` if this node
     /// began the comparison.
     begun: BTreeMap<NodeId, (Mono, bool)>,
-    /// When this node last sent a request although it had no free memory.
+    /// The time of the last request that this node sent while its memory was full.
     asked_overfull: Option<Mono>,
 }
 
@@ -138,8 +138,8 @@ impl Sync {
         }
     }
 
-    /// Handles names and ranges of entries that a peer has announced. This node might not have
-    /// these entries yet.
+    /// Handles a peer's announcement of entries, given as names or as ranges of names. This node
+    /// might not have these entries yet.
     fn handle_names(
         &mut self,
         state: &mut State,
@@ -154,9 +154,11 @@ impl Sync {
         if !lacking.is_empty() {
             self.ask_for(state, at, from, |exchange| {
                 // The peer has sent only the names of these entries, because the entries are too
-                // large. If the names came on an exchange stream, the entries do not fit into a
-                // frame, so request them in parts. Otherwise request the whole entries, because an
-                // entry that is too large for a packet might still fit into a frame.
+                // large.
+                // - If the names came on an exchange stream, the entries are too large for a frame.
+                //   Request them in parts.
+                // - In all other cases, the entries might be too large for a packet but fit into a
+                //   frame. Request the whole entries.
                 if on_exchange {
                     exchange.want_large(lacking);
                 } else {

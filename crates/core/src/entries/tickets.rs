@@ -66,7 +66,7 @@ pub(super) enum Due {
     Over { ticket: Ticket, acked: usize },
 }
 
-/// A write of this node, and the members that must be asked whether they have stored the write.
+/// A write of this node that needs more acks, and the members to ask for them.
 #[derive(Debug)]
 pub(super) struct Missing {
     pub(super) ticket: Ticket,
@@ -128,9 +128,9 @@ impl Tickets {
         Some(1 + waiting.by.len())
     }
 
-    /// Starts to wait for acks for a write that is now durable on this node. The write is
-    /// complete when `wanted` nodes have stored it, including this node. If `from` is not
-    /// empty, only acks from the nodes in `from` count.
+    /// Starts to wait for the acks of a write. Called when the write has become durable on this
+    /// node. The write is complete when `wanted` nodes have stored it, including this node. If
+    /// `from` is not empty, only acks from the nodes in `from` count.
     pub(super) fn wait(
         &mut self,
         now: Mono,

@@ -28,7 +28,7 @@ const DUE_MAX: usize = 1_000;
 /// lookups fits into the L1 cache of a CPU.
 const PRELOADED_MAX: usize = 32;
 
-/// Accepts a write, or refuses it. Readers see the write when it is durable.
+/// Accepts a write, or refuses it. Readers see the write only after it has become durable.
 pub(super) fn accept(
     state: &mut State,
     now: Now,
@@ -59,9 +59,10 @@ pub(super) fn accept(
     Ok(PendingWrite { ticket, version })
 }
 
-/// Whether the node must look up the key's existing entry before it accepts a write. This is needed
-/// in two rare cases: (1) The existing entry might have a timestamp that is ahead of the clock. (2)
-/// The write fits only if it frees the memory of the existing entry.
+/// Whether the node must look up the key's existing entry before it accepts a write. The lookup is
+/// needed in two rare cases:
+/// - The existing entry might have a timestamp that is ahead of the clock.
+/// - The write fits into the budget only if it frees the memory of the existing entry.
 fn replaced_entry_matters(state: &State, write: &Write<'_>) -> bool {
     let used = state.store.cost() + state.pending.own();
     let fits = state
@@ -196,7 +197,7 @@ pub(super) fn expire(state: &mut State, now: Now) {
     }
 }
 
-/// Requests that the next batch of new entries is written to disk.
+/// Asks the caller to write the next batch of new entries to disk.
 pub(super) fn store_next(state: &mut State, now: Mono) {
     let store = &state.store;
     let held = |entry: &Entry| store.get(entry.key()).as_ref() == Some(entry);

@@ -3,8 +3,8 @@
 //! Each write has a [`Version`]: a timestamp from the hybrid logical clock, and the id of the
 //! writing node. If a key has two writes, the write with the higher version wins, regardless of
 //! which write arrives first. So merging is commutative, associative and idempotent. A delete is a
-//! write, too. It leaves a tombstone. The tombstone is kept until no node can hold an older write
-//! any more.
+//! write, too. It leaves a tombstone. The tombstone is kept for as long as some node might still
+//! hold an older write.
 //!
 //! An entry is stored in one allocation, with the same layout as on disk. All clones share this
 //! allocation. So a million small entries need almost no memory besides their bytes.
@@ -72,8 +72,7 @@ impl fmt::Display for Version {
 pub enum Kind {
     /// The key has a value.
     Value = 0,
-    /// The key was deleted. This tombstone is kept until no older write can
-    /// come back.
+    /// The key was deleted. This tombstone is kept for as long as an older write could come back.
     Tombstone = 1,
     /// The value has expired. The entry is now a *stub*: it has the key and the version
     /// of the original write, but no value.
@@ -285,7 +284,7 @@ impl Entry {
         &self.0[HEAD + self.key_len() + self.type_len()..]
     }
 
-    /// The content type, with the same bytes as in the write.
+    /// The content type, exactly as the writer gave it.
     pub fn content_type(&self) -> Option<&[u8]> {
         let start = HEAD + self.key_len();
         (self.0[36] > 0).then(|| &self.0[start..start + self.type_len()])
@@ -317,8 +316,9 @@ impl Entry {
         self.name_within(names_of(self.key_bytes()).0)
     }
 
-    /// The same as [`Self::name`], but faster, because it copies the hash of the key from
-    /// `name`. `name` can be any name for the same key, see [`names_of`].
+    /// Returns the name of this write. This method is faster than [`Self::name`], because it copies
+    /// the hash of the key from its argument. The argument can be any name for the same key, see
+    /// [`names_of`].
     pub(crate) fn name_within(&self, mut name: reconcile::Key) -> reconcile::Key {
         let version = self.0[2..].first_chunk::<24>();
         let version = version.expect("an entry has 37 bytes at least");
@@ -326,10 +326,9 @@ impl Entry {
         name
     }
 
-    /// Whether this write wins against `other`, a write of the same key. The order is
-    /// total. Two different entries can have the same version only if somebody copied a
-    /// data directory. Then the tie is broken by their kinds, and after that by their
-    /// bytes.
+    /// Whether this write wins against `other`, a write of the same key. The order is total. Two
+    /// different entries can have the same version only if somebody copied a data directory. In
+    /// that case, this method compares their kinds, and then their bytes.
     pub fn beats(&self, other: &Entry) -> bool {
         let rank = |entry: &Entry| (entry.version(), entry.kind());
         match rank(self).cmp(&rank(other)) {

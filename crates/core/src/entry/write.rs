@@ -1,4 +1,4 @@
-//! Write: requests to change shared entries, and their results.
+//! Write: the types for write requests to shared entries, and for their results.
 
 use std::time::Duration;
 
@@ -26,8 +26,8 @@ pub struct SharedConfig {
     /// it checks each received timestamp. The value must be a few seconds larger than the
     /// differences between the clocks in the cluster.
     pub ahead_max: Duration,
-    /// For each other node, the time of the last exchange of entries with that node before this
-    /// node restarted. The times are in ms of the hybrid clock.
+    /// The time of the last exchange of entries with each peer, as persisted before the restart.
+    /// The times are in ms of the hybrid clock.
     pub contacts: Vec<(NodeId, u64)>,
     /// The current time in ms, computed from the [reckoning](crate::Record::reckoning) that the
     /// node persisted before its restart. Set this field only if a monotonic clock kept running
@@ -57,7 +57,7 @@ pub enum Write<'a> {
         key: &'a EntryKey,
         /// The value: up to 1 MiB of any bytes.
         value: &'a [u8],
-        /// The content type: up to 254 bytes. Readers get the same bytes.
+        /// The content type: up to 254 bytes. Readers get it unchanged.
         content_type: Option<&'a [u8]>,
         /// The time to live of the value, at least 1 ms. With `None`, the value exists
         /// until it is deleted or replaced.
@@ -89,8 +89,7 @@ impl<'a> Write<'a> {
     }
 }
 
-/// How many members have to store a write durably before its caller gets an
-/// answer.
+/// How many members must store a write durably before the writer gets an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Acks {
     /// Only this node.
@@ -267,8 +266,8 @@ pub struct SharedInfo {
     /// How far this node's clock is ahead of the median of its peers' clocks. It is
     /// `None` if the clock is not ahead, or if no peer has sent its time.
     pub clock_ahead: Option<Duration>,
-    /// Members with which this node exchanges no entries, because the last contact is
-    /// older than the lifetime of a tombstone.
+    /// Members that were out of contact for longer than the lifetime of a tombstone. This node
+    /// exchanges no entries with them.
     pub parted: Vec<NodeId>,
     /// Number of entries that are not durable yet.
     pub unstored: usize,
@@ -287,7 +286,7 @@ pub enum SharedChoice {
     Discard,
 }
 
-/// The error if an operator chooses which entries to keep after a partition, but no choice is
+/// An error: an operator has chosen which entries to keep after a partition, but no choice is
 /// needed. This node already exchanges entries with every member that it has met. Nothing has
 /// changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -7,7 +7,8 @@
 //! - A *wave* is many arrivals, one after another. (An *arrival* is the first rumor of a
 //!   node that has just started.) The larger the cluster is, the longer arrivals wait.
 //! - In a *mass start*, hundreds of nodes start each second. A mass start is not treated as a wave,
-//!   because packets fill up without a long wait. The wait would only delay the last members.
+//!   because packets fill up without a long wait. A long wait would have no benefit, and would
+//!   delay the members that start last.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -25,11 +26,12 @@ const WAVE_SPAN: Duration = Duration::from_secs(1);
 /// a limit.
 const MEMBERS_FOR_BATCH: usize = 40;
 pub(super) const BATCHES_MAX: usize = 15;
-/// While many nodes join, a new node can need a long time to process the whole member list. That
-/// time is estimated as this factor times the batching delay for the first rumors of new nodes.
+/// While many nodes join, a new node can need a long time to process the whole member list. To
+/// estimate that time, multiply the batching delay of arrivals (first rumors of new nodes) by this
+/// factor.
 const BUSY_WAITS: u32 = 32;
-/// The number of nodes that must start within [`MASS_SPAN`] to count as a mass start. The
-/// mass start then lasts for another `MASS_SPAN`.
+/// A mass start begins when this many nodes start within [`MASS_SPAN`]. It then lasts for another
+/// `MASS_SPAN`.
 const MASS_STARTS: usize = 512;
 const MASS_SPAN: Duration = Duration::from_secs(2);
 
@@ -45,8 +47,8 @@ pub(super) struct Batching {
     starts: usize,
     starts_since: Mono,
     mass_start_until: Mono,
-    /// When this node last delayed a new node's first rumor during a wave of joins, and the length
-    /// of that delay.
+    /// The last time that this node delayed an arrival during a wave, and the length of that delay.
+    /// See the module documentation for these terms.
     last_wave: (Mono, Duration),
 }
 
@@ -76,24 +78,24 @@ impl Batching {
 
     /// Whether nodes are now starting at a medium rate: from about eight to about 250 nodes per
     /// second. This method counts the first rumors of new nodes (arrivals). If this node is new
-    /// itself, it has received few arrivals. So the method also counts received member records that
-    /// show a recent start.
+    /// itself, it has received few arrivals. So the method also counts the members that have
+    /// started recently according to their records.
     pub(super) fn many_start(&self, now: Mono) -> bool {
         let many_named = self.starts >= MANY && now < self.starts_since + WAVE_SPAN;
         (many_named || are_many(&self.arrivals, now, WAVE_SPAN)) && now >= self.mass_start_until
     }
 
-    /// Whether at least a few nodes have started recently. Another node might have seen more starts
-    /// than this node, so the method `many_start` might return `true` on that node. The threshold
-    /// here is half the threshold of `many_start`.
+    /// Whether at least a few nodes have started recently. The threshold is half the threshold of
+    /// `many_start`. If this method returns `true`, `many_start` might return `true` on another
+    /// node that has seen more starts.
     pub(super) fn several_start(&self, now: Mono) -> bool {
         let named = self.starts * usize::from(now < self.starts_since + MASS_SPAN);
         let arrived = self.arrivals.iter().filter(|at| now < **at + MASS_SPAN);
         named + arrived.count() >= MANY / 2
     }
 
-    /// How long a node that has just started might be too busy to answer. The result is zero unless
-    /// many nodes have recently joined one after another.
+    /// How long a node that has just started might be too busy to answer. The result is above zero
+    /// only if many nodes have recently joined one after another.
     pub(super) fn busy_start(&self, now: Mono) -> Duration {
         let (at, wait) = self.last_wave;
         let busy = wait * BUSY_WAITS;

@@ -7,8 +7,8 @@
 //!
 //! A node also receives events that were published before the node started. The node recognizes
 //! these events by their age, which is sent with each event. The age cannot be computed from the
-//! timestamp, because wall clocks differ between nodes. Instead, each node measures with its
-//! monotonic clock how long it has stored the event, and adds this time to the age.
+//! timestamp, because wall clocks differ between nodes. Instead, each node adds to the age the time
+//! for which it has stored the event. It measures this time with its monotonic clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(crate) struct EventLog {
 struct Held {
     event: UserEvent,
     since: Mono,
-    /// The age of the event at `since`.
+    /// The age that the event had at the time `since`.
     age: Duration,
 }
 

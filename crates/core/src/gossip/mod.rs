@@ -1,16 +1,16 @@
 //! Gossip: sends rumors to all nodes quickly, and resends lost rumors.
 //!
-//! The members form several rings, each in a different pseudo-random order. A node immediately
-//! sends a complete rumor to its neighbours on three rings. A node that receives the rumor for the
-//! first time does the same. Later (after 10 ms, 20 ms, 40 ms and so on), each node sends the id of
-//! the rumor to its successors on six further rings. If a successor lacks the rumor, it requests
-//! (*pulls*) the rumor. This second phase is called *repair*. There is no periodic gossip, so an
-//! idle cluster sends only probes.
+//! The members form several rings, each in a different pseudo-random order. The node that creates a
+//! rumor immediately sends the complete rumor to its neighbours on three rings. Each node that
+//! receives the rumor for the first time forwards it in the same way. Later (after 10 ms, 20 ms, 40
+//! ms and so on), each node sends the id of the rumor to its successors on six further rings. If a
+//! successor lacks the rumor, it requests (*pulls*) the rumor. This second phase is called
+//! *repair*. There is no periodic gossip, so an idle cluster sends only probes.
 //!
 //! An *arrival* is the first rumor of a node that has just started. An arrival is sent to fewer
 //! neighbours, and has no repair phase. Each node still gets several copies. If a node misses an
-//! arrival, a later probe reveals the difference. While members join one after another, several
-//! arrivals [share a packet](batching).
+//! arrival, a later probe shows that the member lists differ. While members join one after another,
+//! several arrivals [share a packet](batching).
 //!
 //! Sources: Kermarrec, Massoulié, Ganesh (TPDS 2003), for flooding on random regular graphs.
 //! Leitão, Pereira, Rodrigues (SRDS 2007), for the later sending of ids, which Plumtree calls lazy
@@ -46,7 +46,7 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 /// answer might be behind a firewall, or reachable only by stream. So each repeated request goes to
 /// the next node that has announced the rumor's id.
 const PULLS_AGAIN: u32 = 4;
-/// Maximum number of alternative nodes from which this node can request one missing rumor.
+/// For each missing rumor, this node remembers at most this many other nodes that it can ask next.
 const NAMERS_MAX: usize = 6;
 /// The timeout for a pull (a request for a missing rumor) that is sent by stream. After the
 /// timeout, the node can pull the rumor from another node.
@@ -89,7 +89,8 @@ pub(crate) enum What {
 #[derive(Debug)]
 struct Pull {
     of: NodeId,
-    /// Other nodes that have announced the rumor's id. The first one is asked next.
+    /// Other nodes that have announced the rumor's id. The next request goes to the first node in
+    /// the list.
     others: VecDeque<NodeId>,
     wait: Duration,
     again_at: Mono,
@@ -167,15 +168,15 @@ impl Gossip {
         self.rings.full().contains(&id)
     }
 
-    /// Returns the batching delay for the first rumors of new nodes. Returns `None` unless many
-    /// nodes are joining one after another.
+    /// If many nodes are joining one after another, returns the batching delay for their first
+    /// rumors. Otherwise returns `None`.
     pub(crate) fn wave(&self, now: Mono) -> Option<Duration> {
         self.batching.wave(now, self.rings.members())
     }
 
-    /// How long a node that has just started might be too busy to answer. The time is zero unless
-    /// many nodes have recently joined one after another. Such nodes are slow if they share one
-    /// machine, because each node must process the whole member list.
+    /// How long a node that has just started might be too busy to answer. The time is above zero
+    /// only if many nodes have recently joined one after another. Such nodes are slow if they share
+    /// one machine, because each node must process the whole member list.
     pub(crate) fn busy_start(&self, now: Mono) -> Duration {
         self.batching.busy_start(now)
     }
@@ -186,8 +187,8 @@ impl Gossip {
         self.batching.many_start(now)
     }
 
-    /// Whether at least a few nodes have started recently. Another node might have seen more starts
-    /// than this node, so the method `many_start` might return `true` on that node.
+    /// Whether at least a few nodes have started recently. If so, `many_start` might return `true`
+    /// on another node that has seen more starts.
     pub(crate) fn several_start(&self, now: Mono) -> bool {
         self.batching.several_start(now)
     }
@@ -329,7 +330,8 @@ impl Gossip {
     // --- helpers ---
 
     /// The send queue can contain several `Alive` or `Left` rumors of the same member. If `newer`
-    /// is such a rumor, this method drops the older ones from the queue.
+    /// is such a rumor, this method drops that member's older `Alive` and `Left` rumors from the
+    /// queue.
     fn drop_outdated(&mut self, newer: RumorId) {
         let about_itself = |id: RumorId| {
             let body = self.held.get(&id).map(|held| &held.rumor.body);

@@ -92,8 +92,8 @@ impl Rings {
         self.members
     }
 
-    /// Members that get rumors in full: at most six, all different. These
-    /// members also send their rumors to this node.
+    /// The members to which this node sends complete rumors. The list has at most six members, and
+    /// no duplicates. These members also send their rumors to this node.
     pub(crate) fn full(&self) -> &[NodeId] {
         &self.full
     }
@@ -104,8 +104,9 @@ impl Rings {
         &self.full[..self.few]
     }
 
-    /// Returns the member that receives a rumor's id in step `step` of the repair phase, which
-    /// resends missed rumors. Each step uses a different ring. The first step is 0.
+    /// Returns the member that receives a rumor's id in the given step of the repair phase. (The
+    /// repair phase delivers rumors that members have missed.) Each step uses a different ring. The
+    /// first step is 0.
     pub(crate) fn repair(&self, step: usize) -> Option<NodeId> {
         self.next
             .get(self.full_rings + step)?
@@ -196,8 +197,8 @@ mod tests {
         rings_of(who, live).full
     }
 
-    /// Floods a rumor from the first node over the rings for complete rumors.
-    /// Returns the number of nodes reached, and the number of hops.
+    /// Spreads a rumor from the first node, over the rings that carry complete rumors. Returns the
+    /// number of nodes reached, and the number of hops.
     fn flood(live: &[NodeId], dead: &BTreeSet<NodeId>) -> (usize, usize) {
         let mut reached = BTreeSet::from([live[0]]);
         let mut front = vec![live[0]];

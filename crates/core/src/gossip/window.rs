@@ -4,13 +4,13 @@
 //! A *window* is a bitmap that records which of an origin's latest 256 counters were received. The
 //! window ends at the highest received counter. A rumor with a counter below the window is treated
 //! as a duplicate. If the node has missed a rumor with such a low counter, reconciliation finds the
-//! missing data. After a restart, a node counts from 1 again, so it gets a new window. Otherwise
-//! the first rumors of a restarted node would seem old.
+//! missing data. After a restart, a node counts from 1 again, so it gets a new window. With the old
+//! window, the first rumors of a restarted node would look like duplicates.
 //!
 //! Any member can forge a rumor of another node. A forged rumor with a very high counter would make
-//! all later rumors of the real origin seem old. So a node drops a rumor whose counter is higher
-//! than any origin can reach. If a forged counter is below this limit, the real origin raises its
-//! own counter above the forged value.
+//! all later rumors of the real origin seem old. So a node drops a rumor if its counter is above a
+//! limit that no real origin reaches. If a forged counter is below this limit, the real origin
+//! raises its own counter above the forged value.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ use crate::bugs::{Bug, Bugs};
 use crate::id::RunId;
 use crate::wire::RumorId;
 
-/// Number of bits that a window stores without a heap allocation. Each bit is for one
-/// rumor. Nearly all nodes create so few rumors that these bits are enough.
+/// Number of bits that a window stores without a heap allocation. Each bit is for one rumor. These
+/// bits are enough for nearly all nodes, because most nodes create few rumors.
 const RECENT: u64 = u64::BITS as u64;
 const OLDER_WORDS: usize = 3;
 const WIDTH: u64 = RECENT * (1 + OLDER_WORDS as u64);
@@ -37,8 +37,8 @@ struct Window {
     highest: u64,
     /// Bit `n` is for the counter `highest - n`.
     recent: u64,
-    /// The bits for the older rumors, which `recent` no longer covers. The array is allocated when
-    /// one of its bits is set for the first time.
+    /// The bits for rumors that are too old for the field `recent`. The array is allocated when one
+    /// of its bits is set for the first time.
     older: Option<Box<[u64; OLDER_WORDS]>>,
     last_use: u64,
 }

@@ -53,7 +53,7 @@ pub(crate) enum Act {
     },
     /// Spread the rumor that this node suspects these members.
     Accuse(Vec<Subject>),
-    /// Spread the rumor that these members have failed, with the cause.
+    /// Spread the rumor that these members have failed. The rumor includes the cause.
     Declare(Vec<Subject>, Cause),
     /// Spread this node's new, higher incarnation. The caller must persist the incarnation first.
     Refute,
@@ -82,8 +82,8 @@ pub(crate) enum Heard {
 /// How the cluster knows that a member has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// No node got an answer before the suspicion timed out. The member might only be unreachable
-    /// or paused, so it can come back.
+    /// No node got an answer before the suspicion timed out. The member might be alive but
+    /// unreachable or paused, so it can come back.
     Silence,
     /// Several nodes have checked the member and agree that its process is dead: its
     /// address refused packets, or its streams ended.

@@ -1,10 +1,10 @@
 //! Addresses: finds the members that are listed at an address.
 //!
-//! A node uses this index for each packet from or to an unknown address, and once a second for each
-//! known peer that is no longer alive. An index entry has 8 bytes: a 32-bit hash of the address,
-//! and the first 32 bits of an id. The entries are sorted. Two addresses can have the same hash,
-//! and two ids can begin with the same bytes. So the caller must check that each returned member
-//! really has the address.
+//! A node searches this index for each packet from or to an unknown address. Every second, it also
+//! searches the index for each known peer that is no longer alive. An index entry has 8 bytes: a
+//! 32-bit hash of the address, and the first 32 bits of an id. The entries are sorted. Two
+//! addresses can have the same hash, and two ids can begin with the same bytes. So the caller must
+//! check that each returned member really has the address.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;

@@ -1,18 +1,21 @@
 //! Awareness: a score of this node's own health. A higher score means worse health.
 //!
-//! If a node gets too little CPU time, its peers seem slow. Three events raise the score: (1) A
-//! probe failed, and no relay reported the target's silence (with a *nack*), so the relays seem
-//! unreachable too. (2) The node had to refute a suspicion of itself. (3) A timer of the node fired
-//! late, by more than the normal wait for an answer. Each answered probe lowers the score. Probe
-//! timeouts are multiplied by `1 + score`, so an unhealthy node waits longer before it accuses a
-//! member.
+//! If a node gets too little CPU time, its peers seem slow. Three events raise the score:
+//!
+//! - A probe failed, and no relay sent a *nack* (a report that the target is silent). So the relays
+//!   seem unreachable too.
+//! - The node was suspected, and had to refute the suspicion.
+//! - A timer of the node fired late, by more than the normal wait for an answer.
+//!
+//! Each answered probe lowers the score. Probe timeouts are multiplied by `1 + score`, so an
+//! unhealthy node waits longer before it accuses a member.
 //!
 //! Source: Lifeguard (Dadgar et al., arXiv:1707.00788), section IV-A, "Local
 //! Health Aware Probe". The third event is not from this paper.
 
 use std::time::Duration;
 
-/// Lifeguard's local health multiplier.
+/// The health score of this node. Lifeguard calls it the "local health multiplier".
 #[derive(Debug)]
 pub(crate) struct Awareness {
     score: u32,

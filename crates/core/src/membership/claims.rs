@@ -13,8 +13,8 @@ use crate::wire::MemberInfo;
 
 /// Maximum number of newcomers that claim the address of a listed member.
 const CLAIMS_MAX: usize = 1_024;
-/// How long this node keeps a newcomer's claim to an address while it waits for the
-/// newcomer to answer a probe.
+/// How long a newcomer's claim to an address stays open. The newcomer must answer a probe within
+/// this time.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
 /// A newcomer at an address where another member is listed.

@@ -3,10 +3,13 @@
 //! If an idle stream closes without a goodbye message, or a port refuses packets, the member might
 //! have crashed. But the problem could also be on this node. So this node pings the member, and
 //! asks up to two other nodes (*witnesses*) to do the same. The member counts as crashed when this
-//! node and the witnesses all agree. A node agrees in two cases: (1) The member's address refused
-//! the node's ping. (2) The node's own stream to the member was lost, and its ping got no answer.
-//! The member is alive if it answers any of these nodes. If the nodes do not agree in time, an
-//! ordinary suspicion begins.
+//! node and the witnesses all agree. A node agrees in two cases:
+//!
+//! - The member's address refused the node's ping.
+//! - The node's own stream to the member was lost, and its ping got no answer.
+//!
+//! The member is alive if it answers this node or any witness. If the nodes do not agree in time,
+//! an ordinary suspicion begins.
 //!
 //! Source of the idea to detect crashes with idle streams: FD_SOCK in JGroups.
 

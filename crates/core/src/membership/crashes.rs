@@ -18,7 +18,7 @@ use crate::id::NodeId;
 use crate::wire::{Subject, Verdict};
 
 /// Maximum number of members that are checked for a crash at the same time. If more members stop
-/// answering, the additional members are only suspected, without a crash check.
+/// answering, this node suspects the additional members, but starts no crash check for them.
 const OPEN_MAX: usize = 128;
 
 /// The current result of a crash check for one member.
@@ -66,8 +66,8 @@ impl Crashes {
         self.open.keys().copied().collect()
     }
 
-    /// Returns the result of our probe of a member that did not answer. `refused` is true
-    /// if the member's address refused the probe.
+    /// Returns this node's verdict on a member that did not answer our probe. `refused` is true if
+    /// the member's address refused the probe.
     pub(super) fn verdict_on_silence(&self, id: NodeId, refused: bool) -> Verdict {
         match (refused, self.streams_lost.contains(&id)) {
             (true, _) => Verdict::Refused,

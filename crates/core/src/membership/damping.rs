@@ -13,12 +13,12 @@
 //!
 //! After a contradiction, evidence of the same kind is ignored until the member has been silent for
 //! 10 s. Each further contradiction doubles this period, up to 60 s. If four such periods pass
-//! without a contradiction, the counter is reset to zero. Damping begins only with the first
-//! contradiction after the member's last start.
+//! without a contradiction, the counter is reset to zero. After a member starts or restarts, there
+//! is no damping before its first contradiction.
 //!
 //! Only a packet that comes directly from the member ends the member's silence. A report from
-//! another node does not end the silence. Otherwise two nodes could keep a dead member alive
-//! through each other's reports.
+//! another node does not end the silence. If reports counted, two nodes could keep telling each
+//! other that a dead member is alive.
 //!
 //! Source: route flap damping (RFC 2439). In that mechanism, a penalty also grows with each change
 //! and decreases with time.
@@ -30,19 +30,18 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// The shortest time for which a member must be silent before this node trusts evidence of the
-/// member's death again. This time applies after such evidence was wrong once. In a cluster of ten
-/// nodes, each member probes this node about every 9 s, so a live member is normally not silent for
-/// this long.
+/// The first damping period. It applies after evidence of a member's death was wrong for the first
+/// time. This node trusts such evidence again when the member has been silent for this period. In a
+/// cluster of ten nodes, each member probes this node about every 9 s, so a live member is normally
+/// not silent for this long.
 const WAIT_MIN: Duration = Duration::from_secs(10);
-/// The longest time for which a member must be silent before this node trusts evidence of the
-/// member's death again. The time doubles up to this limit whenever such evidence was wrong. In a
-/// cluster of thousands, a live member often sends nothing to this node for longer than this limit.
-/// This node then trusts the evidence again. So a member with a wrong address can still be
-/// suspected once a minute.
+/// The longest damping period (see `WAIT_MIN`). Each time that evidence of a member's death is
+/// wrong, the period doubles, up to this limit. In a cluster of thousands, a live member often
+/// sends nothing to this node for longer than this limit. This node then trusts the evidence again.
+/// So a member with a wrong address can still be suspected once a minute.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// A `Damper` resets its count if the member has contradicted no evidence for this many periods of
-/// `Damper::wait`.
+/// A `Damper` resets its count after this many damping periods (`Damper::wait`) without wrong
+/// evidence.
 const WAITS_KEPT: u32 = 4;
 /// How long this node remembers that a member's address has refused a packet. If the member proves
 /// within this time that it is alive, the refusal is recorded as wrong evidence of a crash.
@@ -90,8 +89,9 @@ impl Damper {
 /// address.
 #[derive(Debug, Default)]
 struct Voice {
-    /// When this node last received a packet from the member's process. Recording begins when the
-    /// member's address first refuses a packet, or when the member refutes a suspicion.
+    /// When this node last received a packet from the member's process. This node starts to record
+    /// this time after the member's address has refused a packet, or after the member has refuted a
+    /// suspicion.
     heard: Option<Mono>,
     /// The source address of the member's packets.
     from: Option<SocketAddr>,
@@ -167,9 +167,9 @@ impl Damping {
         }
     }
 
-    /// Whether to ignore new evidence of this kind, because the member still sends packets. If the
-    /// evidence is ignored, this method also postpones the reset of the member's `Damper`, which
-    /// counts how often such evidence was wrong.
+    /// Whether to ignore new evidence of this kind, because the member still sends packets. The
+    /// member's `Damper` counts how often such evidence was wrong. If the evidence is ignored, this
+    /// method also postpones the reset of that count.
     pub(super) fn dismisses(&mut self, now: Mono, id: NodeId, evidence: Evidence) -> bool {
         let Some(voice) = self.voices.get_mut(&id) else {
             return false;
@@ -213,8 +213,8 @@ impl Damping {
         self.voices.clear();
     }
 
-    /// Drops the damping state of a member if all its records have expired: the counts of wrong
-    /// evidence, and the time of the latest refusal.
+    /// Drops the damping state of a member if its counts of wrong evidence and its latest refusal
+    /// have all expired.
     pub(super) fn tidy(&mut self, now: Mono) {
         self.voices.retain(|_, voice| {
             let over = voice.refusals.is_over(now) && voice.silences.is_over(now);

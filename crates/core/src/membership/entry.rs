@@ -25,16 +25,16 @@ pub(crate) struct Entry {
     /// [`GUESSED`] is set, the value is an estimate and can be far too high. This happens if
     /// several pings were sent and it is unknown which ping was answered.
     rtt_us: u32,
-    /// The id of our encryption salt that this member already knows, or 0 if it knows none. A
-    /// member knows a salt if the member's replay protection tracks this salt. The `peer` module
-    /// assigns the ids of the salts.
+    /// Identifies which of our encryption salts this member already knows. The value is 0 if the
+    /// member knows no salt. A member knows a salt if the member's replay protection tracks this
+    /// salt. The `peer` module assigns the ids of the salts.
     pub(crate) introduced: u16,
     pub(crate) state: MemberState,
     mark: Mark,
 }
 
-/// A flag in addition to the member's state. The flags exclude each other, so they fit
-/// into one byte.
+/// Extra information about a member, in addition to its state. A member has at most one mark, so
+/// one byte is enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mark {
     None,
@@ -157,8 +157,8 @@ impl Entry {
         }
     }
 
-    /// Replaces the member's record with a newer one that the member has announced. The
-    /// member becomes alive.
+    /// Replaces the member's record with a newer record that the member has announced. The member
+    /// becomes alive.
     pub(super) fn renew(&mut self, now: Now, info: MemberInfo) {
         self.keep_arrival();
         if self.state != MemberState::Alive {

@@ -159,8 +159,8 @@ impl Membership {
         }
     }
 
-    /// Called when an address has refused a packet or stream of this node. `pause` is the longest
-    /// expected delay before a live member at that address reads a ping.
+    /// Called when an address has refused a packet or stream of this node. `pause` is how long a
+    /// live member at that address might need to read a ping.
     pub(crate) fn refused(
         &mut self,
         now: Now,
@@ -224,7 +224,7 @@ impl Membership {
         address: SocketAddr,
         rng: &mut ChaCha12Rng,
     ) {
-        // If only this node suspects the target, this node probes the target repeatedly, and does
+        // If this node is the only accuser of the target, it probes the target repeatedly, and does
         // not lengthen the timeouts. These probes add no new accusation.
         let target = reason.target();
         let hurried = target.is_some_and(|target| self.suspects.is_ours(target));
@@ -250,8 +250,8 @@ impl Membership {
         rng: &mut ChaCha12Rng,
     ) {
         let target = self.detector.begin_round(now.mono, round_ms, &self.table);
-        // If only this node suspects a member, probe that member again. The earlier probe might
-        // have been cancelled when this process was suspended or its address changed.
+        // If this node is the only accuser of a member, probe that member again. A suspension of
+        // this process or a change of its address might have cancelled the earlier probe.
         for id in self.suspects.ours() {
             self.look_at(now, id, rng);
         }
@@ -309,7 +309,7 @@ impl Membership {
             }
             // A member record has our id but another address, and no node answers at that address.
             // So the record comes from an earlier run of this node. Raise our incarnation above the
-            // record's incarnation.
+            // incarnation in that record.
             Reason::OwnId => {
                 if let Some(rival) = self.claims.take_rival()
                     && rival.incarnation >= self.myself().incarnation
@@ -431,8 +431,9 @@ impl Membership {
                 self.table.note(now, id, Fact::Answered);
             }
             Outcome::Crashed => self.declare_crashed(now, crash.subject),
-            // The check has timed out, perhaps because all witnesses have crashed, too. If a
-            // loopback address has refused our ping, that is enough proof of a crash.
+            // The check has timed out, perhaps because all witnesses have crashed, too. But if the
+            // member has a loopback address and that address has refused our ping, the crash is
+            // proven without witnesses.
             Outcome::Undecided if crash.refused && self.is_on_loopback(id) => {
                 self.declare_crashed(now, crash.subject);
             }

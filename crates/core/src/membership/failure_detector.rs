@@ -140,9 +140,9 @@ impl FailureDetector {
         !self.probes.matching(same).is_empty()
     }
 
-    /// Returns the time within which a member should answer if no packet is lost. It is
-    /// computed from the round-trip time to this member. If that round-trip time is
-    /// unknown, this method uses the latest measurement for any member.
+    /// Returns how long a member should need to answer if no packet is lost. The result depends on
+    /// the round-trip time to this member. If that round-trip time is unknown, this method uses the
+    /// latest measurement for any member.
     pub(super) fn answer_within(&self, table: &Table, id: NodeId) -> Duration {
         (self.round_trip_to(table, Some(id)) * 2).clamp(ANSWER_MIN, ANSWER_MAX)
     }
@@ -386,8 +386,8 @@ impl FailureDetector {
         Some(ping_again(now, table, seq, probe))
     }
 
-    /// Asks relays to ping the target, and tries a stream. If this node runs the probe on behalf of
-    /// another node, it instead reports to that node that the target has not answered (a nack).
+    /// Asks relays to ping the target, and tries a stream. If another node has requested the probe,
+    /// sends a nack to that node instead. The nack says that the target has not answered.
     pub(super) fn go_indirect(
         &mut self,
         table: &Table,

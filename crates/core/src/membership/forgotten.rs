@@ -1,9 +1,9 @@
 //! Forgotten: the ids that an operator has removed permanently.
 //!
 //! A node refuses a forgotten id at every incarnation, so it must never drop an id from this list.
-//! Operators can forget up to [`ASKED_MAX`] ids. Requests to forget more ids fail. A node still
-//! accepts more ids from other nodes, up to [`HELD_MAX`]. This reserve is needed because two nodes
-//! may accept requests at the same time, and together exceed the first limit.
+//! Operators can forget up to [`ASKED_MAX`] ids. Requests to forget more ids fail. But a node
+//! accepts further ids from other nodes, up to [`HELD_MAX`]. This reserve is needed because two
+//! nodes may accept requests at the same time, and together exceed `ASKED_MAX`.
 //!
 //! The list is sorted in the order that [reconciliation](crate::reconcile) needs. If a node has
 //! missed the rumor about a forgotten id, it learns the id by reconciliation.
@@ -63,8 +63,9 @@ impl Forgotten {
     }
 
     /// A hash of the forgotten ids. Nodes compare such hashes to detect that their lists differ.
-    /// The result is 0 if there are no ids. The result is also 0 if the list is full, because two
-    /// nodes with different full lists would otherwise reconcile forever.
+    /// The result is 0 if there are no ids. The result is also 0 if the list is full. A full list
+    /// accepts no more ids, so two nodes with different full lists would otherwise reconcile
+    /// forever.
     pub(crate) fn fingerprint(&self) -> u64 {
         if self.keys.len() < HELD_MAX {
             self.print.sum

@@ -141,9 +141,9 @@ impl Membership {
         self.forgotten.has(id)
     }
 
-    /// Whether an operator can remove this member permanently. `counts` is true
-    /// if the leader news lists the member as a voter. Such a member can be
-    /// removed even if it is no longer in the member list.
+    /// Whether an operator can remove this member permanently. `counts` is true if the member is a
+    /// voter, according to the latest information about the leader. Such a member can be removed
+    /// even if it is no longer in the member list.
     pub(crate) fn may_forget(
         &self,
         id: NodeId,
@@ -220,8 +220,9 @@ impl Membership {
         (member, Subject { id, incarnation })
     }
 
-    /// Records that the member `id` has a replay window for one of this node's encryption salts.
-    /// The argument `salt` is a short id for that salt, or 0 if the member has no such window.
+    /// Records which of our encryption salts the member `id` knows. A member knows a salt if its
+    /// replay protection tracks that salt. `salt` is a short id for the salt, or 0 if the member
+    /// knows no salt.
     pub(crate) fn set_introduced(&mut self, id: NodeId, salt: u16) {
         if let Some(entry) = self.table.get_mut(id) {
             entry.introduced = salt;
@@ -271,8 +272,8 @@ impl Membership {
         self.claims.take_rival();
         self.suspects.be_quiet(now.mono);
         self.suspects.postpone(gap);
-        // Announce a higher incarnation only if this process was suspended so long that a suspicion
-        // could expire. A shorter pause is not enough for other nodes to declare this node failed.
+        // Announce a higher incarnation only if the pause was long enough for a suspicion to
+        // expire. During a shorter pause, other nodes cannot have declared this node failed.
         // Needless announcements harm an overloaded machine: many delayed nodes would send them,
         // and would delay each other even more.
         if !self.leaving && self.suspects.can_end_within(gap) {
@@ -335,8 +336,8 @@ impl Membership {
     }
 
     /// Runs the timers that are due. `round_ms` is the current time of the hybrid logical clock,
-    /// from which the current probe round is computed. A round does not probe a member that started
-    /// less than `spared` ago.
+    /// from which the current probe round is computed. A round skips a member if the member's
+    /// uptime is shorter than `spared`.
     pub(crate) fn on_time(
         &mut self,
         now: Now,

@@ -10,13 +10,13 @@
 //! factor of ten.
 //!
 //! The time unit in the diagram is normally 100 ms. The unit is longer if the measured round-trip
-//! time is long. The unit is also multiplied by one plus Lifeguard's awareness score, which grows
-//! when this node itself seems unhealthy. If the probe checks for a crash, the second ping follows
-//! after a tenth of a unit. The timer for each step starts only when the previous step has run. So
-//! the member has the full time to answer, even if this node gets too little CPU time.
+//! time is long. The unit is also multiplied by `1 + score`. This is Lifeguard's awareness score,
+//! which grows when this node itself seems unhealthy. If the probe checks for a crash, the second
+//! ping follows after a tenth of a unit. The timer for each step starts only when the previous step
+//! has run. So the member has the full time to answer, even if this node gets too little CPU time.
 //!
-//! Sources: SWIM (Das et al., DSN 2002), section 3.1. Lifeguard, section IV-A,
-//! for nacks. memberlist, for the attempt by stream.
+//! Sources: SWIM (Das et al., DSN 2002), section 3.1. The nacks come from Lifeguard, section IV-A.
+//! The attempt by stream comes from the memberlist library.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -168,7 +168,8 @@ impl Probe {
     }
 
     fn advance(&mut self, now: Mono) {
-        // Only `Reason::Round` and `Reason::Relay` have the step `Indirect` and the later pings.
+        // The step `Indirect` and the pings after it happen only for `Reason::Round` and
+        // `Reason::Relay`.
         let accuses = matches!(self.reason, Reason::Round(_) | Reason::Relay { .. });
         self.steps += 1;
         let (step, units) = match self.steps {

@@ -40,8 +40,9 @@ impl Reaper {
     }
 }
 
-/// Returns the members to remove: those that failed or left long ago. If more than
-/// `GONE_MAX` members have failed or left, the oldest of them are returned, too.
+/// Returns the members that failed or left long ago, so that the caller can remove them. If more
+/// than `GONE_MAX` members have failed or left, also returns the members that have been gone
+/// longest.
 pub(super) fn overdue(now: Now, table: &Table) -> Vec<NodeId> {
     let mut gone: Vec<(u64, NodeId, MemberState)> = table
         .gone()

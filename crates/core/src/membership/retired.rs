@@ -1,9 +1,9 @@
 //! Retired: remembers the members that have left, so that old rumors do not bring them back.
 //!
-//! If a member leaves while a part of the cluster is cut off, that part still
-//! considers the member alive. So when a member leaves, each node stores its id
-//! and incarnation for 7 days. The node refuses this incarnation, but accepts a
-//! higher one.
+//! If a member leaves during a network partition, the nodes on the other side continue to consider
+//! the member alive. So when a member leaves, each node stores its id and incarnation for 7 days.
+//! The node refuses reports that the member is alive in this incarnation. It accepts a higher
+//! incarnation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,8 +23,8 @@ pub(crate) struct Retired {
 }
 
 impl Retired {
-    /// Records that a member has left, and drops the oldest records if they have expired or the
-    /// list is full.
+    /// Records that a member has left. Also drops expired records. If the list is full, drops the
+    /// oldest records.
     pub(crate) fn left(&mut self, now: Mono, subject: Subject) {
         if let Some((incarnation, at)) = self.left.insert(subject.id, (subject.incarnation, now)) {
             self.by_age.remove(&(at, subject.id));

@@ -1,9 +1,9 @@
 //! Rumors: handles the reports that other nodes send about members.
 //!
-//! Only the member itself announces that it is alive, and only a higher incarnation makes
-//! a failed or left member alive again. A report that a member has failed or left applies
-//! only to the incarnation in the report. A report from another node never changes which
-//! node owns an address. The owner changes only when a node answers from that address.
+//! Only the member itself announces that it is alive. A member that has failed or left needs a
+//! higher incarnation to become alive again. A report that a member has failed or left applies only
+//! to the incarnation in the report. A report from another node never changes which node owns an
+//! address. The owner changes only when a node answers from that address.
 
 use rand_chacha::ChaCha12Rng;
 
@@ -103,9 +103,9 @@ impl Membership {
         }
     }
 
-    /// Handles a report that the node `by` has declared the member `subject` failed. A report that
-    /// proves a crash counts as new even if the member is already listed as failed. The proof adds
-    /// the fact that the process cannot come back.
+    /// Handles a report that the node `by` has declared the member `subject` failed. If the report
+    /// proves a crash, it counts as new, even if the member is already listed as failed. The new
+    /// information is that the process cannot come back.
     pub(crate) fn hear_failed(
         &mut self,
         now: Now,
@@ -255,8 +255,8 @@ impl Membership {
     }
 
     /// Adds the new node `id` to the member list, after the node has answered at its announced
-    /// address. If another member is listed at that address, removes that member, unless it may
-    /// have moved.
+    /// address. If another member is listed at that address, removes that member. Exception: a
+    /// member that may have moved to another address stays in the list.
     pub(super) fn grant_claim(&mut self, now: Now, id: NodeId) {
         let Some(info) = self.claims.take(id) else {
             return;
@@ -289,8 +289,8 @@ impl Membership {
         };
         let held = entry.info.incarnation;
         let stale = subject.incarnation < held || made_up(now, subject.incarnation, held);
-        // *Left* replaces *failed*, because the member chose to leave. *Failed*
-        // never replaces *left*.
+        // The state `Left` replaces the state `Failed`, because the member chose to leave. `Failed`
+        // never replaces `Left`.
         let settled = match entry.state {
             MemberState::Left => !self.bugs.has(Bug::LeaverFails),
             MemberState::Failed => state == MemberState::Failed,
@@ -375,9 +375,9 @@ fn is_ahead(now: Now, incarnation: Incarnation) -> bool {
     incarnation.0 > now.wall_ms.saturating_add(AHEAD_MAX_MS)
 }
 
-/// Whether `incarnation` is both higher than the stored incarnation `held` and too far ahead of our
-/// clock. No node accepts such an incarnation. If this node raised its own incarnation that high,
-/// all other nodes would refuse this node.
+/// Whether `incarnation` is too far ahead of our clock, and also higher than `held`, the stored
+/// incarnation. No node accepts such an incarnation. If this node raised its own incarnation that
+/// high, all other nodes would refuse this node.
 fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
     incarnation > held && is_ahead(now, incarnation)
 }

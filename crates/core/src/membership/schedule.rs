@@ -1,13 +1,15 @@
 //! Schedule: chooses the member to probe in each round, so that each member is probed
 //! once per round.
 //!
-//! The view is sorted by id. In round `r`, the member at index `i` probes the member at index
-//! `(i + offset(r)) mod N`. All members with the same view and round use the same offset. So in
-//! each round, each member is probed by exactly one other member. In SWIM, each node shuffles
-//! independently, so by chance some members are not probed for a long time. The offsets are a
-//! shuffle of `1..N`, so in `N - 1` rounds, a member probes every other member of the view once.
-//! This is true even if the members have different views or round numbers. In that case, the result
-//! is the same as SWIM's shuffled round robin.
+//! The view (the list of live members) is sorted by id. In round `r`, the member at index `i`
+//! probes the member at index `(i + offset(r)) mod N`. All members with the same view and round use
+//! the same offset. So in each round, each member is probed by exactly one other member. In the
+//! original SWIM, each node shuffles its member list independently, so by chance some members are
+//! not probed for a long time.
+//!
+//! The offsets are a shuffle of `1..N`. So in `N - 1` rounds, a member probes all other members of
+//! the view, each exactly once. This is true even if the members have different views or round
+//! numbers. In that case, the result is the same as SWIM's shuffled round robin.
 //!
 //! Source: SWIM (Das et al., DSN 2002), section 4.3, with a common order for
 //! all members.

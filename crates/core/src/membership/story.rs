@@ -35,8 +35,8 @@ pub(crate) enum Fact {
     /// The stream between the member and this node ended without a goodbye message.
     StreamEnded,
     /// A probe got no answer on any path. `relays` is the number of members that were asked for an
-    /// indirect probe. `nacks` is the number of these members that replied that their own ping had
-    /// failed.
+    /// indirect probe. `nacks` is how many of these members reported that they got no answer
+    /// either.
     ProbeTimeout {
         address: SocketAddr,
         relays: u8,

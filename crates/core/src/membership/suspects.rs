@@ -133,8 +133,8 @@ impl Suspects {
         self.due.map(|at| at.max(self.quiet_until))
     }
 
-    /// Returns the suspects that did not refute in time. They stay suspects until the
-    /// caller calls [`Suspects::remove`].
+    /// Returns the suspects that did not refute the suspicion in time. These members stay suspects
+    /// until the caller calls [`Suspects::remove`].
     pub(super) fn expired(&mut self, now: Mono) -> Vec<NodeId> {
         let mut expired = Vec::new();
         if self.is_quiet(now) || self.due.is_none_or(|at| now < at) {
@@ -152,7 +152,7 @@ impl Suspects {
     }
 }
 
-/// The earlier of two times. The first one may be missing.
+/// Returns the earlier of `held` and `at`. Returns `at` if `held` is `None`.
 fn earlier(held: Option<Mono>, at: Mono) -> Option<Mono> {
     Some(held.map_or(at, |held| held.min(at)))
 }

@@ -18,8 +18,8 @@ use crate::clock::Mono;
 use crate::id::NodeId;
 use crate::tuning::Tuning;
 
-/// Number of probes in a row that must fail before the normal suspicion timeout applies. Until
-/// then, the timeout is twice as long. This rule applies only if this node is the only accuser.
+/// If this node is the only accuser, the suspicion timeout is doubled at first. The normal timeout
+/// applies after this many probes in a row have failed.
 const LOOKS: u32 = 8;
 
 /// A suspicion of one member in one incarnation.
@@ -87,7 +87,8 @@ impl Suspicion {
         self.accusers.len() == 1 && self.accusers.contains(&accuser)
     }
 
-    /// When the suspect is declared failed, if it does not refute.
+    /// The time at which the suspect is declared failed, if it has not refuted the suspicion by
+    /// then.
     pub(crate) fn deadline(&self) -> Mono {
         self.started + self.wait()
     }

@@ -5,9 +5,9 @@
 //! left. Only the member itself can make its state alive again, by announcing a higher incarnation.
 //!
 //! A member is *live* if it is alive or suspect. The live members form the *view*, and are sorted
-//! by id. The fingerprint of the view is the sum of one hash of (id, incarnation) per live member.
-//! So suspicions do not change the fingerprint, and nodes with the same view have the same
-//! fingerprint.
+//! by id. Each live member has a hash of its id and incarnation. The fingerprint of the view is the
+//! sum of these hashes. So suspicions do not change the fingerprint, and nodes with the same view
+//! have the same fingerprint.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -213,7 +213,7 @@ impl Table {
         }
     }
 
-    /// The changes of [`Table::live`] since the last call.
+    /// Returns how the list [`Table::live`] has changed since the last call.
     pub(crate) fn take_changes(&mut self) -> Vec<Change> {
         std::mem::take(&mut self.changes)
     }

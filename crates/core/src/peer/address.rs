@@ -15,8 +15,8 @@ const ECHOES: Mono = Mono::from_secs(5);
 /// Facts about this node's own address.
 #[derive(Debug, Default)]
 pub(super) struct Whereabouts {
-    /// The address in the last mismatch report to the application. A mismatch means that a
-    /// peer sees this node at a different address than the advertised address.
+    /// If a peer sees this node at an address other than the advertised address, the application
+    /// gets a report. This field is the address in the last such report.
     mismatch_told: Option<SocketAddr>,
     /// The former address, and the time until which packets from other nodes
     /// may still contain this address.

@@ -116,8 +116,8 @@ impl Peer {
     /// would suspect a crash.
     ///
     /// # Errors
-    /// Returns [`KeyError::Restart`] if only one of the old and the new keyring is empty.
-    /// Then nothing has changed.
+    /// Returns [`KeyError::Restart`] if the change would turn encryption on or off. In that case,
+    /// the keys stay unchanged.
     pub fn replace_keys(&mut self, now: Now, keys: Keyring) -> Result<(), KeyError> {
         if keys.primary().is_some() != self.outbox.seal.keyed() {
             return Err(KeyError::Restart);
@@ -153,9 +153,9 @@ impl Peer {
         self.leading.claims()
     }
 
-    /// The latest 16 denied claims. A denied claim is leader news that the managers did not
-    /// confirm when this node asked. These claims may come from a cluster that no longer
-    /// exists.
+    /// The latest 16 denied claims. A claim is an unconfirmed announcement of a leader. The claim
+    /// is denied if this node has asked the managers and they did not confirm it. These claims may
+    /// come from a cluster that no longer exists.
     pub fn leader_denied(&self) -> impl Iterator<Item = &LeaderNews> {
         self.leading.denied()
     }
@@ -180,9 +180,9 @@ impl Peer {
         self.settle(now);
     }
 
-    /// Call this method when a manager has confirmed `news` in an RPC. This node uses `news` unless
-    /// it has newer confirmed news. If this node was waiting for the confirmation, it also gossips
-    /// `news` to all other nodes.
+    /// Call this method when a manager has confirmed `news` in an RPC. If this node already has
+    /// newer confirmed news, it keeps that news. Otherwise it uses `news`. If this node was waiting
+    /// for the confirmation, it also gossips `news` to all other nodes.
     pub fn confirm_leader(&mut self, now: Now, news: LeaderNews) {
         let claimed = self.leading.is_claim(&news);
         let is_news = self.leading.handle_confirmed(&news);

@@ -43,8 +43,9 @@ impl Peer {
     /// (`dui doctor`). `examination` identifies this node's test, and `examined` identifies another
     /// node's test.
     pub(super) fn send_beacon(&mut self, examination: Option<u64>, examined: Option<u64>) {
-        // A beacon of an examiner always contains an examination id. Otherwise other examiners
-        // would mistake this examiner for a node, and would try to reach it after it has exited.
+        // A beacon of an examiner (a `dui doctor` process) always contains an examination id.
+        // Without the id, other examiners would mistake this examiner for a node. They would try to
+        // reach it after it has exited.
         let examination = examination.or(self.examinations.examiner.then_some(CALL));
         let myself = self.membership.myself();
         let beacon = Beacon {
@@ -71,8 +72,8 @@ impl Peer {
     pub(super) fn handle_beacon(&mut self, now: Now, beacon: Beacon, provider: &'static str) {
         self.examinations.handle_beacon(now.mono, &beacon, provider);
         if self.examinations.examiner {
-            // Record the sender's address only if the sender is a node. Ignore other examiners
-            // (`dui doctor`), because they exit soon.
+            // Record the sender's address only if the sender is a node. Ignore other `dui doctor`
+            // processes, because they exit soon.
             if beacon.examination.is_none() {
                 self.examinations.overhear(beacon.address);
             }
@@ -117,8 +118,8 @@ impl Peer {
         self.send(Path::Packet(address), to, packet);
     }
 
-    /// The same as [`Peer::greet`], but in reaction to a packet from another
-    /// node. Discovery limits how often packets can cause a greeting.
+    /// Sends a hello in reaction to a packet from another node. Unlike [`Peer::greet`], this method
+    /// sends nothing if the rate limit of discovery is exceeded.
     pub(super) fn greet_back(&mut self, address: SocketAddr) {
         if self.discovery.may_greet(self.outbox.present, address) {
             self.greet(address);

@@ -1,10 +1,9 @@
 //! Detour: sends all traffic for a member over a TCP stream if UDP packets do not reach the member.
 //!
-//! Many firewalls pass TCP and drop UDP, and some paths work in only one
-//! direction. If a member answers a probe only by stream, that is a *sign* of
-//! this problem. After the first sign, rumors and other packets go by stream.
-//! After the second sign, probes go by stream, too, and the application gets a
-//! report. From time to time, the node also sends a probe by packet. If the
+//! Many firewalls allow TCP and block UDP, and some paths work in only one direction. If a member
+//! answers a probe only by stream, that is a *sign* of this problem. After the first sign, rumors
+//! and other packets go by stream. After the second sign, probes go by stream, too, and the
+//! application gets a report. From time to time, the node also sends a probe by packet. If the
 //! member acks it by packet, the detour ends.
 //!
 //! ```text
@@ -19,10 +18,10 @@ use std::time::Duration;
 use crate::clock::Mono;
 use crate::id::NodeId;
 
-/// Number of probes that a member must answer only by stream before UDP to that member counts as
-/// blocked. This node then sends its probes by stream, too, and notifies the application.
+/// If a member has answered this many probes by stream but not by UDP, UDP to that member counts as
+/// blocked. This node then notifies the application, and sends even its probes by stream.
 const CERTAIN: u32 = 2;
-/// The time between two UDP probes of a member that this node reaches only by stream.
+/// If this node reaches a member only by stream, it tries a UDP probe again at this interval.
 const RETRY: Duration = Duration::from_secs(30);
 /// Maximum number of members whose traffic goes by stream. Further members are probed by
 /// packet.
@@ -54,8 +53,8 @@ impl Detours {
         self.to.remove(&id);
     }
 
-    /// The members that are reachable only by stream, sorted by id. Each of them has answered at
-    /// least `CERTAIN` probes only by stream.
+    /// The members that are reachable only by stream, sorted by id. Each of these members has
+    /// answered at least `CERTAIN` probes by stream but not by UDP.
     pub(super) fn certain(&self) -> impl Iterator<Item = NodeId> {
         let certain = self.to.iter().filter(|(_, detour)| detour.signs >= CERTAIN);
         certain.map(|(id, _)| *id)
@@ -89,9 +88,9 @@ impl Detours {
         detour.signs == CERTAIN
     }
 
-    /// Switches the traffic to a member back from a stream to UDP, because the member has acked a
-    /// UDP ping over UDP. Returns `true` if the member had answered at least `CERTAIN` probes only
-    /// by stream.
+    /// Called when a member has acked a UDP ping over UDP. From now on, packets to this member use
+    /// UDP again. Returns `true` if UDP to this member counted as blocked until now (see
+    /// `CERTAIN`).
     pub(super) fn answered_by_packet(&mut self, from: NodeId) -> bool {
         let ended = self.to.remove(&from);
         ended.is_some_and(|detour| detour.signs >= CERTAIN)

@@ -77,8 +77,9 @@ impl Peer {
         overheard.for_each(|at| add(*at, true));
         also.possible.iter().for_each(|at| add(*at, false));
         for refusal in self.refusals.recent(self.outbox.present) {
-            // The refused message may be a beacon, whose source port is not the peer
-            // port. So assume that the sender uses the same peer port as this node.
+            // The refused message may be a beacon. The source port of a beacon is not the port on
+            // which its sender listens. So assume that the sender listens on the same port as this
+            // node.
             if let Some(from) = refusal.from() {
                 let port = self.config.address.port();
                 add(SocketAddr::new(from.ip(), port), false);

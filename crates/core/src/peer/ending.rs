@@ -12,10 +12,10 @@
 //!                  ▼ round 2: ask 3 more members, and again those that denied it
 //! ```
 //!
-//! The node records each answer under the address to which it opened the stream, and ignores the
-//! node id in the answer. If the node reaches only one member, that member's confirmation is
-//! enough. If a member denies the removal, the *forget* rumor might not have reached this member
-//! yet. So the node asks this member again.
+//! The node identifies the sender of an answer by the address of the stream, and not by the node id
+//! in the answer. If the node reaches only one member, that member's confirmation is enough. If a
+//! member denies the removal, the *forget* rumor might not have reached this member yet. So the
+//! node asks this member again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -31,8 +31,7 @@ use crate::wire::Path;
 
 /// Number of members that have to confirm that this node was forgotten.
 const WITNESSES: usize = 2;
-/// Number of additional members that this node contacts in each round, to ask whether its own id
-/// was forgotten.
+/// In each round, this node asks this many additional members whether our id was forgotten.
 const ASKED_EACH: usize = 3;
 /// The length of one round: how long this node waits for answers before it asks more members.
 const ROUND: Duration = Duration::from_secs(1);
@@ -84,8 +83,8 @@ pub(super) enum Act {
     Deny { from: SocketAddr, denied: usize },
 }
 
-/// The running check (*inquiry*) of whether an operator has removed this node, if there is such a
-/// check.
+/// Holds the current inquiry, if there is one. An *inquiry* checks whether an operator has removed
+/// this node.
 #[derive(Debug, Default)]
 pub(super) struct Ending {
     inquiry: Option<Inquiry>,
@@ -100,9 +99,9 @@ impl Ending {
 
     // --- inputs ---
 
-    /// Handles a packet that claims that our id was forgotten. If the packet answers a question
-    /// from this node, it counts as a confirmation. Otherwise this node asks the sender to confirm
-    /// the claim.
+    /// Handles a packet with the claim that our id was forgotten. If the packet answers a question
+    /// from this node, the packet counts as a confirmation. Otherwise this node asks the sender to
+    /// confirm the claim.
     pub(super) fn handle_forgotten(
         &mut self,
         now: Mono,
@@ -119,8 +118,8 @@ impl Ending {
         self.inquire(now, path.address(), membership, rng);
     }
 
-    /// Handles an ack. If the ack answers our question whether this node was forgotten, it means
-    /// that the sender has not forgotten this node.
+    /// Handles an ack. An ack on a stream of the inquiry means that the sender has not forgotten
+    /// this node.
     pub(super) fn handle_ack(&mut self, path: Path) {
         if let Some(stream) = path.stream() {
             self.note(stream, Answer::Known);
@@ -152,9 +151,10 @@ impl Ending {
             inquiry.count(Answer::Known),
         );
         let last = inquiry.round >= ROUNDS;
-        // Keep running in two cases. First, two rounds have passed, and no node has confirmed that
-        // our id was forgotten. (One round is too short, because some streams open slowly.) Second,
-        // the last round is over, and a node still denies that our id was forgotten.
+        // This node keeps running in two cases:
+        // - Two rounds have passed, and no node has confirmed that our id was forgotten. (One round
+        //   is too short, because some streams open slowly.)
+        // - The last round is over, and a node still denies that our id was forgotten.
         if (said == 0 && inquiry.round > 1) || (last && denied > 0) {
             return self.go_on_living(now, denied);
         }

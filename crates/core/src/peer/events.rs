@@ -11,8 +11,8 @@
 //!
 //! If an event had a timestamp in the future, it would stay the newest event until that time. So a
 //! node refuses to publish if it knows that its clock is ahead. If a node publishes such an event
-//! anyway, the other nodes refuse the event and report the publisher's wrong clock to the
-//! application.
+//! anyway, the other nodes refuse the event. They also tell the application that the publisher's
+//! clock is wrong.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ use crate::id::NodeId;
 use crate::types::{Event, PublishError, UserEvent};
 use crate::wire::{self, Body, OldEvent};
 
-/// The longest time for which a rumor spreads. Nodes announce the rumor's id for 630 ms. A node
-/// that has missed the rumor then requests it, and repeats the request up to four times.
+/// The longest time for which a rumor spreads. Nodes keep announcing the rumor's id for 630 ms. A
+/// node that has missed the rumor then requests it, and repeats the request up to four times.
 const RUMOR_LIVES: Duration = Duration::from_secs(3);
 
 /// The latest user events.
@@ -90,7 +90,7 @@ impl Events {
         Ok(event)
     }
 
-    /// Handles an event that has arrived as a rumor. Returns `true` if the event is new.
+    /// Handles an event that has arrived in a rumor. Returns `true` if the event is new.
     pub(super) fn handle_rumor(
         &mut self,
         now: Now,

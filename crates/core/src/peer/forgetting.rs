@@ -1,9 +1,9 @@
 //! Forgetting: synchronizes the ids that an operator has removed permanently (`dui forget`).
 //!
-//! A running node learns from a rumor that an id was forgotten. A node misses this rumor if it
-//! starts later or is cut off. Its fingerprints then differ from those of the other nodes, and it
-//! finds the missing ids by [reconciliation](crate::reconcile). The nodes exchange only lists of
-//! ids:
+//! A running node learns from a rumor that an id was forgotten. A node misses this rumor if the
+//! node starts later or is unreachable at that time. Its fingerprints then differ from those of the
+//! other nodes, and it finds the missing ids by [reconciliation](crate::reconcile). The nodes
+//! exchange only lists of ids:
 //!
 //! ```text
 //! a newcomer                      a node that has forgotten 7 and 9
@@ -38,8 +38,8 @@ pub(super) struct Compared {
 }
 
 /// Returns the fingerprint of our forgotten ids, to be added to a reconciliation message. `members`
-/// contains the key ranges of that message. The result is empty if these ranges do not begin at the
-/// lowest key, or if there are no forgotten ids.
+/// contains the key ranges of that message. Returns the fingerprint only if these ranges begin at
+/// the lowest key and this node has forgotten at least one id.
 pub(super) fn beside(forgotten: &Forgotten, members: &[Range]) -> Vec<Range> {
     let forgotten = forgotten.print();
     let said = forgotten.count > 0 && members.first().is_some_and(begins);

@@ -33,7 +33,8 @@ impl Peer {
         true
     }
 
-    /// The same as [`Peer::drops`], for multicast and broadcast packets.
+    /// Whether to drop a multicast or broadcast packet because of its first bytes. See
+    /// [`Peer::drops`].
     pub(super) fn drops_beacon(&mut self, now: Now, from: SocketAddr, bytes: &[u8]) -> bool {
         if let Err(error) = self.outbox.seal.screen(bytes) {
             self.refuse_unopened(now, from, error);
@@ -106,9 +107,9 @@ impl Peer {
         }
     }
 
-    /// Handles an ICMP message that says that no process uses the peer's port. Any host can
-    /// forge such a message. So this node accepts the message only if the message quotes a
-    /// packet that this node has sent.
+    /// Handles the ICMP message *port unreachable*: no process uses the peer's port. Any host can
+    /// forge such a message. So this node accepts the message only if it quotes one of our own
+    /// packets.
     pub(super) fn handle_unreachable(&mut self, now: Now, peer: SocketAddr, quoted: &[u8]) {
         if !self.outbox.seal.has_sent(now.mono, peer, quoted)
             && !self.config.bugs().has(Bug::AnyRefusal)
@@ -159,9 +160,9 @@ impl Peer {
         match opened {
             Ok(Opened { plain, standing }) => {
                 match Packet::decode(&plain, &self.config.cluster) {
-                    // Ignore a multicast rumor if its sender has not echoed our cookie yet. Send no
-                    // challenge, because the sender would get challenges from many receivers at
-                    // once. The same rumors also arrive by gossip.
+                    // Ignore a multicast rumor if its sender has not echoed our cookie yet. Do not
+                    // send a challenge, because the sender would get challenges from many receivers
+                    // at the same time. The same rumors also arrive by gossip.
                     Ok(mut packet) if self.believes_all(&standing, packet.from) => {
                         self.handle_packet(now, Path::Multicast(from), &mut packet);
                     }
@@ -247,9 +248,9 @@ impl Peer {
         self.outbox.reach.limit(bytes);
         self.handle_packet(now, path, packet);
         if self.outbox.reach.left_out() {
-            // Some answers were dropped, because the bytes that this node sends to an unverified
-            // address are limited. Send an empty packet; `send_packet` adds our cookie to it. After
-            // the other node has echoed the cookie, the limit no longer applies.
+            // Some answers were dropped, because this node sends only a limited number of bytes to
+            // an unverified address. Send an empty packet; `send_packet` adds our cookie to it.
+            // After the other node has echoed the cookie, the limit no longer applies.
             let packet = self.outbox.packer.empty();
             self.send_packet(from, None, packet);
         }

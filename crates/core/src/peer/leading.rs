@@ -13,16 +13,16 @@
 //!                          holds 5 now  ◀─ news 5
 //! ```
 //!
-//! If a part of the cluster was cut off, one or two of its nodes get the news in this way. These
-//! nodes start a new rumor for the other nodes of that part. A node that has just joined starts no
+//! After a network partition, one or two nodes on the isolated side get the news in this way. These
+//! nodes start a new rumor for the other nodes on that side. A node that has just joined starts no
 //! rumor, because all other nodes have the news already.
 //!
-//! If received news cannot plausibly follow the stored news, it is only a *claim*. The node neither
-//! uses a claim nor forwards it. The node reports the claim to the application
-//! ([`Event::LeaderClaimed`]), which checks it with the managers by RPC. There is one exception: a
-//! node without any news uses the first news that it receives. The node marks this news as
-//! unconfirmed until a manager confirms it. Confirmed news replaces unconfirmed news, even if the
-//! confirmed news has a lower revision.
+//! If received news is not a plausible update of the stored news, the received news is called a
+//! *claim*. The node neither uses a claim nor forwards it. The node reports the claim to the
+//! application ([`Event::LeaderClaimed`]), which checks it with the managers by RPC. There is one
+//! exception: a node without any news uses the first news that it receives. The node marks this
+//! news as unconfirmed until a manager confirms it. Confirmed news replaces unconfirmed news, even
+//! if the confirmed news has a lower revision.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -38,9 +38,9 @@ use crate::wire::{Greeting, Packet};
 /// Maximum number of claims (leader news that waits for confirmation by a manager). Further
 /// claims are dropped. Peers will send the dropped claims again.
 const CLAIMS_MAX: usize = 8;
-/// Maximum number of denied claims that the node remembers. A claim is denied if the node
-/// has asked the managers, and no manager has confirmed the claim. The node does not ask
-/// about a denied claim again for [`DENIED_FOR`].
+/// Maximum number of denied claims that the node remembers. A claim is denied if the node has asked
+/// the managers, and no manager has confirmed the claim. The node waits for [`DENIED_FOR`] before
+/// it asks about a denied claim again.
 const DENIED_MAX: usize = 16;
 const DENIED_FOR: Duration = Duration::from_secs(5);
 
@@ -61,8 +61,8 @@ pub(super) struct Leading {
     fingerprint: u64,
     /// Leader news that waits for confirmation by a manager, the oldest first.
     claims: VecDeque<LeaderNews>,
-    /// Leader news that the managers did not confirm when this node asked, the oldest first. Each
-    /// item has the time of the denial.
+    /// Denied claims, the oldest first. This node has asked the managers about this leader news,
+    /// and they did not confirm it. Each item has the time of the denial.
     denied: VecDeque<(Mono, LeaderNews)>,
     pub(super) acts: Acts,
 }
@@ -122,8 +122,8 @@ impl Leading {
         held.chain(&self.claims)
     }
 
-    /// The latest denied claims: leader news that the managers did not confirm when this
-    /// node asked.
+    /// The latest denied claims. This node has asked the managers about this leader news, and they
+    /// did not confirm it.
     pub(super) fn denied(&self) -> impl Iterator<Item = &LeaderNews> {
         self.denied.iter().map(|(_, news)| news)
     }
@@ -137,8 +137,8 @@ impl Leading {
     }
 
     /// Returns the leader news to add to a reconciliation message with the ranges `members`. Only
-    /// the first message carries news, so the result is `None` unless the ranges begin at the
-    /// lowest key.
+    /// the first message carries news. The ranges of that message begin at the lowest key. For all
+    /// other messages, the result is `None`.
     pub(super) fn beside(&self, members: &[Range]) -> Option<LeaderNews> {
         members.first().filter(|range| begins(range))?;
         self.news.clone()

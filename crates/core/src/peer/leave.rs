@@ -3,7 +3,7 @@
 //!
 //! The announcement is a rumor. Each node that receives it directly from the leaving node sends a
 //! confirmation back. The leaving node repeats the rumor to other peers until a few peers have
-//! confirmed. It does not wait for peers that are leaving, too.
+//! confirmed. It does not wait for peers that are leaving the cluster themselves.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ const ACKS_WANTED: usize = 3;
 const REPEAT: Duration = Duration::from_millis(50);
 const REPEAT_MAX: Duration = Duration::from_secs(1);
 
-/// Whether this node leaves.
+/// Tracks whether this node is leaving the cluster, and which peers have confirmed that.
 #[derive(Debug, Default)]
 pub(super) struct Leave {
     leaving: Option<Leaving>,
@@ -107,7 +107,7 @@ impl Leave {
         };
         let others = table.live().iter().filter(there).count();
         let acked = leaving.acked.iter();
-        // A peer's confirmation stays valid even if that peer has left since.
+        // A peer's confirmation stays valid even if that peer leaves the cluster later.
         let left_since = acked.filter(|id| !membership.is_live(**id)).count();
         let (acked, wanted) = (leaving.acked.len(), ACKS_WANTED.min(others + left_since));
         if acked >= wanted {

@@ -3,8 +3,8 @@
 //!
 //! There is a limit for each address, and a global limit for all addresses together. A flood from
 //! one address exhausts only the limit of that address. A flood from many forged addresses exhausts
-//! the global limit. The global limit restricts only the answers that untrusted senders get, so the
-//! traffic between members is not affected.
+//! the global limit. The global limit applies only to answers to untrusted senders, so it does not
+//! affect the traffic between members.
 
 use crate::rate::{PerAddress, Quota, Rate};
 
@@ -45,7 +45,8 @@ pub(super) struct Limits {
     /// Limits how many packets and beacons this node decrypts. Packets and beacons above the limit
     /// are dropped.
     pub(super) packets: PerAddress,
-    /// Limits how many rejections this node sends for packets that use an unknown cluster key.
+    /// This node answers a packet with an unknown cluster key with a rejection. This field limits
+    /// the rate of these rejections.
     pub(super) cards: Quota,
     /// Limits how many challenges this node sends. A challenge asks an unknown sender to echo our
     /// cookie.

@@ -7,8 +7,9 @@
 //! [newcomer](super::newcomer) requests digests at once, and does not wait for the next probe.
 //!
 //! In a *wave*, many members join one after another. All member lists then differ, because some
-//! rumors are always in flight. A reconciliation would find only members that gossip is about to
-//! announce. So if a node already knows nearly all members, it rarely reconciles during a wave.
+//! rumors are always in flight. A reconciliation would be useless, because gossip is about to
+//! announce the missing members anyway. So if a node already knows nearly all members, it rarely
+//! reconciles during a wave.
 //!
 //! This file compares members and events. Entries have a
 //! [synchronization](crate::entries) of their own.
@@ -29,8 +30,8 @@ use crate::membership::Membership;
 use crate::reconcile::{self, Key, Range};
 use crate::wire::{self, Body, MemberRecord, OldEvent, Packet, Path};
 
-/// The time that this node waits before it requests a peer's digest again, if that digest
-/// differs from ours.
+/// If a peer's digest differs from ours, this node waits this long and then requests the digest
+/// again.
 const OUTLASTS: Duration = Duration::from_millis(200);
 /// The longest time to wait for a peer's digest (the hash of its data). After this time, the answer
 /// counts as lost.
@@ -41,9 +42,9 @@ const DIFFERING_MAX: usize = 64;
 /// The shortest time between two reconciliations while many members join, as a multiple of the
 /// batching delay. The batching delay is how long gossip collects rumors before it sends them.
 const WAVE_WAITS: u32 = 16;
-/// A threshold for the batching delay of gossip. If the delay is shorter, this node does not skip
-/// reconciliations. Few rumors are then in flight, and a reconciliation finds the missing members
-/// sooner than gossip.
+/// This node skips reconciliations only if the batching delay of gossip is at least this long. With
+/// a shorter delay, few rumors are in flight, and a reconciliation finds the missing members faster
+/// than gossip.
 const WAVE_WAIT_MIN: Duration = Duration::from_millis(80);
 /// The threshold for a nearly complete member list. The list is nearly complete if the last
 /// reconciliation has added at most `1 / LACKED_SHARE` of the known members.
@@ -66,7 +67,7 @@ pub(super) struct MemberSync {
     differing: BTreeMap<NodeId, Difference>,
     /// When this node began its last reconciliation.
     opened_at: Option<Mono>,
-    /// Number of new members that this node has learned from other nodes' records since
+    /// How many unknown members this node has found in the records from other nodes after the time
     /// `opened_at`.
     lacked: usize,
     pub(super) newcomer: Newcomer,
@@ -282,10 +283,11 @@ impl MemberSync {
         });
     }
 
-    /// Sends the members that the peer lacks, and requests the members that this node lacks. There
-    /// are two exceptions to the requests. If our record of a member is at least as new as the
-    /// peer's record, this node sends our record. If the member's id is forgotten, this node starts
-    /// a `Forget` rumor.
+    /// Sends the member records that the peer lacks, and requests the records that this node lacks.
+    /// In two cases, this node does not request a record:
+    /// - Our record of the member is at least as new as the peer's record. This node sends our
+    ///   record instead.
+    /// - The member's id is forgotten. This node starts a `Forget` rumor instead.
     fn give_members(&mut self, held: Held<'_>, with: With, give: &[Key], want: &[Key]) {
         let id = |key: &Key| wire::member_of_key(key).id;
         // Do not send our record if the peer has a newer incarnation of the member.

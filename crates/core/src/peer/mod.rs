@@ -109,8 +109,8 @@ impl Peer {
         Self::tuned(config, &Tuning::default(), now, seed)
     }
 
-    /// The same as [`Peer::new`], but with custom protocol parameters, for simulations. All nodes
-    /// of a cluster must use the same parameters.
+    /// Starts a node with custom protocol parameters. Simulations use this method instead of
+    /// [`Peer::new`]. All nodes of a cluster must use the same parameters.
     pub fn tuned(config: Config, tuning: &Tuning, now: Now, seed: [u8; 32]) -> Self {
         Self::begin(config, tuning, now, seed, false)
     }
@@ -270,8 +270,9 @@ impl Peer {
     }
 
     /// Call this method when the UDP socket has no more packets to read. If the result is a
-    /// duration, the caller can delay packets and timers for that long. Afterwards the caller must
-    /// read the socket, and call this method again. Such pauses happen only while many nodes start.
+    /// duration, the caller can pause for that long, without reading packets or running timers.
+    /// Afterwards the caller must read the socket, and call this method again. Such pauses happen
+    /// only while many nodes start.
     pub fn pause(&mut self, now: Mono) -> Option<Duration> {
         let many_start = self.rumors.gossip.many_start(now);
         let received = self.outbox.counters.packets_received;
@@ -281,9 +282,9 @@ impl Peer {
     // --- helpers ---
 
     /// Called when the host at `address` has refused a packet or a stream. The refusal might be
-    /// forged, so this node ignores it if the member at that address answers a ping. While many
-    /// nodes start, that member might read its socket with a delay (see `pause`). So the member
-    /// gets more time to answer.
+    /// forged. So this node pings the member at that address, and ignores the refusal if the member
+    /// answers. While many nodes start, that member might read its socket with a delay (see
+    /// `pause`). So the member gets more time to answer.
     fn handle_refusal(&mut self, now: Now, address: SocketAddr) {
         let pause = pause::PAUSE * u32::from(self.rumors.gossip.several_start(now.mono));
         self.membership.refused(now, address, pause, &mut self.rng);
@@ -298,9 +299,8 @@ impl Peer {
         self.member_sync.newcomer.begin(now.mono);
     }
 
-    /// The digest for the probe or ack with this sequence number. It is equal
-    /// on two nodes if they have the same view, events, shared entries, leader
-    /// news and forgotten ids.
+    /// The digest for the probe or ack with this sequence number. Two nodes compute the same digest
+    /// if they have the same view, events, shared entries, leader news and forgotten ids.
     fn digest(&self, seq: u32) -> u32 {
         let view = self.membership.table().fingerprint();
         let events = self.events.log().fingerprint();

@@ -9,8 +9,8 @@
 //! fewer requests and do not overload the machine.
 //!
 //! When two separate parts of a cluster meet, neither part knows the members of the other part. So
-//! their nodes compare views like newcomers. Waiting for probes to reveal the difference would take
-//! one second longer.
+//! the nodes of both parts compare their views in the same way as newcomers. Probes would also
+//! reveal the difference, but one second later.
 
 use std::time::Duration;
 
@@ -27,24 +27,24 @@ const PACE: u32 = 8;
 /// The longest time to wait for requested member records. After this time, the node may
 /// request the records from another member.
 const ANSWER_MAX: Duration = Duration::from_millis(200);
-/// The number of members in a row that must report the same view as this node before the view
-/// counts as complete. One member is not enough: two newcomers that know only each other would have
-/// the same view, too.
+/// The view of this node counts as complete when this many members in a row report the same view.
+/// One member is not enough: two newcomers that know only each other would have the same view, too.
 const AGREEMENTS: u32 = 3;
 /// Number of extra times that a node compares its view with a peer's view after the view seems
 /// complete. The time between these comparisons doubles each time. If thousands of nodes start at
 /// once, several nodes may have equal views that all lack the same member. Without the extra
 /// comparisons, only a probe would reveal the missing member, one or two seconds later.
 const SETTLING: u32 = 5;
-/// Maximum number of `Alive` rumors that a newcomer forwards in a second. If more nodes start at
-/// once, nodes learn of the remaining members by comparing their views. Forwarding all rumors would
-/// take ten times as much work, because each node would receive thousands of rumors several times.
+/// Maximum number of `Alive` rumors that a newcomer forwards in a second. If more rumors arrive,
+/// the newcomer does not forward them. Other nodes then learn of these members by comparing their
+/// views. Forwarding all rumors would take ten times as much work, because each node would receive
+/// thousands of rumors several times.
 const ARRIVALS_MAX: u32 = 256;
 const ARRIVALS_SPAN: Duration = Duration::from_secs(1);
 
-/// The threshold for detecting that this node has met a separate part of the cluster. The node must
-/// learn of more than `known members / FOUND_SHARE` new members within [`FOUND_SPAN`]. A smaller
-/// number might only mean that some nodes are starting.
+/// The threshold for detecting that this node has met a separate part of the cluster. The threshold
+/// is passed when the node learns of more than `known members / FOUND_SHARE` new members within
+/// [`FOUND_SPAN`]. A smaller number might only mean that some nodes are starting.
 const FOUND_SHARE: usize = 4;
 const FOUND_SPAN: Duration = Duration::from_secs(1);
 
@@ -66,8 +66,7 @@ pub(super) struct Newcomer {
     learned: usize,
     /// Number of members in a row that have reported the same view as this node.
     agreed: u32,
-    /// Number of extra comparisons of member lists that this node has made since its own list
-    /// became complete.
+    /// How many extra times this node has compared member lists after its own list became complete.
     settled: u32,
     /// Number of rumors about new members that this node has counted since `arrivals_since`.
     arrivals: u32,
@@ -137,7 +136,7 @@ impl Newcomer {
         }
     }
 
-    /// Called when another node has sent the record of a member that this node did not know.
+    /// Called when this node learns of a new member from a record that another node has sent.
     /// `known` is the number of members in our view.
     pub(super) fn named(&mut self, now: Mono, known: usize) {
         if now >= self.named_since + FOUND_SPAN {

@@ -16,8 +16,8 @@ use crate::seal::{Channel, Seal};
 use crate::types::{Counters, Event, Output, StreamId, Timer};
 use crate::wire::{FRAME_BYTES_MAX, PACKET_BYTES_MAX, Packet};
 
-/// The largest capacity, in outputs, that an empty output queue keeps. The memory of a
-/// larger queue is freed when the queue becomes empty.
+/// An empty queue keeps memory for at most this many outputs. The memory of a larger queue is freed
+/// when the queue becomes empty.
 const OUTPUTS_KEPT: usize = 64;
 
 /// See the [module](self).
@@ -79,7 +79,8 @@ impl Outbox {
         self.push(Output::Event(event));
     }
 
-    /// The cookie that this address still has to echo, if any.
+    /// The cookie that the node at this address must echo to validate the address. `None` if no
+    /// validation is needed.
     pub(super) fn wanted_echo(&self, address: SocketAddr) -> Option<u64> {
         let wanted = !self.seal.keyed() && !self.examiner && !self.reach.is_proven(address);
         wanted.then(|| self.seal.cookie_for(address))

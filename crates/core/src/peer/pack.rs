@@ -3,8 +3,9 @@
 use crate::id::{ClusterName, NodeId};
 use crate::wire::{FIXED_BYTES, Packet, Path, Room};
 
-/// The number of bytes that each packet reserves for a cookie, which is added after the packet is
-/// filled. The cookie goes into the field `echo`, or into `challenge` if there is no cluster key.
+/// The number of bytes that each packet reserves for a cookie. The cookie is added after the packet
+/// is filled. The cookie goes into the field `echo`, or into `challenge` if there is no cluster
+/// key.
 const ECHO_BYTES: usize = 9;
 
 /// The parts that all packets of this node have in common.

@@ -45,8 +45,8 @@ impl Peer {
         }
         match self.author(from) {
             Author::Ourselves => self.handle_own_id(now, path, packet),
-            // Do not answer this packet. If two nodes have forgotten each other, their answers
-            // would never end.
+            // Do not answer this packet. Otherwise two nodes that have forgotten each other would
+            // answer each other forever.
             Author::Forgotten if packet.meeting.forgotten.is_some() => {}
             Author::Forgotten => self.send_forgotten(path, from),
             Author::Another => self.handle_sections(now, path, packet),
@@ -256,15 +256,16 @@ impl Peer {
 
     // --- comparisons ---
 
-    /// Handles the leader news in `packet`. If the sender lacks our news, sends our news back.
+    /// Handles the news about the leader in `packet`. If the sender does not know our news, answers
+    /// with our news.
     fn handle_leader(&mut self, now: Now, path: Path, packet: &Packet) {
         let leaves = self.leave.is_begun();
         if let Some(theirs) = &packet.leader {
             let is_news = self.leading.handle_news(now.mono, theirs);
             self.drain_leading(now);
             if is_news {
-                // This news did not come as a rumor, so other nodes may lack it, too. Start a rumor
-                // for them.
+                // This news did not come as a rumor, so other nodes might not know it yet. Spread
+                // the news as a rumor.
                 if !leaves && !self.member_sync.newcomer.is_active() {
                     self.originate(now, Body::Leader(theirs.clone()));
                 }
@@ -324,8 +325,8 @@ impl Peer {
         heard
     }
 
-    /// Handles a packet that says that our own id was forgotten. This node checks the
-    /// claim with other nodes before it stops.
+    /// Handles another node's claim that our own id was forgotten. This node checks the claim with
+    /// other nodes before it stops.
     pub(super) fn handle_own_end(&mut self, now: Now, path: Path) {
         if self.config.bugs().has(Bug::GullibleEnd) {
             self.ending.end();
@@ -373,10 +374,10 @@ impl Peer {
         self.entries
             .handle_digest(Moment { now, members }, from, equal);
         self.drain_entries(now);
-        // Only one of the two nodes should start the reconciliation, or both would send the same
-        // members. A `Welcome` is the answer to our hello. If we know many members, or far more
-        // than the `Welcome` lists, assume that the other node has just started. In that case, let
-        // the other node start the reconciliation.
+        // If both nodes started the reconciliation, both would send the same members. A `Welcome`
+        // is the answer to our hello. We assume that its sender has just started if we know many
+        // members, or far more members than the `Welcome` lists. In that case, the sender starts
+        // the reconciliation.
         let knows = packet.members.records.len() + UNNAMED;
         let greeted = packet.meeting.greeting == Some(Greeting::Welcome)
             && self.member_sync.newcomer.is_active()
@@ -428,8 +429,7 @@ impl Peer {
         answer
     }
 
-    /// Whether these records list this node as a suspect, with an incarnation
-    /// that this node has already refuted.
+    /// Whether these records contain a suspicion of this node that it has already refuted.
     fn is_wronged(&self, members: &[MemberRecord]) -> bool {
         let myself = self.membership.myself();
         members.iter().any(|record| {
@@ -469,9 +469,12 @@ impl Peer {
         self.send(path, None, packet);
     }
 
-    /// Sends a correction to the sender in two cases: one of the two nodes considers the other node
-    /// failed, or the sender is unknown. `incarnation` is our incarnation before this packet was
-    /// handled.
+    /// Sends a correction to the sender if:
+    /// - the sender considers this node failed,
+    /// - this node considers the sender failed, or
+    /// - this node does not know the sender.
+    ///
+    /// `incarnation` is our incarnation before this packet was handled.
     fn correct(
         &mut self,
         path: Path,
@@ -493,8 +496,8 @@ impl Peer {
         }
     }
 
-    /// If the sender is not in the member list, sends it a hello. If the sender is listed as
-    /// failed, tells it so.
+    /// If the sender is not in the member list, sends it a hello. If the member list shows the
+    /// sender as failed, sends it that record.
     fn correct_itself(&mut self, path: Path, from: NodeId, quiet: bool) {
         let Path::Packet(_) = path else {
             return;

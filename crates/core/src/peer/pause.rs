@@ -1,11 +1,11 @@
 //! Pause: decides when the I/O loop (the *shell*) delays reading its socket, so that it can handle
 //! several packets in one wake-up.
 //!
-//! Waking a process takes more CPU time than handling one packet. Both the sender and the receiver
-//! pay this cost. While many nodes start, each node gets hundreds of packets per second, and no
-//! packet is urgent. If packets arrive in quick succession in this phase, the shell *pauses*. It
-//! handles all packets and timers together at the end of the pause. If no packet arrives during a
-//! pause, the shell stops pausing, and wakes up for each packet again.
+//! Waking a process takes more CPU time than handling one packet. A wake-up costs CPU time in both
+//! the sender and the receiver. While many nodes start, each node gets hundreds of packets per
+//! second, and no packet is urgent. If packets arrive in quick succession in this phase, the shell
+//! *pauses*. It handles all packets and timers together at the end of the pause. If no packet
+//! arrives during a pause, the shell stops pausing, and wakes up for each packet again.
 //!
 //! Source: network cards use the same technique (interrupt moderation). Mogul and Ramakrishnan
 //! (TOCS 1997) describe how to switch between interrupts and polling.
@@ -15,11 +15,11 @@ use std::time::Duration;
 use crate::clock::Mono;
 
 /// The length of one pause, during which the node does not read its socket. A pause also delays
-/// timers. It is shorter than `LATE_AFTER`, so that this delay does not count as a late wake-up. A
-/// regular probe waits about five times as long as a pause before it repeats its ping.
+/// timers. A pause is shorter than `LATE_AFTER`, so that this delay does not count as a late
+/// wake-up. A regular probe waits about five times as long as a pause before it repeats its ping.
 pub(super) const PAUSE: Duration = Duration::from_millis(18);
-/// The largest number of packets within [`PAUSE`] that does not count as a flood. With the
-/// usual system settings, a socket buffer has room for about 90 full packets.
+/// If more than this many packets arrive within [`PAUSE`], they count as a flood. With the usual
+/// system settings, a socket buffer has room for about 90 full packets.
 const PACKETS_MAX: u64 = 64;
 /// How long the node reads its socket without pauses after a flood of packets. In a flood, a pause
 /// could make the socket buffer overflow.

@@ -55,8 +55,7 @@ pub(super) struct Reach {
 #[derive(Debug)]
 struct Credit {
     bytes: usize,
-    /// Whether a packet was not sent because of the byte limit for answers to an unvalidated
-    /// address.
+    /// Whether the amplification limit has blocked a packet.
     exceeded: bool,
 }
 
@@ -70,11 +69,11 @@ impl Reach {
         self.asked.push_back((seq, address));
     }
 
-    /// Notes that packets reach this address.
+    /// Marks this address as validated.
     pub(super) fn prove(&mut self, now: Mono, address: SocketAddr) {
         if self.proven.len() >= PROVEN_MAX && !self.proven.contains_key(&address) {
-            // The map is full. Remove the oldest eighth of the addresses at once, because
-            // finding the oldest addresses needs a scan of the whole map.
+            // The map is full. Remove the oldest eighth of the addresses at once, because each
+            // search for the oldest addresses scans the whole map.
             let mut times: Vec<Mono> = self.proven.values().copied().collect();
             let (_, &mut oldest, _) = times.select_nth_unstable(PROVEN_MAX / 8);
             self.proven.retain(|_, at| *at > oldest);
@@ -122,8 +121,7 @@ impl Reach {
         });
     }
 
-    /// Whether an answer was not sent because of the byte limit for answers to an unvalidated
-    /// address.
+    /// Whether the amplification limit has blocked an answer.
     pub(super) fn left_out(&self) -> bool {
         self.credit.as_ref().is_some_and(|credit| credit.exceeded)
     }

@@ -19,9 +19,9 @@ use crate::types::{Cause, Refusal};
 
 /// The shortest time between two reports of the same refusal.
 const TELL_EVERY: Duration = Duration::from_secs(60);
-/// The maximum age of the refusals that an examination (`dui doctor`) considers. A running
-/// node sends beacons and tries to contact lost peers. So if a refused node is still
-/// running, it causes a new refusal within this time.
+/// An examination (`dui doctor`) ignores refusals that are older than this duration. A running node
+/// sends beacons and tries to contact lost peers. So if a refused node is still running, it causes
+/// a new refusal within this time.
 const RECENT: Duration = Duration::from_secs(10);
 /// Maximum number of different reasons for refusals that this node reports for one IP address.
 const CAUSES_MAX: usize = 8;

@@ -74,9 +74,9 @@ impl Rumors {
     }
 
     /// Whether `id` identifies this process as the creator of the rumor. If `id.counter` is higher
-    /// than our own counter, another node has forged the rumor. Nodes that received the forged
-    /// rumor would ignore our next rumors as old. So this method raises our counter to the forged
-    /// value, if the increase is at most `JUMP_MAX`.
+    /// than our own counter, another node has forged the rumor. After the forged rumor, other nodes
+    /// would treat our next rumors as old, and ignore them. So this method raises our counter to
+    /// the forged value, if the increase is at most `JUMP_MAX`.
     pub(super) fn is_own(&mut self, id: RumorId) -> bool {
         let own = id.origin == self.me && id.run == self.run;
         if own && id.counter > self.messages && id.counter.0 - self.messages.0 <= JUMP_MAX {
@@ -86,7 +86,7 @@ impl Rumors {
     }
 }
 
-/// Groups ids by their fields `origin` and `run`. `true` marks the ids of rumors that need a
+/// Groups ids by their fields `origin` and `run`. The flag of an id is `true` if its rumor needs a
 /// stream.
 pub(super) fn group(ids: impl IntoIterator<Item = (RumorId, bool)>) -> Vec<RumorIds> {
     let mut lists: Vec<RumorIds> = Vec::new();

@@ -24,8 +24,9 @@ impl Peer {
         }
     }
 
-    /// Sends a packet on a path, or by stream if packets do not reach the member. `to` is the id of
-    /// the receiver, if it is known. With this id, the packet can echo the receiver's cookie.
+    /// Sends a packet on `path`. If UDP packets do not reach the member, uses a stream instead.
+    /// `to` is the id of the receiver, if it is known. With this id, the packet can echo the
+    /// receiver's cookie.
     pub(super) fn send(&mut self, path: Path, to: Option<NodeId>, packet: Packet) {
         match path {
             Path::Packet(address) => match to.filter(|to| self.outbox.detours.is_taken(*to)) {
@@ -154,8 +155,8 @@ impl Peer {
         }
     }
 
-    /// Closes short-lived streams that are too old, and opens or closes idle
-    /// streams to the successors on the ring.
+    /// Closes short-lived streams that have been unused for too long. Then adjusts the idle
+    /// streams, so that they lead to the current successors on the ring.
     pub(super) fn tend_streams(&mut self, now: Now) {
         if self.streams.deadline().is_none_or(|at| at > now.mono) {
             return;
@@ -238,7 +239,8 @@ impl Peer {
         self.carry_out(now, acts);
     }
 
-    /// Performs the pending actions of `self.ending`, which checks whether this node was forgotten.
+    /// Performs the pending actions of `self.ending`. That component checks whether the cluster has
+    /// forgotten this node's id.
     pub(super) fn drain_ending(&mut self, now: Now) {
         while let Some(act) = self.ending.acts.pop_front() {
             match act {

@@ -23,9 +23,8 @@ impl Peer {
         self.entries.get(now, key)
     }
 
-    /// Returns at most `limit` entries whose key begins with `prefix` and comes
-    /// after `after`. They are sorted by key. To get the next page, pass the
-    /// last key of this page as `after`.
+    /// Returns at most `limit` entries, sorted by key. Each key begins with `prefix` and is greater
+    /// than `after`. To get the next page, pass the last key of this page as `after`.
     pub fn list(&self, now: Now, prefix: &str, after: Option<&str>, limit: usize) -> Vec<Entry> {
         self.entries.list(now, prefix, after, limit)
     }
@@ -38,14 +37,13 @@ impl Peer {
         self.entries.contents(after, limit)
     }
 
-    /// The time that decides when entries expire, in ms of the hybrid clock.
+    /// The current time of the hybrid clock, in ms. Entries expire according to this time.
     pub fn shared_ms(&self, now: Now) -> u64 {
         self.entries.life_ms(now, None)
     }
 
-    /// The current time in ms, for deciding whether this entry has expired. If the clock
-    /// has jumped ahead since the entry was written, the result is earlier than that of
-    /// `shared_ms`.
+    /// The current time in ms, for deciding whether this entry has expired. If the clock has jumped
+    /// ahead since the entry was written, this method returns an earlier time than `shared_ms`.
     pub fn shared_ms_of(&self, now: Now, entry: &Entry) -> u64 {
         self.entries.life_ms(now, Some(entry))
     }
@@ -163,8 +161,8 @@ impl Peer {
         self.drain_entries(now);
     }
 
-    /// If a wrong clock has been corrected, gives new timestamps to the writes
-    /// and events that were made while the clock was wrong.
+    /// Repairs timestamps after the clock has been corrected. A write or an event gets a new
+    /// timestamp if it was made while the clock was wrong.
     pub(super) fn rewind_clock(&mut self, now: Now) {
         if let Some(bound_ms) = self.entries.gate_mut().rewind(now) {
             let gate = self.entries.gate_mut();

@@ -54,8 +54,8 @@ impl Peer {
         if !self.rumors.gossip.receive(id, from) {
             self.outbox.counters.rumors_duplicate += 1;
             // After a long partition, this node may have dropped a live member from its list. That
-            // member might not send a newer `Alive` rumor. So apply this rumor although it is a
-            // duplicate.
+            // member might not send a newer `Alive` rumor. So apply this duplicate rumor, which
+            // adds the member again.
             if let Body::Alive(info) = &rumor.body
                 && self.membership.table().get(info.id).is_none()
             {
@@ -160,8 +160,8 @@ impl Peer {
             self.rumors.gossip.named(now, info.incarnation);
         }
         if unknown && !live && info.id != self.config.id && !self.membership.is_forgotten(info.id) {
-            // We do not know this member, and the sender reports it as failed or left. Send a hello
-            // to the member, because it may still be running.
+            // We do not know this member, and the sender reports that it has failed or left. Send a
+            // hello to the member, because it may still be running.
             self.greet_back(info.address);
         } else if heard == Heard::News && !live && self.membership.is_live(info.id) {
             // The received record has changed the member's state to *suspect*. Start a rumor, so
@@ -220,8 +220,8 @@ impl Peer {
             }
         }
         self.pull(path, from, &pull);
-        // Request only as many rumor ids as fit into one frame. The peer will announce the other
-        // ids again.
+        // Limit the request to the number of rumor ids that fit into one packet. The peer will
+        // announce the other ids again.
         pull_by_stream.truncate(self.outbox.packer.room.in_packet() / ID_BYTES);
         if !pull_by_stream.is_empty() {
             let mut packet = self.outbox.packer.empty();
@@ -258,8 +258,8 @@ impl Peer {
     fn send_rumors(&mut self, path: Path, to: NodeId, rumors: Vec<Rumor>) {
         self.outbox.counters.rumors_sent += rumors.len() as u64;
         let (packer, gossip) = (&self.outbox.packer, &self.rumors.gossip);
-        // Use the length that gossip has stored. To compute the length again, we would have
-        // to encode the rumor.
+        // Use the length that the gossip component has stored. To compute the length again, we
+        // would have to encode the rumor.
         let len = |rumor: &Rumor| gossip.bytes_of(rumor.id);
         let put = |packet: &mut Packet, rumor| packet.rumors.push(rumor);
         let packets = packer.list(path, packer.empty(), rumors, len, put);
@@ -268,7 +268,7 @@ impl Peer {
         }
     }
 
-    /// Tells gossip which members have joined and which are gone.
+    /// Tells the gossip component which members have joined and which are gone.
     fn look_around(&mut self) {
         for change in self.membership.take_changes() {
             match change {

@@ -20,14 +20,13 @@ use crate::wire::{Path, Purpose};
 /// Number of members to which this node keeps an idle stream, to detect their crashes. These
 /// members are the *successors*: their ids come next after this node's id.
 const SUCCESSORS: usize = 2;
-/// How long this node waits after a change of the member list before it opens or closes idle
-/// streams.
+/// The delay between a change of the member list and the adjustment of the idle streams.
 const SETTLE: Duration = Duration::from_millis(500);
 /// The delay before the next attempt, if an idle stream could not be opened.
 const RETRY: Duration = Duration::from_secs(5);
 /// The longest time that an unused short-lived stream stays open.
 const SHORT_LIVED: Duration = Duration::from_secs(5);
-/// Maximum number of short-lived streams that this node has open.
+/// Maximum number of short-lived streams that this node keeps open at the same time.
 const SHORT_MAX: usize = 64;
 
 /// One stream.
@@ -63,8 +62,7 @@ impl Streams {
         self.open.get(&stream).map(|stream| stream.address)
     }
 
-    /// The time since the stream was opened or last used. `None` if the stream
-    /// has ended.
+    /// How long ago the stream was opened or last used. `None` if the stream has ended.
     pub(super) fn age(&self, stream: StreamId, now: Mono) -> Option<Duration> {
         let stream = self.open.get(&stream)?;
         Some(now.saturating_sub(stream.opened))
@@ -123,7 +121,7 @@ impl Streams {
         self.ring_at.into_iter().chain(expiry).min()
     }
 
-    /// Adds a new stream of this node. Returns `None` if too many are open.
+    /// Adds a new stream of this node. Returns `None` if too many streams are open.
     pub(super) fn start(
         &mut self,
         now: Mono,

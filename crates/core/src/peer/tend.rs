@@ -8,7 +8,7 @@ use crate::clock::Now;
 use crate::id::NodeId;
 use crate::types::{Event, Output, Timer};
 
-/// Number of peers that get each repetition of a leave rumor.
+/// When a leaving node repeats its `Left` rumor, it sends the rumor to this many peers.
 const TOLD_AGAIN: usize = 6;
 
 impl Peer {
@@ -63,7 +63,7 @@ impl Peer {
         self.outbox.wake = next;
     }
 
-    /// Requests the digests of the peers for which a comparison is due.
+    /// If it is time to compare our data with the data of a peer, requests that peer's digest.
     fn synchronize(&mut self, now: Now) {
         if self.leave.is_begun() {
             return self.member_sync.stop();
@@ -103,7 +103,7 @@ impl Peer {
         seq
     }
 
-    /// Completes a leave, or repeats its rumor.
+    /// If this node is leaving, completes the leave or repeats the `Left` rumor.
     fn tend_leave(&mut self, now: Now) {
         match self.leave.on_time(now.mono, &self.membership) {
             None => {}

@@ -1,12 +1,12 @@
 //! Reconciliation: finds the differences between two sets without sending the
 //! sets.
 //!
-//! Two nodes compare fingerprints of a range of keys. If the fingerprints are equal, both
-//! nodes have the same keys in the range. If they differ, a node divides the range into
-//! up to sixteen parts with the same number of keys. The nodes repeat this until a part
-//! has so few keys that a message can list them. The receiver of such a list knows which
-//! items to send and which to request. The number of bytes sent grows with the number of
-//! differences. The number of rounds grows with the logarithm of the set size:
+//! Two nodes compare fingerprints of a range of keys. If the fingerprints are equal, both nodes
+//! have the same keys in the range. If they differ, a node divides the range into at most sixteen
+//! parts of equal size. The nodes repeat this until a part has so few keys that a message can list
+//! them. The receiver of such a list knows which items to send and which to request. The number of
+//! bytes sent grows with the number of differences. The number of rounds grows with the logarithm
+//! of the set size:
 //!
 //! ```text
 //! ann                                            bo
@@ -46,7 +46,7 @@ pub const KEYS_MAX: usize = 32;
 /// higher than [`KEYS_MAX`], so that other versions of dui can send longer lists.
 pub const KEYS_TAKEN_MAX: usize = 128;
 
-/// Maximum number of ranges in one message. Further ones are ignored.
+/// Maximum number of ranges in one message. Further ranges are ignored.
 pub const RANGES_MAX: usize = 64;
 
 /// Maximum number of keys in `Answer::theirs_missing`, the list of keys that the other node lacks.
@@ -64,8 +64,8 @@ pub const LOWEST: Key = [0; 24];
 /// The highest possible key.
 pub const HIGHEST: Key = [0xff; 24];
 
-/// A short description of a set of keys. It does not depend on their order.
-/// [`add`](Self::add) and [`remove`](Self::remove) keep it up to date.
+/// A short description of a set of keys. The order of the keys does not affect the description.
+/// [`add`](Self::add) and [`remove`](Self::remove) update the description.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Fingerprint {
     /// Number of keys.
@@ -101,15 +101,15 @@ pub struct Answer {
     /// comparison. The list has at most [`PARTS_MAX`] ranges for each received range, and might not
     /// fit into one message.
     pub reply: Vec<Range>,
-    /// Keys that only we have. The caller should send their items. The list has at most
-    /// [`MISSING_MAX`] keys. Without this limit, one short message from a new node could
+    /// Keys that we have and the other node lacks. The caller should send their items. The list has
+    /// at most [`MISSING_MAX`] keys. Without this limit, one short message from a new node could
     /// produce a list of a million keys.
     pub theirs_missing: Vec<Key>,
-    /// Ranges with further keys that only we have. These keys are not in
+    /// Ranges that contain further keys that the other node lacks. These keys are not in
     /// `theirs_missing`, because that list has reached [`MISSING_MAX`].
     pub cut_off: Vec<(Key, Key)>,
-    /// Keys that only the other side has, in ascending order. Ask for their items. There are at
-    /// most [`KEYS_TAKEN_MAX`] keys for each received range.
+    /// Keys that the other node has and we lack, in ascending order. The caller should request
+    /// their items. There are at most [`KEYS_TAKEN_MAX`] keys for each received range.
     pub ours_missing: Vec<Key>,
 }
 
@@ -174,7 +174,7 @@ fn compare(set: &(impl Set + ?Sized), range: &Range, theirs: Fingerprint, reply:
     }
 }
 
-/// Lists the keys of a range if there are few. Otherwise divides the range into
+/// Lists the keys of a range if the range has only a few keys. Otherwise divides the range into
 /// parts.
 fn describe(
     set: &(impl Set + ?Sized),
@@ -193,9 +193,8 @@ fn describe(
         return;
     }
     let parts = count.div_ceil(PART_KEYS).min(PARTS_MAX);
-    // Each part except the first begins at one of our keys, so each part has fewer keys
-    // than the whole range. So after some rounds, every part is small enough to be
-    // listed.
+    // Each part except the first begins at one of our keys, so each part has fewer keys than the
+    // whole range. The parts shrink in each round, until every part is small enough to be listed.
     let starts = (1..parts).filter_map(|i| set.nth(lo, hi, count * i / parts));
     let mut part_lo = *lo;
     for next in starts.map(Some).chain([None]) {
@@ -255,8 +254,8 @@ fn difference(set: &(impl Set + ?Sized), range: &Range, theirs: &[Key], answer: 
     }
 }
 
-/// Returns `key` minus one, with the key read as a 192-bit number. `key` is never the lowest key,
-/// because it is a split point above the start of a range.
+/// Returns `key` minus one, where `key` is treated as a 192-bit number. `key` is never the lowest
+/// key, because it is a split point above the start of a range.
 fn predecessor(mut key: Key) -> Key {
     for byte in key.iter_mut().rev() {
         let borrow = *byte == 0;

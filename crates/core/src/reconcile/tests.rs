@@ -6,8 +6,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A simple reference implementation of `Set`. The tests check that the implementation for sorted
-/// slices gives the same results.
+/// A simple reference implementation of `Set`. The tests compare its results with the results of
+/// the implementation for sorted slices.
 impl Set for BTreeSet<Key> {
     fn fingerprint(&self, lo: &Key, hi: &Key) -> Fingerprint {
         Fingerprint::of(self.range(*lo..=*hi))
@@ -22,8 +22,7 @@ impl Set for BTreeSet<Key> {
     }
 }
 
-/// Makes keys that are spread over the whole space. They are the same in each
-/// run.
+/// Makes keys that are spread over the whole key space. Each run gets the same keys.
 fn key(n: u64) -> Key {
     let mut key = [0; 24];
     for word in key.chunks_exact_mut(8) {

@@ -1,8 +1,8 @@
 //! Tree: an ordered map that can quickly compute the fingerprint of any range.
 //!
 //! This is a B+-tree. For each child, an inner node stores the number of keys and the sum of their
-//! hashes. So to find the fingerprint of a range, only the two ends of the range have to be
-//! searched. To compare two sets of a million keys, dui reads only a few hundred keys. The map of
+//! hashes. So the tree can compute the fingerprint of a range by searching only for the two ends of
+//! the range. To compare two sets of a million keys, dui reads only a few hundred keys. The map of
 //! the standard library has no such sums, and would have to read the whole set for each message.
 //!
 //! A leaf has room for 64 items. A full leaf first moves some items to a neighbour. It is split
@@ -22,7 +22,7 @@ const NEVER: u64 = u64::MAX;
 
 /// Maximum number of items in one tree node.
 const CAP: usize = 64;
-/// The smallest number of items that a tree node should have. A node with fewer items is
+/// The smallest number of items that a tree node should have. If a node has fewer items, it is
 /// merged with a neighbour that has room.
 const FEW: usize = CAP / 4;
 /// Number of items per leaf when the tree is built from sorted items. The remaining slots are free
@@ -215,8 +215,8 @@ impl<V> Tree<V> {
 
     // --- helpers ---
 
-    /// Returns the items from `lo` to the end of the leaf. Also returns the lower bound
-    /// of the next leaf, or `None` if this is the last leaf.
+    /// Finds the leaf for `lo`, and returns its items from `lo` to the end. Also returns the lower
+    /// bound of the next leaf, or `None` if this is the last leaf.
     fn leaf_from(&self, lo: &Key) -> (&[(Key, V)], Option<&Key>) {
         let (mut node, mut next) = (&self.root, None);
         loop {
@@ -361,7 +361,7 @@ impl<V> Node<V> {
         }
     }
 
-    /// The fingerprint, computed from the contents.
+    /// Computes the fingerprint of this tree node from its items or children.
     fn print(&self) -> Fingerprint {
         let mut sum = Fingerprint::default();
         match self {
@@ -490,9 +490,8 @@ impl<V> Node<V> {
     }
 }
 
-/// If the leaf at index `place` is nearly full, moves some of its items to the neighbour
-/// that has the most room. Returns `false` if the leaf is not nearly full, or if no
-/// neighbour has enough room.
+/// Moves some items of the leaf at index `place` to the neighbour that has the most room. Does
+/// nothing and returns `false` if the leaf is not nearly full, or if no neighbour has enough room.
 fn shares_with_neighbour<V>(children: &mut [Child<V>], place: usize) -> bool {
     let len = |place: usize| match children.get(place).map(|child| &child.node) {
         Some(Node::Leaf(items)) => items.len(),

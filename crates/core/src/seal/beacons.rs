@@ -22,7 +22,7 @@ impl Beacons {
         windows.is_some_and(|it| it.judge(Channel::Beacon, salt, counter) == Verdict::Seen)
     }
 
-    /// Notes that a beacon has arrived and was decrypted.
+    /// Records that a beacon has arrived and was decrypted.
     pub(super) fn note(&mut self, link: &'static str, salt: Salt, counter: u64) {
         let windows = self.0.entry(link).or_default();
         match windows.judge(Channel::Beacon, &salt, counter) {

@@ -13,8 +13,8 @@ pub(super) const PREFIX_BYTES: usize = 5;
 
 pub(super) type Salt = [u8; SALT_BYTES];
 
-/// The kind of a packet. A packet that is encrypted for one channel cannot be
-/// decrypted for another.
+/// The kind of a packet. A packet that is encrypted for one channel cannot be decrypted for another
+/// channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Channel {
     /// Packets between the peer sockets.

@@ -6,7 +6,7 @@
 //! clear   version 1 │ 00 00 00 00       │ body
 //! ```
 //!
-//! The tag also authenticates everything before the ciphertext. The key of the cipher is
+//! The tag authenticates the ciphertext and all bytes before it. The key of the cipher is
 //! KDF(cluster key, salt, [`Channel`]), and the nonce is the counter (LEB128). The salt is random.
 //! A node generates a new salt at each start, after each suspension of the process, and after every
 //! 2^20 packets. So a nonce is never repeated under one key, even if the clock is wrong, the data
@@ -17,19 +17,19 @@
 //! attacker can record a packet and send it again. So the receiver keeps a replay window for each
 //! salt. But the receiver loses windows when it restarts, or when it has too many windows. If a
 //! salt has no window, packets with this salt are [`Unproven`]. The receiver can read such packets,
-//! but must not act on them until one of them echoes the receiver's [`Seal::cookie`]. A packet with
-//! this echo is called a *proof*. The cookie is a random 64-bit number that nobody can guess. So a
-//! proof must have been made after the cookie was generated. Three rules make proofs safe:
+//! but must not act on them. It first needs a packet that echoes its [`Seal::cookie`]. A packet
+//! with this echo is called a *proof*. The cookie is a random 64-bit number that nobody can guess.
+//! So a proof must have been made after the cookie was generated. Three rules make proofs safe:
 //!
-//! - **The proof's counter and all lower counters count as seen.** Suppose that Bo acts on Ann's
-//!   packet 1, and then restarts. Ann then sends packet 3 as her proof. Without this rule, Bo
-//!   would accept a recording of packet 1 again. Packets after 3 were made after Bo generated
-//!   the cookie, so Bo cannot have acted on them before his restart.
+//! - **The proof's counter and all lower counters count as seen.** Suppose that node Bo acts on
+//!   packet 1 from node Ann, and then restarts. Ann then sends packet 3 as her proof. Without this
+//!   rule, Bo would accept a recording of packet 1 again. Packets after 3 were made after Bo
+//!   generated the cookie, so Bo cannot have acted on them before his restart.
 //! - **If a window is dropped, the node generates a new cookie.** Suppose that Bo acts on
 //!   Ann's proof, packet 3, and later drops her window. If the old cookie were still valid,
 //!   a recording of packet 3 would be a valid proof again, and Bo would act on it twice.
-//! - **A packet with our own salt proves nothing.** Suppose that Mallory sends our packets
-//!   back to us. These packets contain our own cookie, so we would mistake them for proofs.
+//! - **A packet with our own salt proves nothing.** Suppose that an attacker sends our packets back
+//!   to us. These packets contain our own cookie, so we would mistake them for proofs.
 //!
 //! Without a cluster key, anybody can forge the source address of a packet. In this case,
 //! [`Seal::cookie_for`] gives each address its own cookie. By echoing this cookie, a sender proves
@@ -100,8 +100,7 @@ pub enum Standing {
     /// The sender has our cluster key, and the packet is not a replay.
     Proven,
     /// The packet is encrypted with our cluster key, but might be a replay. Send our cookie to the
-    /// sender. Do not act on the packet unless [`Seal::admit`] accepts the cookie that the packet
-    /// echoes.
+    /// sender. Act on the packet only if [`Seal::admit`] accepts the echoed cookie in the packet.
     Unproven(Unproven),
 }
 
@@ -113,8 +112,8 @@ pub struct Unproven {
     counter: u64,
 }
 
-/// Why a packet was dropped. A dropped packet changes no state. Sending the same packet again does
-/// not help.
+/// Why a packet was dropped. Such a packet does not change the state of this node. Sending the same
+/// packet again does not help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// The packet is shorter than its header and tag.
@@ -127,8 +126,8 @@ pub enum OpenError {
     /// `00000000` means that the packet was not sealed at all.
     #[error("packet is sealed with key {0}, which this node does not have")]
     Key(KeyFingerprint),
-    /// The packet is a rejection from another node. That node does not have the key with
-    /// which we sealed our packet.
+    /// The packet is a rejection from another node. That node has received a packet from us, but
+    /// does not have our key.
     #[error("a node with key {} turned a packet away", .0.key)]
     TurnedAway(Stranger),
     /// The packet was modified in transit, was encrypted for another `Channel`, or is forged.
@@ -249,8 +248,8 @@ impl Seal {
         bytes
     }
 
-    /// The same as [`Seal::seal`], but also remembers the packet and its destination for
-    /// a while. [`Seal::has_sent`] uses this to verify ICMP errors.
+    /// Builds a packet like [`Seal::seal`], and also records the packet and its destination for a
+    /// short time. [`Seal::has_sent`] uses this record to verify ICMP errors.
     pub fn seal_to(
         &mut self,
         now: Mono,
@@ -265,8 +264,9 @@ impl Seal {
         bytes
     }
 
-    /// Whether `quoted`, the excerpt in an ICMP error, matches a packet that this node has sent to
-    /// `to`. Only an error with a matching excerpt counts as evidence that `to` refuses packets.
+    /// Whether `quoted` matches a packet that this node has sent to the address `to`. `quoted` is
+    /// the excerpt of a packet in an ICMP error. Only an error with a matching excerpt counts as
+    /// evidence that `to` refuses packets.
     ///
     /// Without a cluster key, only the version and the key fingerprint have to match. With a key,
     /// the excerpt must also contain our salt, and the counter of a recent packet to `to`. Only the

@@ -8,8 +8,8 @@
 //! recently sent to that address. The node accepts the error only if a packet with the current salt
 //! matches. At most one error is accepted for each packet.
 //!
-//! The latest [`SLOTS`] packets are kept in a ring buffer. An error for an older packet
-//! is ignored. That does no harm, because the next probe will be refused as well.
+//! The latest [`SLOTS`] packets are kept in a ring buffer. An error for an older packet is ignored.
+//! That does no harm, because the next probe will cause a new ICMP error.
 //!
 //! Source: RFC 5927, section 4.1. There, TCP checks the sequence number in the
 //! quote for the same reason.
@@ -20,12 +20,12 @@ use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// Number of sent packets that a node remembers, at 12 bytes each. A busy node sends about this
-/// many packets during one round trip.
+/// Number of sent packets that a node remembers. Each takes 12 bytes of memory. A busy node sends
+/// about this many packets during one round trip.
 const SLOTS: usize = 1_024;
-/// The longest time between a sent packet and an ICMP error about this packet. A later
-/// error is ignored. An ICMP error usually comes within a round trip. Hosts that rate-limit
-/// their ICMP errors drop the excess errors, and do not send them later.
+/// An ICMP error is ignored if it arrives more than this time after the packet was sent. An ICMP
+/// error usually comes within a round trip. A rate limit does not delay ICMP errors, because hosts
+/// drop the errors that exceed the limit.
 const LATELY: Duration = Duration::from_secs(5);
 
 /// The most recent packets that this node has sent with its current salt.

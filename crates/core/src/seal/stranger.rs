@@ -10,12 +10,12 @@
 //! because the two nodes have no key in common.
 //!
 //! The card reveals little. Its last field is 16 bits of a hash of the cluster's name. This field
-//! never changes, so an attacker learns nothing more by collecting many cards. A node only shows a
-//! received card to the operator, and takes no other action.
+//! never changes, so an attacker learns nothing more by collecting many cards. A node shows a
+//! received card to the operator, and does nothing else with the card.
 //!
 //! The rejection repeats the salt of the refused packet, so only a host that saw the packet can
 //! create the rejection. The rejection is shorter than any encrypted packet, and no node replies to
-//! it. So it can neither amplify traffic nor start a loop.
+//! it. So a rejection cannot amplify traffic or start a loop.
 
 use super::format::{PREFIX_BYTES, SALT_BYTES, Salt, VERSION};
 use crate::id::ClusterName;

@@ -8,7 +8,7 @@ use rand_core::SeedableRng;
 use super::window::WINDOWS_MAX;
 use super::*;
 
-/// A test node. Each packet contains an echo of the receiver's cookie, and a string.
+/// A test node. Each of its packets contains a string and an echo of the receiver's cookie.
 struct Node {
     seal: Seal,
     rng: ChaCha12Rng,
@@ -62,8 +62,8 @@ impl Node {
         Heard::News(text)
     }
 
-    /// Lets `peer` echo this node's cookie once. Afterwards this node accepts the packets of `peer`
-    /// without an echo.
+    /// Makes `peer` send one packet that echoes this node's cookie. Afterwards this node accepts
+    /// the packets of `peer` without an echo.
     fn met(mut self, peer: &mut Node) -> Self {
         let hello = peer.say("hello", self.seal.cookie());
         assert_eq!(self.hear(&hello), news("hello"));
@@ -117,8 +117,8 @@ fn who_has_another_key_is_told_so_in_fewer_bytes_than_it_sent() {
     assert_eq!(turned_away(&eve, &answer), None);
 }
 
-/// `ac03` are the first two bytes of the BLAKE3 key derivation of "town". They were
-/// computed with another library.
+/// BLAKE3 derives a key from "town", and the first two bytes of that key are `ac03`. These bytes
+/// were computed with another library.
 #[test]
 fn a_card_is_what_was_written_down() {
     let keys = Keyring::new(vec![key(9)]).unwrap();
@@ -140,7 +140,7 @@ fn nobody_is_turned_away_by_whom_it_did_not_speak_to() {
     assert_eq!(ann.hear(&guessed), Heard::Refused(OpenError::Forged));
     let short = &answer[..answer.len() - 1];
     assert_eq!(ann.hear(short), Heard::Refused(OpenError::Forged));
-    // A rejection is valid only as a packet, and not on the beacon channel.
+    // A rejection is not valid on the beacon channel.
     let beacon = ann.seal.open(Channel::Beacon, &answer);
     assert_eq!(beacon, Err(OpenError::Forged));
 }
@@ -312,7 +312,7 @@ fn the_first_key_seals_and_all_of_them_open() {
     assert_eq!(old.hear(&new.say("new key", 0)), Heard::Refused(theirs));
 }
 
-/// The keys of a node after each step from key 7 to key 8.
+/// The keys of a node after each step of the rotation from key 7 to key 8.
 const STEPS: [&[u8]; 4] = [&[7], &[7, 8], &[8, 7], &[8]];
 
 fn takes_the_keys(node: &mut Node, keys: &[u8]) {

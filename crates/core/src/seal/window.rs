@@ -1,15 +1,17 @@
 //! Window: detects replayed packets. Each packet header contains the sender's random *salt* and a
 //! packet counter. For each salt, a *window* remembers which counters were seen.
 //!
-//! A window stores the highest counter, and which of the latest 128 counters were seen.
-//! So packets may be reordered within this range. If a counter is too old for the window,
-//! the packet is refused, because it may have been seen.
+//! A window stores the highest counter, and which of the latest 128 counters were seen. So the
+//! window accepts packets that arrive out of order within this range. If a counter is too old for
+//! the window, the packet is refused, because it might be a replay.
 //!
-//! The number of windows is limited. When the limit is reached, the least recently used eighth of
-//! the windows is evicted at once. The reason is that each eviction changes the node's cookie, and
-//! a sender must echo the current cookie to get a window. Suppose that windows were evicted one at
-//! a time, in a cluster with more members than windows. The cookie would then change so often that
-//! no sender could echo it in time.
+//! The number of windows is limited. When the limit is reached, the node evicts one eighth of the
+//! windows together. It chooses the least recently used windows.
+//!
+//! Evictions must be rare, because each eviction changes the node's cookie. A sender must echo the
+//! current cookie to get a window. Suppose that windows were evicted one at a time, in a cluster
+//! with more members than windows. The cookie would then change so often that no sender could echo
+//! it in time.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +31,7 @@ pub(super) enum Verdict {
     Seen,
 }
 
-/// The replay windows, one for each salt whose sender has echoed our cookie.
+/// The replay windows. A salt gets a window when its sender echoes our cookie.
 #[derive(Default)]
 pub(super) struct Windows {
     by_salt: BTreeMap<(Channel, Salt), Window>,

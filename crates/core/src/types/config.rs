@@ -31,7 +31,7 @@ pub struct Config {
     pub incarnation: Incarnation,
     /// The address at which other nodes reach this node.
     pub address: SocketAddr,
-    /// The cluster keys. If there are none, packets are not encrypted.
+    /// The cluster keys. If the list is empty, packets are not encrypted.
     pub keys: Keyring,
     /// The peers that this node knew in an earlier run.
     pub known: Vec<Known>,
@@ -77,11 +77,11 @@ pub struct Record {
     pub known: Vec<Known>,
     /// Ids that an operator has permanently removed. At most 11,000.
     pub forgotten: Vec<NodeId>,
-    /// For each other node, the time at which this node last exchanged shared entries
-    /// with it. The times are in ms of the hybrid clock. At most 4,096 nodes are listed.
+    /// Lists other nodes, each with the time of our last exchange of shared entries with that node.
+    /// The times are in ms of the hybrid clock. At most 4,096 nodes are listed.
     pub contacts: Vec<(NodeId, u64)>,
-    /// A reading of [`Mono`], and the wall time in ms at that moment. Later changes of
-    /// the wall clock do not affect this pair. `None` if it is not known yet.
+    /// A time of the monotonic clock ([`Mono`]), and the wall time in ms at that moment. Later
+    /// changes of the wall clock do not affect this pair. `None` if the pair is not known yet.
     pub reckoning: Option<(Mono, u64)>,
     /// Whether the caller must sync this record to disk before it handles the next output. If
     /// `false`, the caller can write the record later. The flag is set, for example, if the

@@ -7,15 +7,15 @@ use super::member::{Member, UserEvent};
 use super::refusal::{Fatal, Refusal};
 use crate::entry::{Change, Entry};
 
-/// Why a member was removed from the member list.
+/// The reason why a member was removed from the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForgetReason {
     /// An operator has removed the member permanently.
     Operator,
     /// A new node has answered at the member's address.
     Superseded,
-    /// The member left or failed long ago, or the member list contained too many members that had
-    /// left or failed.
+    /// The member had left or failed. Either that happened long ago, or the member list contained
+    /// too many such members.
     Reaped,
 }
 
@@ -54,10 +54,10 @@ pub enum Event {
         /// The reason.
         reason: ForgetReason,
     },
-    /// A user event. Events come in the order in which they arrive.
+    /// A user event. User events are reported in the order in which they arrive at this node.
     User(UserEvent),
-    /// A shared entry has changed, on this node or on another one. When this
-    /// node joins, it reports each existing entry once.
+    /// This node or another node has changed a shared entry. When this node joins, it reports each
+    /// existing entry once.
     SharedChanged {
         /// The kind of the change.
         change: Change,
@@ -77,19 +77,19 @@ pub enum Event {
     /// A refusal that was already reported has happened again. This event is reported
     /// once a minute.
     RefusedAgain {
-        /// The refusal. Its source port may differ from the port in the first report. It
-        /// is `None` if this event summarizes several other refusals.
+        /// The refusal. Its source port may differ from the port in the first report. The field is
+        /// `None` if this event summarizes several other refusals.
         refusal: Option<Refusal>,
         /// Number of refusals since the last report.
         times: u64,
     },
-    /// The working transport to a live member has changed. If `udp` is `false`, packets
-    /// no longer reach the member, but streams still work. If `udp` is `true`, packets
+    /// UDP to a live member has stopped working, or works again. If `udp` is `false`, UDP packets
+    /// no longer reach the member, but TCP streams still work. If `udp` is `true`, UDP packets
     /// reach the member again.
     PathChanged {
         /// The member as this node sees it.
         member: Member,
-        /// Whether packets arrive now.
+        /// Whether UDP packets reach the member now.
         udp: bool,
     },
     /// This node receives packets from a live member, but cannot reach that member. The
@@ -131,12 +131,11 @@ pub enum Event {
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// This node has accepted new leader news: the leader and the voters on which the managers have
-    /// agreed.
+    /// This node has accepted new leader news. The news names the leader and the voters on which
+    /// the managers have agreed.
     ///
-    /// Each such event has a higher revision than the previous one, with one exception.
-    /// If a manager confirms older news, that news replaces newer news that is still
-    /// unconfirmed.
+    /// Each such event has a higher revision than the previous event, with one exception: news that
+    /// a manager has confirmed replaces unconfirmed news, even if the unconfirmed news is newer.
     LeaderNews(LeaderNews),
     /// A node has sent this leader news, and a manager has to confirm it. Send an RPC to
     /// a manager. Then call [`Peer::confirm_leader`](crate::Peer::confirm_leader) or

@@ -1,7 +1,7 @@
 //! Histogram: counts durations in a few fixed buckets.
 //!
-//! All histograms have the same buckets. Each bound is about three times the
-//! one before. That is enough to notice that a disk or a link gets slower. A
+//! All histograms have the same buckets. The upper bound of each bucket is about three times the
+//! previous bound. This resolution is enough to notice that a disk or a link gets slower. A
 //! histogram takes about a hundred bytes.
 
 use std::time::Duration;

@@ -19,7 +19,7 @@ pub struct SelfInfo {
     pub key: Option<KeyFingerprint>,
     /// The health score of this node: 0 is healthy, and 8 is the least healthy.
     pub awareness: u32,
-    /// The fingerprint of the member view.
+    /// The fingerprint of this node's view of the members.
     pub view: u64,
     /// Whether this node has begun to leave.
     pub leaving: bool,
@@ -28,8 +28,7 @@ pub struct SelfInfo {
 /// One line in the history of a member, for `dui why`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WhyEntry {
-    /// The time of the event by this node's wall clock, in ms since the Unix
-    /// epoch.
+    /// The time of the event according to this node's wall clock, in ms since the Unix epoch.
     pub at_ms: u64,
     /// The kind of the event: `probe_timeout`, `accused`, `refused`,
     /// `stream_ended`, `suspected`, `refuted`, `failed`, `left`, `alive` and
@@ -140,11 +139,10 @@ pub struct Holdings {
 /// The results of discovery, for `GET /v1/discovery`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DiscoveryInfo {
-    /// One entry for each provider that has found an address or received a
-    /// beacon.
+    /// One entry for each discovery provider that has found an address or received a beacon.
     pub providers: Vec<ProviderInfo>,
-    /// Addresses at which a node is expected, but no live member is listed. These addresses
-    /// belong to known peers or come from providers.
+    /// The addresses of missing nodes. Each address belongs to a known peer or comes from a
+    /// provider, but no live member has this address.
     pub lost: Vec<SocketAddr>,
 }
 

@@ -1,12 +1,11 @@
 //! Leader news: the message that tells all nodes who the leader and the voters are. It
 //! contains the latest state on which the managers have agreed.
 //!
-//! All nodes receive this state as one small message. Newer news replaces older news, and
-//! two messages are never merged. So if nodes have received the same messages, in any
-//! order, they hold the same news.
+//! All nodes receive this state as one small message. Newer news replaces older news, and two
+//! messages are never merged. So two nodes hold the same news if they have received the same
+//! messages. The order of arrival does not matter.
 //!
-//! Any node with the cluster key can send leader news. So a node checks news before it accepts the
-//! news:
+//! Any node with the cluster key can send leader news. So a node checks all received news:
 //!
 //! | the stored news is | the received, newer news | the node accepts the received news |
 //! |---|---|---|
@@ -18,8 +17,8 @@
 //! [is a plausible update]: LeaderNews::follows
 //!
 //! In the second row, the revision, the term and the view number can grow only by a limited step.
-//! So even if the accepted news is forged, the real leader can replace it with news that has a
-//! higher revision.
+//! So forged news cannot use up the range of revisions. The real leader can still replace forged
+//! news by sending a higher revision.
 
 use crate::id::NodeId;
 
@@ -28,9 +27,9 @@ pub const VOTERS_MAX: usize = 16;
 /// The highest revision, term or view number that every version of dui can decode in a
 /// `LeaderNews`.
 pub const LEADER_NUMBER_MAX: u64 = 1 << 62;
-/// The largest increase of the revision, the term or the view number that a node accepts without
-/// asking a manager. With this limit, a node can miss about a million updates and still accept the
-/// next `LeaderNews`.
+/// A node asks a manager for confirmation if the revision, the term or the view number grows by
+/// more than this value. With this limit, a node can miss about a million updates and still accept
+/// the next `LeaderNews`.
 const STEP_MAX: u64 = 1 << 20;
 /// The highest revision and term that a node accepts in its first `LeaderNews`. A cluster starts
 /// with a revision of at most 1,024 times the wall clock in ms, which is about 2^51. Each recovery
@@ -44,8 +43,8 @@ const FIRST_MAX: u64 = 1 << 52;
 pub struct LeaderNews {
     /// The id of the cluster.
     pub cluster_id: u128,
-    /// The revision of the latest change. It decides which news is newer. If
-    /// the revisions are equal, the cluster id decides.
+    /// The revision of the latest change. The news with the higher revision is newer. If the
+    /// revisions are equal, the cluster ids are compared.
     pub revision: u64,
     /// The id of the leader.
     pub leader: NodeId,
@@ -57,8 +56,8 @@ pub struct LeaderNews {
     pub view: u64,
     /// The ids of the voters, at most 16, in ascending order.
     pub voters: Vec<NodeId>,
-    /// Whether the voters all run without a disk. Such a cluster ceases to exist when all
-    /// voters are gone.
+    /// Whether all voters run without a disk. Such a cluster ceases to exist when all voters are
+    /// gone.
     pub ephemeral: bool,
 }
 
@@ -79,8 +78,8 @@ impl LeaderNews {
         numbers.iter().all(|number| *number <= LEADER_NUMBER_MAX)
     }
 
-    /// Whether a node that has no confirmed news can accept this news. The revision, term
-    /// and view must have values that a real cluster can reach.
+    /// Whether a node can accept this news if the node has no confirmed news yet. The revision,
+    /// term and view must have values that a real cluster can reach.
     pub fn may_be_first(&self) -> bool {
         self.is_consistent() && self.revision.max(self.term) <= FIRST_MAX
     }

@@ -38,7 +38,7 @@ pub enum MemberState {
     Suspect,
     /// Other nodes have detected that the member is gone.
     Failed,
-    /// The member has left by choice.
+    /// The member has left the cluster on purpose.
     Left,
 }
 
@@ -90,9 +90,9 @@ pub struct Member {
     pub address: SocketAddr,
     /// The state of the member, as this node sees it.
     pub state: MemberState,
-    /// Whether the member has failed and its process is proven dead, so that the process cannot
-    /// come back. The proof comes from checks by other nodes: the member's host refused their
-    /// probes, or their streams to the member closed.
+    /// Whether there is proof that the process of this failed member has ended. Such a process
+    /// cannot come back. The proof comes from checks by other nodes: the member's host refused
+    /// their probes, or their streams to the member closed.
     pub crashed: bool,
     /// The version number of the member's state. If two reports about the member differ, the report
     /// with the higher incarnation wins.
@@ -104,14 +104,15 @@ pub struct Member {
     pub version: Arc<str>,
     /// The smoothed round-trip time, or `None` if this node has not measured it yet.
     pub rtt: Option<Duration>,
-    /// When the current state began, by this node's wall clock, in ms since the Unix epoch.
+    /// The time at which the current state began, according to this node's wall clock, in ms since
+    /// the Unix epoch.
     pub since_ms: u64,
 }
 
 /// A user event. Events are ordered by `(timestamp, origin)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserEvent {
-    /// The time when the event was published, by the hybrid clock.
+    /// The time when the event was published, according to the hybrid clock.
     pub timestamp: Timestamp,
     /// The node that published the event.
     pub origin: NodeId,

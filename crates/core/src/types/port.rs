@@ -24,8 +24,8 @@ pub enum EndOfStream {
     Refused,
     /// The stream was open, and the other side has closed or reset it.
     Closed,
-    /// Connecting or writing took too long, a frame was too large, or there is
-    /// no route to the address. This says nothing about the peer.
+    /// Connecting or writing took too long, a frame was too large, or there is no route to the
+    /// address. Such an error does not show whether the peer is running.
     Broken,
     /// The connection was made, but the handshake failed: the answer was invalid or did not arrive
     /// in time. So the network path works, but nothing else is known about the peer.
@@ -81,8 +81,8 @@ pub enum Input<'a> {
     StreamRefused {
         /// Why the stream was refused.
         refusal: Refusal,
-        /// The description that the other node has sent, if that node refused our stream because
-        /// the cluster keys differ.
+        /// The other node's description of itself. That node sends it when it refuses our stream
+        /// because the cluster keys differ.
         stranger: Option<Stranger>,
     },
     /// A stream has ended. Its id is not used again.
@@ -134,7 +134,7 @@ pub enum Input<'a> {
         /// A human-readable reason. It includes the value that caused the problem, and
         /// the remedy.
         reason: String,
-        /// `true` if there is no free space, `false` if the disk has failed.
+        /// `true` if the disk has no free space, `false` if the disk has failed.
         full: bool,
     },
     /// The system has refused to send a packet to this address, because of this
@@ -143,8 +143,8 @@ pub enum Input<'a> {
         /// The destination of the packet.
         to: SocketAddr,
     },
-    /// The time in the last `WakeAt` output has been reached. It is harmless to pass this
-    /// input more often than requested.
+    /// The time that the last `WakeAt` output requested has come. It is harmless to pass this input
+    /// more often than requested.
     Timeout,
 }
 
@@ -159,7 +159,7 @@ pub enum Output {
         /// The packet, at most 1,200 bytes.
         bytes: Vec<u8>,
     },
-    /// Send this packet once through each discovery method that reaches all nodes, such as
+    /// Send this packet to all nodes: once through each discovery method that can do so, such as
     /// multicast.
     Beacon {
         /// The packet, at most 1,200 bytes.
@@ -197,8 +197,8 @@ pub enum Output {
         /// Entries to write, in this order. If a key occurs twice, the later entry replaces the
         /// earlier one.
         entries: Vec<Entry>,
-        /// Entries to remove. Remove an entry only if the stored entry for its key still
-        /// has the same version.
+        /// Entries to remove. Remove a stored entry only if both its key and its version match an
+        /// entry in this list.
         removed: Vec<Entry>,
     },
     /// A write is complete, or has failed.
@@ -247,7 +247,7 @@ pub enum Timer {
     Beacon,
     /// A beacon has to be answered, or a hello has to be sent.
     Greeting,
-    /// This node tries again to reach an address at which an expected node is missing.
+    /// This node tries again to contact a node that is missing from the cluster.
     LostPeer,
     /// This node has to compare its data with the data of a peer.
     Reconcile,

@@ -1,4 +1,4 @@
-//! Refusal: refused messages, the reasons, and the remedies.
+//! Refusal: describes why a message was refused, and how to fix the cause.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -77,9 +77,9 @@ pub enum Refusal {
         /// The incarnation.
         incarnation: u64,
     },
-    /// An entry or event has a timestamp that is too far ahead. If this node accepted such
-    /// an entry, the entry would win against all other writes until that time. Likewise,
-    /// such an event would stay the newest event.
+    /// An entry or event has a timestamp that is too far ahead. If this node accepted such an
+    /// entry, no write could replace the entry until the clocks reach its timestamp. Such an event
+    /// would count as the newest event for equally long.
     #[error(
         "node {origin} has stamped a shared entry or event {ahead_s} s ahead of this node's clock and its peers': correct that node's clock; that node then assigns a new timestamp"
     )]
@@ -129,8 +129,8 @@ impl Refusal {
         }
     }
 
-    /// Whether the refused sender is a dui node. Returns `false` for a program that uses
-    /// another protocol, even though a node may run on the same host.
+    /// Whether the refused sender is a dui node. Returns `false` for a program that uses another
+    /// protocol, even if a node runs on the same host.
     pub(crate) fn is_of_node(&self) -> bool {
         !matches!(self, Self::OtherProtocol { .. })
     }
@@ -205,7 +205,7 @@ pub enum Fatal {
 /// Why a member could not be forgotten. After an error, nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForgetError {
-    /// No member with this id is listed, and the id is not a voter in the leader news.
+    /// The id is unknown: it is neither in the member list nor among the voters in the leader news.
     #[error("no member has this id: look for a mistyped digit, or use force if it is right")]
     Unknown,
     /// The member is alive or suspect.

@@ -14,7 +14,7 @@ use crate::id::{ClusterName, MessageCounter, NAME_BYTES_MAX};
 
 use DecodeError::{Bounds, Garbled};
 
-/// Maximum number of fields in a packet or frame. Each item of a list counts.
+/// Maximum number of fields in a packet or frame. Each item of a list counts as one field.
 const FIELDS_MAX: usize = 2 * ITEMS_MAX;
 
 impl Packet {

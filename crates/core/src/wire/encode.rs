@@ -227,9 +227,9 @@ pub fn range_len(item: &Range) -> usize {
 
 /// An upper bound for the encoded size of the shared entry `item` in a packet, in bytes.
 pub fn entry_len(item: &Entry) -> usize {
-    // The sum covers key, origin, timestamp, ttl, content type and value, each with its tag.
-    // Encoding the entry to measure it would be too slow, because a new node may need millions of
-    // entries.
+    // The sum covers key, origin, timestamp, ttl, content type and value, each with its tag. It
+    // would be too slow to encode each entry only to get its size, because a new node may need
+    // millions of entries.
     let type_len = item.content_type().map_or(0, |bytes| bytes.len() + 3);
     in_list(item.key().len() + 3 + 18 + 9 + 11 + type_len + item.value().len() + 5)
 }

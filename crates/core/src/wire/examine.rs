@@ -12,8 +12,8 @@ pub struct Examine {
     pub number: u64,
     /// The wall clock of the requesting node, in ms since the Unix epoch.
     pub clock_ms: u64,
-    /// The cookie that an answer by packet must echo. The requesting node ignores a packet
-    /// without this cookie.
+    /// A cookie. If the answer is sent as a UDP packet, it must echo this cookie. The requesting
+    /// node ignores a packet without this cookie.
     pub cookie: u64,
     /// The peer address of the requesting node. The answering node opens its
     /// stream to this address.
@@ -57,7 +57,7 @@ pub enum Way {
     Packet1000,
     /// The longest packet: [`PACKET_BYTES_MAX`].
     Packet1200,
-    /// A frame on a stream that the asking node has opened.
+    /// A frame on a stream that the requesting node has opened.
     Stream,
     /// A frame on a stream that the answering node has opened.
     StreamBack,
@@ -152,7 +152,7 @@ impl FromIterator<Way> for Ways {
 /// The extra messages that the requesting node wants in addition to the answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Wishes {
-    /// Packets of all lengths, even if the request came on a stream.
+    /// UDP packets in all tested sizes, even if the request came on a stream.
     pub packets: bool,
     /// An answer on a stream that the answering node opens.
     pub stream: bool,

@@ -21,8 +21,8 @@ pub const ITEMS_MAX: usize = 1_024;
 pub const EVENT_PAYLOAD_BYTES_MAX: usize = 8 * 1024;
 /// Maximum length of the name of a user event in bytes.
 pub const EVENT_NAME_BYTES_MAX: usize = 128;
-/// On average, one in this many acks contains the sender's wall clock. An ack contains the
-/// clock if the ack's sequence number is a multiple of this value.
+/// An ack contains the sender's wall clock if the ack's sequence number is a multiple of this
+/// value.
 pub const CLOCK_EVERY: u32 = 8;
 /// Maximum length of a version string in bytes.
 pub const VERSION_BYTES_MAX: usize = 32;
@@ -32,9 +32,9 @@ pub const VERSION_BYTES_MAX: usize = 32;
 pub struct OldEvent {
     /// The event.
     pub event: UserEvent,
-    /// The time since the event was published, in ms. Each node that stored the event has
-    /// measured a part of this time with its own clock. It is `None` if the sender runs
-    /// an older version, which does not send the age.
+    /// The time since the event was published, in ms. Each node that passes the event on adds the
+    /// time for which it has stored the event, measured with its own clock. The field is `None` if
+    /// the sender runs an older version, which does not send the age.
     pub age_ms: Option<u64>,
 }
 
@@ -58,8 +58,8 @@ pub struct Relay {
 pub enum Greeting {
     /// The sender announces itself, and requests the records of other members.
     Hello,
-    /// The answer to a hello. It contains some member records, and a digest
-    /// that the receiver compares with its own.
+    /// The answer to a hello. It contains some member records, and a digest that the receiver
+    /// compares with its own digest.
     Welcome,
 }
 
@@ -88,12 +88,12 @@ pub struct RumorId {
 pub enum Body {
     /// A member is alive. Only the member itself announces this.
     Alive(MemberInfo),
-    /// Members that did not answer a probe from the node that created the rumor.
+    /// The creator of the rumor has probed these members, and got no answer.
     Suspect(Vec<Subject>),
     /// Members that the creator of the rumor has declared failed.
     Failed(Vec<Subject>),
-    /// Failed members whose processes are proven dead. Older versions read this
-    /// as `Failed`.
+    /// Failed members whose processes are proven dead. Older versions of dui decode this variant as
+    /// `Failed`.
     Crashed(Vec<Subject>),
     /// A member is leaving. Only the member itself announces this.
     Left(Subject),
@@ -103,8 +103,8 @@ pub enum Body {
     Event(UserEvent),
     /// New writes of shared entries.
     Entries(EntryNews),
-    /// The current leader and voters. A node starts this rumor if it has received this information
-    /// directly from a manager or a peer, and not in a rumor.
+    /// The current leader and voters. A node starts this rumor when it gets the news directly from
+    /// a manager or a peer. News that came in a rumor starts no new rumor.
     Leader(LeaderNews),
 }
 
@@ -113,8 +113,8 @@ pub enum Body {
 pub struct EntryNews {
     /// Entries in full.
     pub entries: Vec<Entry>,
-    /// The names (hashes) of entries that are too large for a packet and need a
-    /// stream. A node forwards this rumor only after it has these entries.
+    /// The names (hashes) of entries that are too large for a packet and need a stream. A node must
+    /// receive these entries before it forwards this rumor.
     pub large: Vec<Key>,
     /// Whether the writing node wants a confirmation when other nodes have stored the writes
     /// durably.
@@ -176,7 +176,7 @@ pub struct Subject {
     pub incarnation: Incarnation,
 }
 
-/// The ids of several rumors that the same process has created.
+/// The ids of several rumors from one process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RumorIds {
     /// The node that made the rumors.
@@ -249,8 +249,8 @@ pub enum Verdict {
     /// The member's address refused packets or streams (port unreachable, TCP
     /// reset).
     Refused,
-    /// The checking node had a stream to the member, and this stream has closed. In addition, a
-    /// direct ping got no answer.
+    /// The witness had a stream to the member, and this stream has closed. In addition, a direct
+    /// ping got no answer.
     StreamLost,
     /// The member did not answer, and there is no other evidence. This proves
     /// nothing.
@@ -269,7 +269,7 @@ pub enum Purpose {
     Bulk,
     /// The sender closes this stream on purpose.
     Goodbye,
-    /// The stream carries the traffic for a member that UDP packets do not reach.
+    /// UDP packets do not reach the member, so this stream carries the traffic instead.
     Detour,
     /// An exchange of shared entries. The node that opened the stream sends the
     /// requests, one at a time.
@@ -297,8 +297,8 @@ pub struct Beacon {
     /// The id of the examination (`dui doctor`) that the sender runs, if any. With this id, the
     /// sender finds out which nodes receive the beacon.
     pub examination: Option<u64>,
-    /// The id of the examination (`dui doctor`) for which another node has requested this beacon.
-    /// It is `None` for all other beacons.
+    /// If another node has requested this beacon for an examination (`dui doctor`), this is the id
+    /// of that examination. Otherwise it is `None`.
     pub examined: Option<u64>,
 }
 

@@ -19,12 +19,12 @@ pub struct Packet {
     /// The receiver's cookie, which the sender echoes to prove that the packet is not a
     /// replay.
     pub echo: Option<u64>,
-    /// The sender's cookie. The sender accepts packets from the receiver only after the
-    /// receiver has echoed this cookie.
+    /// The sender's cookie. The receiver must echo this cookie before the sender accepts its
+    /// packets.
     pub challenge: Option<u64>,
     /// The purpose of the stream, if this message is sent on a stream.
     pub stream: Option<Purpose>,
-    /// Complete rumors, not only their ids.
+    /// Rumors with their full content.
     pub rumors: Vec<Rumor>,
     /// The leader, the voters and the view, as the sender knows them. This field is sent when two
     /// nodes begin a reconciliation.

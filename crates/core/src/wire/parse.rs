@@ -29,7 +29,7 @@ pub enum DecodeError {
     /// cluster name.
     #[error("the packet is garbled")]
     Garbled,
-    /// A field has a value that no node sends.
+    /// A field has an invalid value, which a correct node would never send.
     #[error("the packet's {0} is out of bounds")]
     Bounds(&'static str),
 }
@@ -103,8 +103,8 @@ pub(super) fn relay(raw: proto::Relay) -> Result<Relay, DecodeError> {
     })
 }
 
-/// Decodes a list of rumors. If a rumor has an unknown kind from a later version, it is
-/// skipped. This is not an error.
+/// Decodes a list of rumors. Skips a rumor of an unknown kind, which a later version of dui may
+/// send. This is not an error.
 pub(super) fn rumors(mut raw: Vec<proto::Rumor>) -> Result<Vec<Rumor>, DecodeError> {
     Ok(list(&mut raw, rumor)?.into_iter().flatten().collect())
 }
@@ -228,7 +228,7 @@ pub(super) fn old_event(raw: proto::EventRecord) -> Result<OldEvent, DecodeError
     Ok(OldEvent { event, age_ms })
 }
 
-/// Decodes a single shared entry, after its parts were put together.
+/// Decodes a single shared entry. If the entry arrived in parts, the caller must join them first.
 ///
 /// # Errors
 /// See [`DecodeError`].
@@ -370,8 +370,8 @@ pub(super) fn confirm(raw: proto::Confirm) -> Result<Confirm, DecodeError> {
     })
 }
 
-/// Decodes a request to test a transport. Returns `None` if the request uses an unknown transport
-/// from a later version of dui. This node cannot answer such a request, so it ignores the request.
+/// Decodes a request to test a transport. Returns `None` if the request names a transport that only
+/// a later version of dui knows. This node cannot answer such a request, so it ignores the request.
 pub(super) fn examine(raw: proto::Examine) -> Result<Option<Examine>, DecodeError> {
     let Some(way) = way(raw.way) else {
         return Ok(None);

@@ -10,7 +10,7 @@ use crate::types::StreamId;
 pub(crate) enum Path {
     /// A packet on the peer socket, from this address.
     Packet(SocketAddr),
-    /// A frame on this stream. The address is that of the other side.
+    /// A frame on this stream. The address belongs to the other end of the stream.
     Stream(StreamId, SocketAddr),
     /// A packet on a discovery socket. No answer is sent on this path.
     Multicast(SocketAddr),

@@ -17,9 +17,9 @@ use crate::reconcile::{Key, Range};
 /// Probes, and requests to confirm a crash.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Probe {
-    /// A ping with its sequence number. The number is random, and the ack must repeat it. So a node
-    /// that has not seen the ping cannot forge the ack. The receiver always answers with its own
-    /// id, even if the sender expected another node at this address.
+    /// A ping with its sequence number. The number is random, and the ack must repeat it. So an
+    /// attacker must see the ping to forge the ack. The receiver always answers with its own id,
+    /// even if the sender expected another node at this address.
     pub ping: Option<u32>,
     /// The answer to the ping with this sequence number.
     pub ack: Option<u32>,
@@ -71,7 +71,7 @@ pub struct Members {
     /// Members as the sender sees them.
     pub records: Vec<MemberRecord>,
     /// Summaries of ranges of the node ids that an operator has removed permanently. The receiver
-    /// compares these summaries with its own.
+    /// compares these summaries with its own list.
     pub forgotten_ranges: Vec<Range>,
     /// Ids of permanently removed nodes. The receiver does not have these ids yet.
     pub forgotten_ids: Vec<NodeId>,
@@ -101,9 +101,9 @@ pub struct Entries {
     pub want: Vec<Key>,
     /// Entries that the receiver lacks.
     pub records: Vec<Entry>,
-    /// Names of entries that the receiver lacks and that are too large for this message. If this
-    /// message is a packet, the entries must be sent on a stream. If this message is already on a
-    /// stream, each entry must be sent in several parts.
+    /// Names of entries that are too large for this message. The receiver lacks these entries. If
+    /// this message is a packet, the entries must be sent on a stream. If this message is already
+    /// on a stream, each entry must be sent in several parts.
     pub large: Vec<Key>,
     /// A request for all entries in this range. The sender has almost none of these entries.
     pub want_span: Option<Span>,
@@ -117,8 +117,7 @@ pub struct Entries {
     pub want_part: Option<PartOf>,
     /// A part of a large entry.
     pub part: Option<Part>,
-    /// Confirms that the sender has stored these writes durably. The writes were made by the
-    /// receiver.
+    /// Writes that the receiver has made. The sender confirms that it has stored them durably.
     pub stored: Vec<Key>,
     /// Asks whether the receiver has stored these writes durably.
     pub ask_stored: Vec<Key>,

@@ -1,5 +1,5 @@
-//! Property tests: every encoded message can be decoded again, and no input harms the
-//! decoder.
+//! Property tests: every encoded message can be decoded again, and no input makes the decoder
+//! panic.
 
 use std::net::SocketAddr;
 
@@ -337,8 +337,7 @@ fn any_rumor() -> impl Strategy<Value = Rumor> {
         any_leader_news().prop_map(Body::Leader),
     ];
     (any_id(), any_run(), any_counter(), body).prop_map(|(origin, run, counter, body)| {
-        // Some kinds of rumors can only come from the member that they are about. For
-        // these kinds, use that member as the origin.
+        // For some kinds of rumors, the origin must be the member that the rumor describes.
         let (origin, run) = match &body {
             Body::Alive(info) => (info.id, info.run),
             Body::Left(subject) => (subject.id, run),

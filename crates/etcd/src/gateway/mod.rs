@@ -37,7 +37,7 @@ use crate::unary::{BodyError, REQUEST_BYTES_MAX};
 const JSON_BYTES_MAX: usize = REQUEST_BYTES_MAX * 4 / 3;
 /// The size of the prefix that gRPC puts before each message.
 const FRAME_BYTES: usize = 5;
-/// The size of the largest response that the current thread converts to JSON, in bytes.
+/// The current thread converts a response to JSON if the response has at most this many bytes.
 /// Another thread converts larger responses.
 const BYTES_HERE_MAX: usize = 64 << 10;
 /// The gateway's name for the gRPC header `hasleader`.
@@ -55,10 +55,10 @@ impl Etcd {
         access.or_else(|| methods::by_json(path).access())
     }
 
-    /// Whether a request only reads, although its method can also write. Examples are a
-    /// transaction that only reads, and a request that only lists alarms. For such a
-    /// request, the client needs only [`Access::Read`]. `body` is the whole HTTP body. For
-    /// gRPC, `body` includes the message prefix.
+    /// Whether this request is read-only, although other requests of the same method can write.
+    /// Examples are a transaction that only reads, and a request that only lists alarms. For such a
+    /// request, the client needs only [`Access::Read`]. `body` is the whole HTTP body. For gRPC,
+    /// `body` includes the message prefix.
     pub fn only_reads(path: &str, body: &Bytes) -> bool {
         only_reads(path, body).unwrap_or(false)
     }

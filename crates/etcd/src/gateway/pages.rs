@@ -43,7 +43,8 @@ pub(super) async fn page(etcd: &Etcd, uri: &Uri) -> (StatusCode, Bytes) {
     }
 }
 
-/// Whether there is a leader and no alarm is set. If `allows_alarm` is true, alarms are ignored.
+/// Returns `true` if the cluster has a leader and has no active alarm. If `allows_alarm` is true,
+/// alarms are ignored.
 async fn is_healthy(etcd: &Etcd, allows_alarm: bool) -> bool {
     let Ok(alarms) = methods::by_path("/etcdserverpb.Maintenance/Alarm").method() else {
         return false;

@@ -59,9 +59,8 @@ impl Order {
         earlier.rev().map(|(_, place)| place)
     }
 
-    /// Applies the changes that `store` has received since this order was last updated. Returns
-    /// `None` if some of the needed changes are compacted, or if it is faster to sort all keys
-    /// again.
+    /// Updates this order with the new changes in `store`. Returns `None` if some of the needed
+    /// changes are compacted, or if it is faster to sort all keys again.
     fn follow(&mut self, store: &Store, name: &[u8]) -> Option<()> {
         let range = places(name);
         let keys = Keys::new(&range.key, &range.range_end);
@@ -96,7 +95,7 @@ fn rank(place: &Record) -> (i64, Vec<u8>) {
     (fields.create_revision, fields.key.into())
 }
 
-/// An `Order` for each queue that has requests in progress, by the name of the queue.
+/// Maps the name of a queue to its `Order`. The map contains only queues with requests in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Orders(Mutex<BTreeMap<Vec<u8>, Used>>);
 
@@ -147,8 +146,8 @@ impl SharedOrder<'_> {
         read: impl FnOnce(&Order, &Store) -> T,
     ) -> Result<T, Status> {
         let mut orders = self.orders.lock();
-        // Clone the store while the mutex is held. Then no other request can update the
-        // shared order to a revision that is newer than this clone.
+        // Clone the store while the mutex is held. Otherwise another request could update the
+        // shared order, and the order would be newer than this clone.
         let (used, (cluster, store)) = (orders.get_mut(self.name))
             .zip(entries.copy_with_cluster())
             .ok_or_else(|| Problem::NotLeader.status())?;

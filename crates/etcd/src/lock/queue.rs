@@ -31,14 +31,15 @@ use crate::service::{Etcd, TIME_MAX};
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 
-/// The time to live, in seconds, of the lease that the node creates for a client without a
-/// lease. Etcd uses the same value.
+/// If a client has no lease, the node creates a lease with this time to live, in seconds. Etcd uses
+/// the same value.
 const TTL_S: i64 = 60;
 /// How often the node renews a lease that it has created for a waiting client.
 const RENEW_EVERY: Duration = Duration::from_secs(20);
 
-/// The largest number of predecessor keys that a waiting client watches individually. If
-/// the lock has more slots than this, the client watches the whole queue instead.
+/// A lock has one *slot* for each client that can hold it at the same time. A waiting client
+/// watches one key of a predecessor for each slot. If the lock has more than this many slots, the
+/// client watches the whole queue instead.
 const WATCHED_MAX: usize = 8;
 
 /// A client's entry in the queue of a lock or an election.
@@ -67,10 +68,10 @@ pub(super) enum Turn {
 }
 
 impl Place {
-    /// Adds the client to the end of the queue, unless the queue already has a key for `lease`.
-    /// Then waits until the client is at the front of the queue. Returns the client's `Place`, and
-    /// the revision at which the client was at the front. Returns `None` as the revision if the
-    /// client's key was deleted during the wait.
+    /// If the queue has no key for `lease` yet, adds the client to the end of the queue. Then waits
+    /// until the client is at the front of the queue. Returns the client's `Place`, and the
+    /// revision at which the client was at the front. The revision is `None` if the client's key
+    /// was deleted during the wait.
     ///
     /// If the client stops waiting, its key is deleted. If the wait fails with an error, the key
     /// stays, so the client keeps its position when the request is retried.
@@ -191,9 +192,9 @@ impl Place {
                 return Ok((turn, revision));
             };
             let awaited: Vec<_> = match others.len() {
-                // The client must wait until one of the keys in `others` is deleted. So watch only
-                // these keys and the client's own key. Then only a few clients wake up when a
-                // client leaves the queue.
+                // The client must wait until one of the keys in `others` is deleted. Watch only
+                // these keys and the client's own key, so that few clients wake up when a client
+                // leaves the queue.
                 ..=WATCHED_MAX => {
                     let others = others.iter().map(|other| one(other.key()));
                     others.chain([self.range()]).collect()
@@ -259,9 +260,9 @@ impl Place {
     }
 
     /// Creates a transaction that adds the client to the queue. The transaction writes the key even
-    /// if the key already exists. This write changes the key's `mod_revision`, which `withdrawal`
-    /// checks before it deletes the key. So cancelling an earlier call of the same client does not
-    /// delete the key.
+    /// if the key already exists. This write changes the key's `mod_revision`. `withdrawal` deletes
+    /// the key only if `mod_revision` is unchanged. So if an earlier call of the same client is
+    /// cancelled, the key stays.
     fn taking(&self, value: &[u8]) -> TxnRequest {
         let held = Operation::Range(self.range());
         TxnRequest {
@@ -530,8 +531,8 @@ mod tests {
         again.revision = apply(&mut store, Change::Txn(txn)).revision;
         assert_eq!(waits_for(&again, &places, &store), Some(19));
         assert_eq!(turn(&places[0], &store, 1), Turn::Lost);
-        // A late request to delete the client's old queue entry must not delete its new
-        // entry, although both entries have the same key.
+        // The client's old and new queue entries have the same key. A late request to delete the
+        // old entry must not delete the new entry.
         apply(&mut store, leave(&places[0]));
         assert_eq!(waits_for(&again, &places, &store), Some(19));
     }

@@ -1,8 +1,8 @@
 //! Rounds: long polling for locks. A dui client waits for a lock with a series of requests
 //! (*rounds*). The client keeps its position in the queue between these requests.
 //!
-//! A connection can break without either side noticing. So the client does not rely on one long
-//! call. It sends one request after another, to any node. Each request waits only for a few
+//! A connection can break, and both sides might not notice it. So the client does not rely on one
+//! long call. It sends one request after another, to any node. Each request waits only for a few
 //! seconds. The client stays in the queue until its lease expires, or until it leaves the queue.
 //! Etcd's method `Lock` is different: a client waits in a single call, and is removed from the
 //! queue when this call ends.
@@ -19,8 +19,8 @@ use crate::codec::decode;
 use crate::error::refused;
 use crate::service::Etcd;
 
-/// The path of the gRPC method that a client calls to wait for a lock, or to wait until it
-/// wins an election. Etcd does not have this method.
+/// A client calls the gRPC method at this path to wait for a lock, or to wait until it wins an
+/// election. Etcd does not have this method.
 pub const WAIT: &str = "/dui.Lock/Wait";
 
 /// A client's request to wait for a lock or an election.

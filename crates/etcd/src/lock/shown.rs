@@ -35,8 +35,8 @@ pub struct Looked {
     /// The name of the lock or election.
     #[prost(bytes = "vec", tag = "1")]
     pub name: Vec<u8>,
-    /// The `mod_revision` of the first key in the queue, as the client last saw it. 0 means
-    /// that the queue was empty.
+    /// The `mod_revision` that the client last saw for the first key in the queue. 0 means that the
+    /// queue was empty.
     #[prost(int64, tag = "2")]
     pub known: i64,
     /// The longest time to wait for a change of the first key in the queue.
@@ -97,8 +97,8 @@ pub(crate) async fn list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> 
     Ok(Queues { queues }.encode_to_vec().into())
 }
 
-/// Waits until the first key of a queue has changed since the client last saw it, but at most for
-/// `wait_ms`. Then returns the queue.
+/// Waits until the first key of a queue differs from the key that the client last saw. Then returns
+/// the queue. The wait lasts at most `wait_ms`.
 pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let looked: Looked = decode(request)?;
     let time = Duration::from_millis(looked.wait_ms);

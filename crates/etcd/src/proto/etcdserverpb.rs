@@ -23,7 +23,8 @@ pub(crate) mod watch_request {
         CreateRequest(super::WatchCreateRequest),
         #[prost(message, tag = "2")]
         CancelRequest(super::WatchCancelRequest),
-        /// Asks for the revision up to which the client has all events.
+        /// Asks for a progress notification. The notification says that the client has received all
+        /// events up to a certain revision.
         #[prost(message, tag = "3")]
         ProgressRequest(super::WatchProgressRequest),
     }
@@ -50,7 +51,7 @@ pub(crate) struct WatchResponse {
     pub(crate) created: bool,
     #[prost(bool, tag = "4")]
     pub(crate) canceled: bool,
-    /// The first revision that can still be read, if the watch ended because of a compaction.
+    /// If a compaction has ended the watch, this is the oldest revision that can still be read.
     #[prost(int64, tag = "5")]
     pub(crate) compact_revision: i64,
     #[prost(string, tag = "6")]

@@ -6,9 +6,9 @@
 //! ```
 //!
 //! A *bucket* is a named set of keys and values, stored as a B+ tree. The caller adds the items in
-//! the order of their keys. So each page is written once, when it is full. A branch page comes
-//! after its children. The first page must contain the id of the root page, but this id is known
-//! only at the end. So the caller writes the [`head`] last.
+//! the order of their keys. So the writer fills one page after another, and writes each page only
+//! once. A branch page comes after its children. The first page must contain the id of the root
+//! page, but this id is known only at the end. So the caller writes the [`head`] last.
 //!
 //! Source: `page.go`, `node.go` and `db.go` of go.etcd.io/bbolt.
 
@@ -159,9 +159,9 @@ impl Tree {
         }
         let node = &mut self.0[level];
         if !node.has_room(&item) {
-            // Each branch node must have at least two children. Otherwise etcd fails when it
-            // deletes keys from these children. A new branch node would have only `item`, so also
-            // give it the last child of the full `node`.
+            // Each branch node must have at least two children. If a branch node has only one
+            // child, etcd fails when it deletes keys from that child. A new branch node would have
+            // only `item`, so also give it the last child of the full `node`.
             let next = match level {
                 0 => Node::default(),
                 _ => node.split_last(),

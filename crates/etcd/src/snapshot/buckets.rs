@@ -1,8 +1,8 @@
 //! Buckets: the content of the database file. An etcd 3.5 server with the same entries
 //! would have the same content in its file.
 //!
-//! The buckets for members, users and alarms are empty. When an etcd cluster is restored from the
-//! file, that cluster fills these buckets itself.
+//! The buckets for members, users and alarms are empty. Etcd fills these buckets itself when it
+//! restores a cluster from the file.
 
 use std::borrow::Cow;
 use std::iter;

@@ -56,8 +56,8 @@ impl Answer {
         })
     }
 
-    /// Tells the client that it has all events of this watch up to a revision. If `id` is
-    /// `None`, this applies to all watches of the client.
+    /// Tells the client that it has received all events of this watch up to `revision`. If `id` is
+    /// `None`, the message applies to all watches of the client.
     pub(super) fn progress(id: Option<i64>, revision: i64) -> Self {
         Self::Notice(notice(id.unwrap_or(NO_WATCH), revision))
     }

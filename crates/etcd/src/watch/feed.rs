@@ -35,8 +35,8 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
-    /// All streams. This is `None` if no stream is open, so that no old copy of the store
-    /// stays in memory.
+    /// All streams, or `None` if no stream is open. Dropping the streams also frees their old copy
+    /// of the store.
     streams: Option<Streams>,
     /// The cluster that the streams belong to.
     cluster: Option<ClusterId>,
@@ -194,7 +194,7 @@ impl Feed {
     /// this node's copy of the store.
     ///
     /// # Errors
-    /// The same as [`Self::next`].
+    /// The same errors as for [`Self::next`].
     pub(super) fn request(
         &self,
         request: RequestUnion,
@@ -212,7 +212,7 @@ impl Feed {
     /// revision of the watch is compacted. In that case, no watch is added.
     ///
     /// # Errors
-    /// The same as [`Self::next`]. There is also an error if the watches of
+    /// The same errors as for [`Self::next`]. There is also an error if the watches of
     /// this node use too much memory.
     pub(crate) fn watch(&self, request: WatchCreateRequest) -> Result<bool, Status> {
         let answers = self.request(RequestUnion::CreateRequest(request), 0)?;
@@ -240,10 +240,10 @@ impl Feed {
         }
     }
 
-    /// The progress notifications for watches that had no event for some time.
+    /// Returns a progress notification for each watch that has had no event for some time.
     ///
     /// # Errors
-    /// The same as [`Self::next`].
+    /// The same errors as for [`Self::next`].
     pub(super) fn report(&self) -> Result<Vec<Answer>, Status> {
         let report = |streams: &mut Streams| streams.report(self.stream);
         self.feeds.with(self.stream, report)

@@ -34,9 +34,9 @@ pub(crate) use feed::{Feed, Feeds};
 
 /// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
 const REPORT_EVERY: Duration = Duration::from_secs(600);
-/// The step by which the intervals of progress notifications differ between streams. The interval
-/// of a stream is `REPORT_EVERY` plus 0 to 59 of these steps. So streams that were opened at the
-/// same time send their notifications at different times.
+/// The unit of jitter for progress notifications. Each stream adds 0 to 59 of these units to the
+/// interval `REPORT_EVERY`. So streams that were opened at the same time send their notifications
+/// at different times.
 const REPORT_APART: Duration = Duration::from_secs(1);
 
 /// Serves all watches of a client.

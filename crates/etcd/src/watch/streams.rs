@@ -1,7 +1,7 @@
 //! Streams: the watches of all clients of a node.
 //!
-//! Each client has one stream for all of its watches. A stream has no queue of events. Each
-//! watch is only a position in the store's history. The stream records which of its watches
+//! Each client has one stream for all of its watches. A stream has no queue of events. Instead,
+//! each watch stores its position in the store's history. The stream records which of its watches
 //! have unread events.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,8 +22,9 @@ const IS_TOO_MUCH: &str = "etcdserver: too many requests";
 
 /// The memory limit for all watches of a node. It is enough for 200,000 watches with short keys.
 const BYTES_MAX: usize = 128 << 20;
-/// The factor that limits the memory of one stream. The limit is `SHARE` times the unused part of
-/// `BYTES_MAX`. So one stream can use at most three quarters of `BYTES_MAX`.
+/// The factor that limits the memory of one stream. A stream can use at most `SHARE` times as much
+/// memory as is still free within `BYTES_MAX`. So a single stream can reach three quarters of
+/// `BYTES_MAX`, and one quarter then stays free.
 const SHARE: usize = 3;
 /// The memory overhead of each watch, in addition to its keys.
 const WATCH_BYTES: usize = 600;
@@ -35,7 +36,7 @@ pub(super) struct Streams {
     watches: Watches,
     /// For each watch: its stream, and the watch id that the client sees.
     owners: BTreeMap<u64, (u64, i64)>,
-    /// The state of the store that the watches have seen last.
+    /// The latest state of the store that was passed to the watches.
     store: Store,
     /// The memory that all watches use, counted per client. All streams of one client count
     /// towards the same per-client limit.
@@ -93,7 +94,7 @@ impl Streams {
         self.all.contains_key(&stream)
     }
 
-    /// The revision that the watches have seen last.
+    /// The revision of the latest state that was passed to the watches.
     pub(super) fn revision(&self) -> i64 {
         self.store.revision()
     }
@@ -278,7 +279,8 @@ impl Streams {
         knows_all.then(|| vec![Answer::progress(None, self.revision())])
     }
 
-    /// The progress notifications for watches that had no event since the last call.
+    /// Returns a progress notification for each watch that has had no event after the previous
+    /// call.
     pub(super) fn report(&mut self, stream: u64) -> Vec<Answer> {
         let revision = self.revision();
         let mut answers = Vec::new();
@@ -309,7 +311,7 @@ impl Stream {
         Some(self.next_id - 1)
     }
 
-    /// Adds a watch to the queue of watches that have something to read.
+    /// Adds a watch to the queue of watches with unread events.
     fn read_later(&mut self, id: i64) {
         if self.behind.is_empty() {
             self.woken.notify_one();

@@ -24,7 +24,8 @@ impl Store {
         self.is_full || self.alarms.len() > 0
     }
 
-    /// All alarms that are set. The quota alarm is shown as an alarm of `member_id`.
+    /// All alarms that are set. The result lists the quota alarm as an alarm of the member
+    /// `member_id`.
     pub fn alarms(&self, member_id: u64) -> BTreeSet<AlarmMember> {
         let of_quota = AlarmMember {
             member_id,

@@ -11,11 +11,11 @@ use crate::request::{Change, CompactionRequest, LeaseIds};
 /// The largest number of keys that one command deletes when leases expire. The command
 /// exceeds this limit only if a single lease has more keys.
 const KEYS_MAX: usize = 1_000;
-/// How many compacted changes one `Sweep` command visits to free their memory. This takes
-/// about 2 ms.
+/// One `Sweep` command visits this many compacted changes, and frees their memory. This takes about
+/// 2 ms.
 const SWEEP: u64 = 1_000;
-/// The number of revisions that must be old enough before the leader compacts them. For fewer
-/// revisions, an extra record in the Raft log is not worth the cost.
+/// The leader compacts old revisions when it can compact at least this many. For fewer revisions,
+/// an extra record in the Raft log is not worth the cost.
 const COMPACT_MIN: i64 = 1_000;
 /// The minimum time between two marks. A mark stores a revision with its timestamp.
 /// Compaction uses the marks to find the revisions that are old enough.
@@ -27,8 +27,8 @@ const MARKS_MAX: usize = 1_440;
 /// compaction is due.
 const HISTORY: u64 = 4;
 
-/// How much history the store keeps. The store keeps less history than this if the history
-/// uses more than a quarter of the quota.
+/// How much history the store keeps. If the history uses more than a quarter of the quota, the
+/// store keeps less than these settings specify.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keep {
     /// Keeps all changes that are younger than this. Default: one hour. Maximum: one day.

@@ -3,8 +3,8 @@
 //! The store is the state machine of the managers' log. The same commands in the same order produce
 //! the same store on every manager, because the store reads no clock, no random numbers and no
 //! configuration. The leader validates each request before it writes the request to the log (see
-//! [`Change::check`]). The store does not validate the request again. So managers with different
-//! versions of dui keep identical stores, even if a later version accepts more requests.
+//! [`Change::check`]). The store does not validate the request again. So all managers keep
+//! identical stores, even if they run versions of dui with different validation rules.
 
 mod alarms;
 mod due;
@@ -31,7 +31,7 @@ const QUOTA_BYTES: u64 = 2 << 30;
 /// The threshold for clearing the quota alarm automatically. More than 1 / `FREE` of the quota must
 /// be free.
 const FREE: u64 = 16;
-/// The overhead that the quota counts for each key and each lease, in bytes.
+/// Each key and each lease uses this many extra bytes of the quota.
 const ITEM_BYTES: u64 = 64;
 /// The number that is added to the revision when a cluster is restored from a copy of the store.
 /// The old cluster might have used higher revisions than the copy has, and a revision must never be
@@ -129,9 +129,9 @@ impl Store {
         self.versions.read(keys, self.revision())
     }
 
-    /// Returns an upper bound for the number of keys that a transaction visits in its
-    /// conditions and reads. The leader calls this before it runs the transaction or writes
-    /// the transaction to the log.
+    /// Returns an upper bound for the number of keys that a transaction visits in its conditions
+    /// and read operations. The leader calls this before it runs the transaction or writes the
+    /// transaction to the log.
     ///
     /// # Errors
     /// [`Error::TooManyKeys`].
@@ -151,7 +151,8 @@ impl Store {
         txn::is_read_only(request).then(|| txn::run(&mut versions, &self.leases, request))
     }
 
-    /// The changes of some keys since a revision, the oldest first.
+    /// Returns the changes to `keys`, starting at the revision `from`. The oldest change comes
+    /// first.
     ///
     /// # Errors
     /// [`Error::Compacted`]: some of these changes are not stored any more.
@@ -246,9 +247,9 @@ impl Store {
     /// Prepares this copy of the store for a new cluster, after the old cluster was lost.
     ///
     /// The copy might lack the last changes of the old cluster. So this function raises the
-    /// revision above any revision that the old cluster can have reached, and at least to `least`.
-    /// It also compacts all earlier revisions, so that clients cannot confuse changes of the two
-    /// clusters.
+    /// revision above any revision that the old cluster could have reached. The new revision is
+    /// `least` or higher. The function also compacts all earlier revisions, so that clients cannot
+    /// confuse changes of the two clusters.
     ///
     /// The copy might also lack lease renewals. So every lease is reset to its full time to live.
     #[must_use]
@@ -319,9 +320,8 @@ impl Store {
         Ok(self.respond(body))
     }
 
-    /// Applies a change, unless a request with the same id was already applied. If the change is
-    /// refused, the id is not stored. A refused request has changed nothing, so a client can safely
-    /// retry it.
+    /// Applies a change at most once for each request id. If the change is refused, the id is not
+    /// stored. A refused request has changed nothing, so a client can safely retry it.
     fn once(&mut self, Once { id, change }: &Once) -> Result<Response, Error> {
         if let Some(answer) = self.answers.get(*id) {
             return answer;
@@ -346,7 +346,7 @@ impl Store {
         }
     }
 
-    /// The number of bytes that the quota counts.
+    /// How many bytes of the quota are in use.
     fn used(&self) -> u64 {
         self.bytes() + self.leases.all().len() as u64 * ITEM_BYTES
     }

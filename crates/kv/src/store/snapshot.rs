@@ -47,7 +47,7 @@ pub struct BadSnapshot(pub &'static str);
 
 #[derive(Clone, PartialEq, Message)]
 struct Part {
-    /// Number of items in all parts before this one. The head counts as an item.
+    /// Number of items in all parts before this part. The `Head` counts as one item.
     #[prost(uint64, tag = "1")]
     place: u64,
     #[prost(message, optional, tag = "2")]
@@ -104,9 +104,8 @@ impl Store {
         self.snapshot_from(0)
     }
 
-    /// Returns an iterator over the parts from the offset `place` on. `place` comes from
-    /// [`Loading::place`]. `self` must be a clone of the store that generated the earlier
-    /// parts.
+    /// Returns an iterator over the parts, starting at the offset `place`. `place` comes from
+    /// [`Loading::place`]. `self` must be a clone of the store that generated the earlier parts.
     pub fn snapshot_from(&self, place: u64) -> Snapshot {
         let store = self.clone();
         Snapshot { store, place }
@@ -171,8 +170,8 @@ fn records(list: &Sequence<Record>, sent: &mut usize, room: &mut usize) -> Vec<B
 /// Takes the next items of `list` for one part of a snapshot.
 ///
 /// Skips the first `sent` items, and then takes items until their total size reaches `room`.
-/// Reduces `room` by that size, and `sent` by the length of `list`. So the caller can pass both
-/// values on to the call for the next list.
+/// Subtracts that size from `room`. Subtracts the length of `list` from `sent`. The caller can then
+/// use `room` and `sent` for the next list.
 fn items<T: Clone>(
     list: &Sequence<T>,
     sent: &mut usize,

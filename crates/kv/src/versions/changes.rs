@@ -1,4 +1,4 @@
-//! Changes: all changes of some keys since a revision, in their order.
+//! Changes: lists all changes to the given keys, in order, starting at a given revision.
 //!
 //! A reader borrows the versions and copies nothing. If writes must continue
 //! meanwhile, read from a clone of the store. A clone costs nothing.
@@ -31,7 +31,7 @@ enum Source<'a> {
 }
 
 impl Versions {
-    /// The changes of these keys since a revision.
+    /// The changes to `keys`, starting at the revision `from`.
     pub(crate) fn changes<'a>(&'a self, keys: Keys<'a>, from: i64) -> Result<Changes<'a>, Error> {
         if from < self.compacted || from <= self.removed {
             return Err(Error::Compacted);
@@ -41,8 +41,8 @@ impl Versions {
 
     /// Returns the next changes for a watch that has read everything before `from`. Also returns
     /// the last revision that these changes cover. The result includes compacted changes that are
-    /// still in memory. Otherwise even a fast watch would fail if a change is compacted immediately
-    /// after it was made.
+    /// still in memory. A change can be compacted immediately after it was made, and a fast watch
+    /// must not fail because of that.
     ///
     /// Each call visits at most `VISITED_MAX` changes, unless a single revision has more changes.
     /// So no call blocks the thread for long, even if ten thousand watches restart at the same

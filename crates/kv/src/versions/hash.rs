@@ -28,8 +28,8 @@ impl Versions {
             ..=0 => self.revision(),
             revision => revision,
         };
-        // Compacted versions are removed step by step (the *sweep*), and one manager may
-        // have removed more versions than another. So finish the sweep in a clone. Then
+        // Compacted versions are removed step by step (the *sweep*), and one manager may have
+        // removed more versions than another. So finish the sweep in a clone of the store. Then
         // managers with the same history compute the same hash.
         let mut swept = self.clone();
         swept.sweep(u64::MAX);

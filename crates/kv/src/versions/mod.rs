@@ -7,8 +7,8 @@
 //! - `history`: all changes, oldest first. Watches read this index.
 //! - `leased`: current versions with a lease, sorted by lease and key.
 //!
-//! A key that was written only once is not in `older`. A read of the newest state visits
-//! only `current`. So old versions do not slow down such a read.
+//! A key that was written only once is not in `older`. A request for the newest state reads only
+//! `current`. So old versions do not slow down such a request.
 
 mod all;
 mod changes;

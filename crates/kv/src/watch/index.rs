@@ -137,7 +137,7 @@ fn split(tree: Tree, place: (&[u8], u64)) -> (Tree, Tree) {
     }
 }
 
-/// Joins two trees. All nodes of the left tree must be before those of the right tree.
+/// Joins two trees. All nodes of the left tree must be before the nodes of the right tree.
 fn merge(left: Tree, right: Tree) -> Tree {
     match (left, right) {
         (None, tree) | (tree, None) => tree,

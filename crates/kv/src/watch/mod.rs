@@ -1,9 +1,9 @@
 //! Watch: reports each change of the watched keys to a client, once and in order.
 //!
-//! A watch is a position in the history, not a queue of events. So a slow client needs no
-//! extra memory. When the client reads again, the watch continues at its position, unless
-//! that position was compacted. After each batch of commands, only the watches of changed
-//! keys are woken. The other watches cost no time.
+//! A watch is a position in the history, not a queue of events. So a slow client needs no extra
+//! memory. When the client reads again, the watch continues at its position. If that position was
+//! compacted, the watch fails. After each batch of commands, only the watches of changed keys are
+//! woken. The other watches cost no time.
 //!
 //! The watches are not part of the replicated state. Each manager has the watches of its
 //! own clients.
@@ -63,9 +63,9 @@ impl Watch {
         !self.request.filters().any(|unwanted| unwanted == kind())
     }
 
-    /// Marks the watch as having unread events from `revision` on. Call this when the
-    /// watched keys may have changed at that revision. Returns `true` if the watch was idle
-    /// before and has been woken.
+    /// Records that the watch has unread events, starting at `revision`. Call this when the watched
+    /// keys may have changed at that revision. Returns `true` if the watch was idle before and has
+    /// been woken.
     fn wake(&mut self, revision: i64) -> bool {
         if self.is_behind || revision < self.next {
             return false;
@@ -82,7 +82,7 @@ pub struct Events {
     /// The last revision that this batch covers. After this batch, the client has all
     /// events up to this revision.
     pub revision: i64,
-    /// The events in their order. A revision is never split between two reads.
+    /// The events in their order. All events of one revision are in the same batch.
     pub events: Vec<Event>,
     /// Whether these events may be split into several responses (fragments).
     pub in_fragments: bool,
@@ -99,8 +99,8 @@ pub struct Event {
 }
 
 impl Watches {
-    /// Creates an empty list of watches. `seed` must be random. Otherwise a
-    /// client could choose keys that make searches slow.
+    /// Creates an empty list of watches. `seed` must be random. If a client knew the seed, it could
+    /// choose keys that make searches slow.
     pub fn new(seed: u64, store: &Store) -> Self {
         Self {
             all: BTreeMap::new(),

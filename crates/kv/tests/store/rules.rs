@@ -255,8 +255,8 @@ fn an_hour_of_history_is_kept_unless_it_takes_too_much_of_the_quota() {
         lead(&mut store, now_ms, Some(&keep));
         after.push(store.revision());
     }
-    // After 100 minutes, the revisions of the first 40 minutes are older than an hour. Some of them
-    // can remain, because the store compacts only when it can remove at least a thousand revisions.
+    // After 100 minutes, the revisions of the first 40 minutes are older than an hour. Some of
+    // these revisions can remain, because a compaction must remove at least a thousand revisions.
     let kept = after[39] - store.compacted();
     assert!((0..1_500).contains(&kept), "{kept}");
     assert!(store.revision() - store.compacted() >= keep.revisions);

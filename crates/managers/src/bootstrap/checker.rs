@@ -74,8 +74,8 @@ fn explore(bounds: Bounds, without: Without, first: &[Step]) -> Report {
             }
         }
     }
-    // Search backwards from the settled states. If this search does not reach a
-    // state, that state has no path to a settled one.
+    // Search backwards from the settled states. If this search does not reach a state, that state
+    // has no path to a settled state.
     let mut queue: VecDeque<usize> = (0..fine.len()).filter(|number| fine[*number]).collect();
     while let Some(number) = queue.pop_front() {
         for before in std::mem::take(&mut leads[number]) {

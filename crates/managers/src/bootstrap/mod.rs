@@ -3,11 +3,11 @@
 //!
 //! Several managers that belong to no cluster yet create the cluster together. The manager with the
 //! lowest id makes a proposal. Each other manager accepts the proposal and writes its acceptance to
-//! disk. From then on, this manager *holds* the proposal, and accepts no other one. The proposer
-//! accepts last. So its acceptance proves that all managers have accepted. Then these managers form
-//! a Raft group, which makes one final decision: the cluster is created, or the proposal is
-//! abandoned. If a manager cannot accept a proposal, it vetoes the proposal and writes the veto to
-//! disk. The veto tells the other managers to stop waiting for this proposal.
+//! disk. From then on, this manager *holds* the proposal, and accepts no other proposal. The
+//! proposer accepts last. So its acceptance proves that all managers have accepted. Then these
+//! managers form a Raft group, which makes one final decision: the cluster is created, or the
+//! proposal is abandoned. If a manager cannot accept a proposal, it vetoes the proposal and writes
+//! the veto to disk. The veto tells the other managers to stop waiting for this proposal.
 //!
 //! ```text
 //! ann (lowest) ── Propose ──▶ bo, cy          bo, cy: write, start the group
@@ -59,8 +59,8 @@ pub struct Record {
     pub vetoed: BTreeSet<ClusterId>,
     /// Proposals that this manager accepted and later gave up.
     pub abandoned: BTreeSet<ClusterId>,
-    /// The cluster to which this manager belongs. A proposal does not count as a cluster. Once this
-    /// field is set, only a recovery replaces the cluster.
+    /// The cluster to which this manager belongs. A proposal does not count as a cluster. After
+    /// this field is set, only a recovery can change it.
     pub member: Option<ClusterId>,
 }
 
@@ -114,8 +114,8 @@ pub enum Output {
     Serve(ClusterId),
 }
 
-/// A proposal that this manager has made, and for which it collects acceptances. It
-/// exists only in memory.
+/// This manager's own proposal, while the manager waits for other managers to accept it. The
+/// proposal exists only in memory.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 struct Current {
     proposal: Proposal,
@@ -227,7 +227,7 @@ impl Bootstrap {
 
     /// Returns the decision (`Created` or `Abandoned`) that this manager should write to the Raft
     /// log if it is the leader. Returns `None` if the manager has to wait, or holds no proposal.
-    /// `late` is `true` if the wait for the acceptances of all managers has timed out.
+    /// `late` is `true` if the time limit for accepting the proposal has passed.
     pub fn wish(&self, late: bool) -> Option<Decision> {
         self.record.slot.as_ref()?;
         if self.proven {
@@ -239,9 +239,9 @@ impl Bootstrap {
 
     // --- commands ---
 
-    /// Proposes that the managers in `proposal` create the cluster. This works only if
-    /// this manager has the lowest id, belongs to no cluster and holds no proposal.
-    /// Otherwise, the call does nothing.
+    /// Proposes that the managers in `proposal` create the cluster. This manager must have the
+    /// lowest id, must not belong to a cluster, and must not hold a proposal. If one of these
+    /// conditions is false, the call does nothing.
     pub fn propose(&mut self, proposal: Proposal) -> Vec<Output> {
         if !self.is_fresh() || proposal.proposer() != self.id {
             return Vec::new();
@@ -255,10 +255,9 @@ impl Bootstrap {
         outputs
     }
 
-    /// Drops the proposal for which this manager is collecting acceptances. A dropped
-    /// proposal is never used again. Other managers that hold this proposal will ask about
-    /// it, get a veto, and drop it too. This call has no effect once this manager has
-    /// accepted its own proposal.
+    /// Drops the proposal for which this manager is collecting acceptances. A dropped proposal is
+    /// never used again. Other managers that hold this proposal will ask about it, get a veto, and
+    /// drop it too. If this manager has already accepted its own proposal, this call has no effect.
     pub fn abort(&mut self) {
         self.current = None;
     }
@@ -385,9 +384,8 @@ impl Bootstrap {
         true
     }
 
-    /// If this manager is the proposer and all other managers have accepted, accepts the proposal
-    /// too. Because the proposer accepts last, its acceptance proves that all managers have
-    /// accepted.
+    /// Accepts this manager's own proposal if all other managers have accepted it. Because the
+    /// proposer accepts last, its acceptance proves that all managers have accepted.
     fn accept_last(&mut self, outputs: &mut Vec<Output>) {
         let Some(current) = &self.current else {
             return;

@@ -2,9 +2,9 @@
 //! address.
 //!
 //! Managers can restart with swapped addresses. A candidate then still sends its requests to the
-//! old addresses. Suppose that the candidate attributed each answer to the manager that it meant to
-//! ask. Then it could count one vote twice, even its own vote. So one term could have two leaders.
-//! The tests try every order of requests.
+//! old addresses. Suppose that the candidate identified each voter by its old address. Then the
+//! candidate could count one vote twice, even its own vote. So one term could have two leaders. The
+//! tests try every order of requests.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 

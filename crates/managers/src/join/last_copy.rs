@@ -80,10 +80,10 @@ impl Join {
         let left = |id: NodeId| id == self.setup.me || !self.has_ended(id, observed);
         let is_newest = |own: &&LeaderNews| news.is_none_or(|news| own.revision >= news.revision);
         let applied = group.applied.filter(is_newest);
-        // The log can end with an uncommitted change of the voters. So also check whether the
-        // committed voters can elect a leader whose log lacks that change. Do not count this
-        // manager if it has applied the newest known list of voters: it would not vote for a
-        // candidate with a shorter log.
+        // The log can end with an uncommitted change of the voters. So also check the last
+        // committed list of voters. These voters might elect a leader whose log lacks the change.
+        // Do not count this manager if it has applied the newest known list of voters: it would not
+        // vote for a candidate with a shorter log.
         let helps = |id: NodeId| left(id) && (id != self.setup.me || applied.is_none());
         let works = applied.or(news).is_some_and(|news| {
             let left = news.voters.iter().filter(|id| helps(**id)).count();
@@ -92,8 +92,8 @@ impl Join {
         !disks && !works && !raft.can_decide(left)
     }
 
-    /// All other managers whose processes are not known to have exited, in
-    /// ascending order. Each of them may have a longer log.
+    /// All other managers that might still be running, in ascending order. Each of these managers
+    /// may have a longer log.
     fn managers_left(&self, observed: &Observed) -> Vec<NodeId> {
         let listed = observed.members.iter();
         let listed = listed.filter(|m| m.role == Role::Manager && m.id != self.setup.me);
@@ -126,7 +126,8 @@ mod tests {
             (gossiped.revision, &[CY][..], true),
             // The gossiped news is newer than the log, so the voters in the log are stale.
             (gossiped.revision - 1, &[CY], false),
-            // The other committed voters can elect a leader without this manager.
+            // The other voters in the committed configuration can elect a leader without this
+            // manager.
             (gossiped.revision + 1, &[CY, dan, eve], false),
         ] {
             let mut applied = news(7, voters, true);

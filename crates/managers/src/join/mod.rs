@@ -81,9 +81,8 @@ pub struct Observed {
     /// `true` until a manager confirms `news`. Unconfirmed news can come from any node, and can be
     /// wrong.
     pub unconfirmed: bool,
-    /// Unconfirmed leader news that this node has received in addition to `news`. The list contains
-    /// only news with a revision that a real cluster can reach. An item can be about a dead
-    /// cluster.
+    /// Unconfirmed leader news that this node has received in addition to `news`. The list omits
+    /// news whose revision is too high for a real cluster. An item can be about a dead cluster.
     pub claims: Vec<LeaderNews>,
 }
 
@@ -166,8 +165,8 @@ pub enum JoinAction {
     /// this manager's copy of the agreed state. First take a kernel lock, so that no other manager
     /// does the same.
     ContinueAlone,
-    /// Ask the voters of the given cluster whether their cluster is the successor of this
-    /// manager's cluster.
+    /// Ask the voters of the given cluster whether it has replaced this manager's cluster in a
+    /// recovery.
     AskOrigins(ClusterId),
     /// Report that this manager has received news of another cluster.
     Strangers {
@@ -197,7 +196,8 @@ pub struct Join {
     /// The ids of managers that failed without proof of a crash, and were then removed from the
     /// member list. Their processes might only be suspended, and might run again later.
     unseen: BTreeSet<NodeId>,
-    /// When to ask the other managers of the proposal again whether the proposal is decided.
+    /// The time of the next query. The query asks the other managers whether the proposal is
+    /// decided.
     ask_at: Duration,
     /// When this manager made its current proposal, and which managers this proposal lists.
     proposed: Option<(Duration, BTreeSet<NodeId>)>,
@@ -341,9 +341,9 @@ impl Join {
     /// proposal matches this manager's settings. If the result is `false`, this manager answers a
     /// query with a veto.
     ///
-    /// Managers with a data directory and managers without one do not bootstrap together. If they
-    /// did, a power loss could split them. The managers with a data directory would return to their
-    /// cluster with their old ids. The other managers would have new ids, and would create a second
+    /// Managers with and without a data directory do not bootstrap together, because a power loss
+    /// could split such a cluster. The managers with a data directory would return to their cluster
+    /// with their old ids. The other managers would have new ids, and would create a second
     /// cluster.
     pub fn judge(
         &self,
@@ -410,8 +410,8 @@ impl Join {
     }
 
     /// Handles the status that the manager `id` has sent. `status` is `None` if that manager did
-    /// not answer. If the status reports a cluster, this manager joins that cluster, unless it
-    /// already has a cluster or a proposal.
+    /// not answer. If the status reports a cluster, this manager joins that cluster. Exception:
+    /// this manager already has a cluster or a proposal.
     pub fn handle_status(
         &mut self,
         bootstrap: &Bootstrap,
@@ -615,8 +615,8 @@ impl Join {
         group: OwnGroup<'_>,
         observed: &Observed,
     ) -> Vec<JoinAction> {
-        // Ignore leader news about a dead cluster here. Only a leader needs such news: its fencing
-        // token must be higher than the last revision of the dead cluster.
+        // Ignore leader news about a dead cluster here. Only a leader needs such news, because the
+        // leader's fencing token must be higher than the last revision of the dead cluster.
         if self.is_over(news, observed) {
             return Vec::new();
         }
@@ -664,9 +664,10 @@ impl Join {
     /// manager can leave the cluster. Always `false` if this manager is a voter or has a
     /// data directory.
     ///
-    /// This function checks both the leader news and this manager's log, because either can be
-    /// stale. For example, this manager can be a voter although the news does not list it. If this
-    /// manager then left the cluster, it would lose data on which a majority depends.
+    /// This function checks both the leader news and this manager's log, because each of these
+    /// sources can be stale. For example, this manager can be a voter although the news does not
+    /// list it. If this manager then left the cluster, it would lose data on which a majority
+    /// depends.
     ///
     /// This manager might have no leader news at all, if the cluster died just after this manager
     /// joined.

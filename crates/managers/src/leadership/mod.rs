@@ -2,9 +2,9 @@
 //!
 //! A new leader first writes an `Elected` record to the Raft log. The revision of this record is
 //! the leader's fencing token. The leader also decides which managers vote, and creates *views*:
-//! numbered copies of its own member list. After the list changes, the leader creates a view when
-//! the list has been stable for 300 ms and no member is suspect. The leader never delays a view for
-//! more than 5 s.
+//! numbered copies of its own member list. When the list changes, the leader waits until the list
+//! has been stable for 300 ms and no member is suspect. Then it creates a view. The leader never
+//! delays a view for more than 5 s.
 //!
 //! In each *check*, the caller passes the current time and the state of the Raft group. The check
 //! returns the [`LeaderAction`]s that the caller must carry out. A *round* is an action on which
@@ -95,8 +95,8 @@ pub struct LeaderFacts<'a> {
     pub gives_up: bool,
     /// Whether an operator wants to abandon the proposal that this leader holds.
     pub abandons: bool,
-    /// The revision in another node's leader news for this cluster, if that news is newer than this
-    /// leader's own news.
+    /// Set if another node has newer leader news for this cluster than this leader has. The value
+    /// is the revision in that news.
     pub disputed: Option<u64>,
 }
 
@@ -111,8 +111,8 @@ pub struct Leadership {
     claimed: bool,
     stepping: bool,
     viewing: bool,
-    /// When the member list changed for the first time and for the last time after the newest view
-    /// was created.
+    /// The times of the first and the last change of the member list, among the changes that are
+    /// not in a view yet.
     changed: Option<(Duration, Duration)>,
     /// For each missing manager, the time when this leader noticed that the manager was missing.
     gone: BTreeMap<NodeId, Duration>,
@@ -202,8 +202,8 @@ impl Leadership {
     ) -> Vec<LeaderAction> {
         let mut actions = Vec::new();
         if facts.raft.voters.len() > 1 {
-            // No event reports that a majority has stopped answering, or that a disk has
-            // become slow. So the leader must check regularly.
+            // The leader gets no event when a majority stops answering, or when a disk becomes
+            // slow. So the leader must check regularly.
             actions.push(LeaderAction::WakeIn(LEADER_TICK));
         }
         match facts.state.decision() {
@@ -245,7 +245,7 @@ impl Leadership {
         LeaderAction::Write(Round::Claim, Command::Decide { decision, base })
     }
 
-    /// If this leader needs a new `Elected` record, adds the action that writes the record. Adds
+    /// Adds the action that writes an `Elected` record, if this leader needs a new record. Adds
     /// nothing while such a write is in progress. Returns `true` if the record is still needed.
     fn claims(
         &mut self,
@@ -356,9 +356,11 @@ impl Leadership {
             .collect();
         let remain = raft.voters.len().saturating_sub(usize::from(leaving));
         let wanting = remain < max && !unknown.is_empty();
-        // A leader that is leaving waits while another manager might still become a voter. This is
-        // so in two cases. (1) There is a learner. (2) An even number of voters would remain, and
-        // some managers have not yet reported that they belong to this cluster.
+        // A leader that is leaving waits while another manager might still become a voter. The
+        // leader waits in two cases:
+        // - There is a learner.
+        // - An even number of voters would remain, and some managers have not yet reported that
+        //   they belong to this cluster.
         let filled = unknown.is_empty() || !remain.is_multiple_of(2);
         self.prepared = leaving && filled && raft.learners.is_empty();
         let gone = managers.values().any(|manager| manager.gone.is_some());

@@ -1,5 +1,5 @@
-//! Answer: handles requests from other managers, including the operator requests
-//! that these managers forward.
+//! Answer: handles requests from other managers. A manager can also forward a request from an
+//! operator.
 
 use dui_core::NodeId;
 

@@ -74,8 +74,8 @@ impl Manager {
         }
     }
 
-    /// Passes the newest confirmed leader news to `Join`. Then updates whether this manager is
-    /// allowed to start elections.
+    /// Passes the newest confirmed leader news to `Join`. Then decides again whether this manager
+    /// is allowed to start elections.
     pub(super) fn note_news(&mut self) {
         let confirmed = self.facts.observed.confirmed();
         self.join.note(&self.bootstrap, confirmed);

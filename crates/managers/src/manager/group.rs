@@ -19,7 +19,7 @@ use crate::status::{RaftStatus, StoreMetrics};
 
 /// Time between two checks while there is no leader.
 const LEADERLESS_CHECK: Duration = Duration::from_secs(1);
-/// Time between two checks of whether the election timeout can be lowered. These checks run while
+/// How often the manager checks whether it can lower the election timeout. These checks run only if
 /// the timeout is at least twice as long as necessary for this manager's disk.
 const STRETCHED_CHECK: Duration = Duration::from_secs(60);
 /// The pause before a Raft group is started again after one of its files was missing.
@@ -123,9 +123,9 @@ impl Manager {
         }
     }
 
-    /// Logs that the group works again, if `store` shows that an earlier failure is over.
-    /// Also logs when snapshots start or stop failing. The caller must have checked that
-    /// the files of the group exist.
+    /// Logs a message if `store` shows that the group works again after a failure. Also logs a
+    /// message when snapshots start to fail, and when they work again. The caller must have checked
+    /// that the files of the group exist.
     pub fn handle_disk(&mut self, now: Duration, store: &StoreMetrics) {
         self.group.trouble.report_snapshot(store);
         if let Some(cluster_id) = self.group.runs
@@ -231,8 +231,8 @@ impl Manager {
     }
 
     /// Restarts the group if it needs a different election timeout. Returns `true` if the group is
-    /// restarted. The timeout is raised if no election succeeds although a majority of the voters
-    /// is alive. The timeout is lowered when the disk is fast again.
+    /// restarted. The timeout is raised if a majority of the voters is alive but all elections
+    /// fail. The timeout is lowered when the disk is fast again.
     pub(super) fn restart_if_timeout_changed(&mut self) -> bool {
         let Some(group) = &self.facts.group else {
             return false;

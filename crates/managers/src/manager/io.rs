@@ -133,7 +133,7 @@ pub enum Input {
         /// Whether the round succeeded.
         worked: bool,
     },
-    /// A command of an operator to this manager.
+    /// An operator's command to this manager.
     Order(Order, Ticket),
     /// This node will leave soon, so it has to hand over its duties.
     Depart(Ticket),
@@ -216,8 +216,8 @@ pub enum Output {
         /// The ticket for [`Input::Departed`].
         ticket: Option<Ticket>,
     },
-    /// Report that this leader is ready to leave: it no longer waits for another manager to replace
-    /// it as a voter.
+    /// Report that this leader is ready to leave. The leader has stopped waiting for a replacement
+    /// voter.
     Prepared,
 
     /// Send a message about a proposal. The caller does not retry if the message is lost,
@@ -231,8 +231,8 @@ pub enum Output {
     /// Ask these managers, one after the other, until one of them confirms this
     /// news.
     AskWitnesses(LeaderNews, Vec<NodeId>),
-    /// Ask these managers for the predecessors of their cluster. A predecessor is a lost cluster
-    /// from which their cluster was recovered.
+    /// Ask these managers for the predecessors of their cluster. If a recovery has replaced a lost
+    /// cluster, the lost cluster is a predecessor of the new cluster.
     AskOrigins(ClusterId, Vec<NodeId>),
     /// Ask these leaders whether they can reach a majority.
     AskLeaders(Vec<NodeId>),
@@ -253,8 +253,8 @@ pub enum Output {
     TakeLock(Lock),
     /// Release [`Lock::Successor`], so that another manager can take it.
     ReleaseLock,
-    /// Let other processes of this machine see whether this manager belongs to a
-    /// formed cluster.
+    /// Show the other processes on this machine whether this manager belongs to a cluster that has
+    /// finished its bootstrap.
     ShowMembership(bool),
 
     /// Read the whole log of the group, even if the group has stopped.
@@ -278,7 +278,7 @@ pub enum Lock {
     Successor(ClusterId),
 }
 
-/// A command of an operator to this manager.
+/// An operator's command to this manager.
 #[derive(Debug)]
 pub enum Order {
     /// Create a new cluster from this manager's own data.
@@ -337,7 +337,7 @@ pub struct NewCluster {
     pub unknown: u64,
 }
 
-/// Why the managers did not do what an operator wanted.
+/// The reason why an operator's request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
 pub struct NotDone {

@@ -98,8 +98,8 @@ impl Manager {
         self.push(Output::PublishLeader(news));
     }
 
-    /// Checks whether another node has sent leader news for this cluster that is newer than this
-    /// leader's last published news. If so, returns the highest revision in the newer news.
+    /// Compares this leader's last published news with the leader news that other nodes have sent
+    /// for this cluster. If their news is newer, returns the highest revision in their news.
     fn disputed(&self) -> Option<u64> {
         let reported = self.reported.news.as_ref()?;
         self.group_of(ClusterId(reported.cluster_id))?;

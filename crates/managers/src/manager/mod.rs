@@ -181,10 +181,10 @@ impl Manager {
         self.group.campaigns == Some(true)
     }
 
-    /// Returns the ids of the managers that are relevant to this manager. The caller must check
-    /// which of these ids an operator has removed with `dui forget`, and put the removed ids into
-    /// [`Observed::forgotten`](join::Observed::forgotten). The caller must do the same for the
-    /// voters in the current leader news, which the result does not include.
+    /// Returns the ids of the managers that are relevant to this manager. An operator might have
+    /// removed some of these managers with `dui forget`. The caller must put the ids of the removed
+    /// managers into [`Observed::forgotten`](join::Observed::forgotten). The caller must do the
+    /// same for the voters in the current leader news. The result does not include these voters.
     pub fn concerned(&self) -> Vec<NodeId> {
         self.join
             .awaited()
@@ -346,7 +346,7 @@ impl Manager {
     /// start an election and skip Raft's pre-vote.
     ///
     /// If the leader has failed without proof of a crash, it might be unreachable only from this
-    /// node. So this case is left to Raft, which starts its normal election with a pre-vote.
+    /// node. In this case, the manager waits for Raft to start a normal election with a pre-vote.
     fn handle_gone(&mut self, member: &Member) {
         let is_only_silent = member.state == MemberState::Failed && !member.crashed;
         let campaigns = !is_only_silent && self.group.lost_leader(member.id, self.setup.me);

@@ -15,7 +15,7 @@ use crate::join::BOOTSTRAP_TICK;
 use crate::rpc::{Response, Views};
 use crate::state::{State, View};
 
-/// The delay before this node repeats a request for views, if no voter has answered.
+/// If no voter answers a request for views, this node repeats the request after this delay.
 const VIEWS_AGAIN: Duration = Duration::from_secs(1);
 
 impl Manager {

@@ -2,8 +2,7 @@
 //!
 //! A request about a cluster contains the id of that cluster. Each connection is bound to the node
 //! ids of the caller and the responder. So a manager never gets a request that was meant for an
-//! earlier manager at the same address. A response is always attributed to the manager that has
-//! sent it.
+//! earlier manager at the same address. The caller always knows which manager has sent a response.
 //!
 //! The requests of the Raft library use other fields of the same messages. See the
 //! crate `dui-raft`.
@@ -41,8 +40,8 @@ pub enum Request {
     /// Asks a leader to confirm that it can reach a majority. The answer is [`Response::Done`]. The
     /// request is named `Backup` because older versions of dui answer it with a backup.
     Backup(ClusterId),
-    /// Asks for the predecessors of the given cluster. A predecessor is a lost cluster from which
-    /// the given cluster was recovered.
+    /// Asks for the predecessors of the given cluster. If a recovery has replaced a lost cluster,
+    /// the lost cluster is a predecessor of the new cluster.
     Origins(ClusterId),
     /// Asks for confirmed leader news about the given cluster. A manager that runs an older version
     /// of dui answers with the error `bad_call`.

@@ -40,8 +40,7 @@ pub(super) struct Proposal {
     pub(super) voters: Option<Ids>,
     #[prost(uint32, tag = "2")]
     pub(super) message: u32,
-    /// Whether the sender has a data directory. 0: unknown, 1: it has one, 2: it
-    /// has none.
+    /// Whether the sender has a data directory. 0: unknown, 1: yes, 2: no.
     #[prost(uint32, tag = "3")]
     pub(super) disk: u32,
 }

@@ -67,7 +67,7 @@ pub struct ViewMember {
 pub struct Gone {
     /// The id of the member.
     pub id: NodeId,
-    /// Whether the member has left. Otherwise, it failed or was forgotten.
+    /// `true` if the member has left. `false` if it has failed, or if an operator has removed it.
     pub left: bool,
 }
 

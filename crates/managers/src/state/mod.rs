@@ -25,9 +25,9 @@ pub const VIEWS_MAX: usize = 1_024;
 /// How much the revision increases when an operator creates a new cluster from a copy of the state.
 /// The increase is large because the copy might be old, and fencing tokens must never decrease.
 pub const RAISE: u64 = 1 << 40;
-/// The smallest increase of the revision in a recovery. This value is assumed to be larger than the
-/// number of revisions that a manager of an in-memory cluster can have missed. A recovery fails if
-/// the remaining range of revisions is less than twice this value.
+/// The smallest increase of the revision in a recovery. A manager of an in-memory cluster can miss
+/// some revisions. The code assumes that it misses fewer revisions than this value. A recovery
+/// fails if the remaining range of revisions is less than twice this value.
 const RAISE_MIN: u64 = 1 << 20;
 
 /// To convert a time in ms to a revision, shift it left by this number of bits. This allows 2^10
@@ -45,7 +45,7 @@ pub struct Election {
     pub leader: NodeId,
     /// The term in which the leader was elected.
     pub term: u64,
-    /// The leader's fencing token. It is higher than all earlier ones.
+    /// The leader's fencing token. It is higher than all earlier fencing tokens.
     pub revision: u64,
 }
 
@@ -133,8 +133,8 @@ impl State {
     ///
     /// An operator might restore the same backup twice, for example if the first restored cluster
     /// is lost too. The second cluster must have higher revisions than the first, even if no node
-    /// remembers those revisions. To achieve this, the result grows with the current time, faster
-    /// than a running cluster uses revisions.
+    /// remembers those revisions. To achieve this, the result grows with the current time. It grows
+    /// faster than the revision of a running cluster.
     pub fn raised(&self, above: u64, wall_ms: u64) -> Option<u64> {
         let clock = |ms: u64| ms.saturating_mul(1 << PER_MS_BITS);
         let known = self.revision.max(above);
@@ -145,9 +145,9 @@ impl State {
         Some(increased(known, later)?.max(by_clock))
     }
 
-    /// The same as [`Self::raised`], for a recovery without an operator. In such a
-    /// recovery, a remaining manager of an in-memory cluster creates the new cluster by
-    /// itself.
+    /// Returns the first revision for a new cluster, like [`Self::raised`]. This function is for a
+    /// recovery without an operator. In such a recovery, a remaining manager of an in-memory
+    /// cluster creates the new cluster by itself.
     ///
     /// Normally the result is `wall_ms`, the current Unix time in ms. An in-memory cluster uses its
     /// creation time in ms as its first revision, and uses far less than one revision per ms. So
@@ -171,10 +171,10 @@ impl State {
         increased(known, later)
     }
 
-    /// Returns the first state of a new cluster that `me` creates alone. `self` is the last state
-    /// of the cluster `origin`, which the new cluster continues. The new cluster has no leader yet,
-    /// and begins at `revision`. If an operator had excluded `me` from voting, this exclusion is
-    /// removed.
+    /// Returns the first state of a new cluster that `me` creates alone. The new cluster replaces
+    /// the cluster `origin`, and `self` is the last state of `origin`. The new cluster has no
+    /// leader yet, and begins at `revision`. If an operator had excluded `me` from voting, this
+    /// exclusion is removed.
     #[must_use]
     pub fn continued(mut self, me: NodeId, origin: ClusterId, revision: u64) -> State {
         Arc::make_mut(&mut self.demoted).remove(&me);
@@ -314,8 +314,8 @@ impl State {
     }
 }
 
-/// Adds `wanted` to `revision`, but uses at most half of the revisions that remain. Returns
-/// `None` if the increase would be less than `RAISE_MIN`.
+/// Adds `wanted` to `revision`, but limits the increase to half of the remaining range of
+/// revisions. Returns `None` if the increase would be less than `RAISE_MIN`.
 fn increased(revision: u64, wanted: u64) -> Option<u64> {
     let raise = wanted.min(LEADER_NUMBER_MAX.checked_sub(revision)? / 2);
     (raise >= RAISE_MIN).then_some(revision + raise)

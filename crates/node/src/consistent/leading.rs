@@ -18,8 +18,9 @@ use super::replica::{Lead, Replica, entries_of};
 use super::seen::Seen;
 use crate::clock;
 
-/// The minimum interval between two checks for expired leases and old history. It applies only when
-/// a change of the entries triggers a check. It does not delay a check that is due at a fixed time.
+/// The minimum interval between two checks for expired leases and old history. The interval applies
+/// only to checks that are caused by a change of the entries. It does not delay a check that is due
+/// at a fixed time.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// If no majority has answered the leader for this long, leases stop expiring. This time is longer
 /// than the interval between the leader's heartbeats.
@@ -41,7 +42,7 @@ pub(crate) fn see(replica: &Arc<Replica>, seen: Seen, group: Option<Group>) {
     });
 }
 
-/// The task of a leader. It ends when this manager no longer leads.
+/// The leader's background task. The task ends when this manager no longer leads.
 async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(), GroupError> {
     confirm(&group).await?;
     if !replica.begin(term) {
@@ -83,8 +84,8 @@ pub(super) async fn carry_out(
     match replica.propose(group, change).await {
         Ok(_) | Err(Failure::Refused(_)) => Ok(()),
         // The error does not prove that this manager has lost its leadership. The Raft library also
-        // refuses changes if no majority has answered the leader for an election timeout. So wait
-        // for a majority.
+        // refuses changes if no majority has answered the leader for an election timeout. So do not
+        // end the task, but wait until a majority answers.
         Err(_) => await_majority(replica, group, Duration::ZERO).await,
     }
 }

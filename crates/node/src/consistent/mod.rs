@@ -35,7 +35,7 @@ pub(crate) use replica::Replica;
 pub use replica::member_id;
 pub(crate) use seen::Seen;
 
-/// How long to wait until the next leader is ready after a leadership transfer.
+/// After a leadership transfer, the longest time to wait for the new leader to be ready.
 const HAND_OVER_MAX: Duration = Duration::from_secs(5);
 
 /// The consistent entries, as programs on this node use them.
@@ -94,7 +94,7 @@ impl Consistent {
         self.replica().header()
     }
 
-    /// Opens a byte stream to the node `to`. The program that uses that node receives the stream.
+    /// Opens a byte stream to the node `to`. On that node, [`Self::accept`] returns the stream.
     ///
     /// # Errors
     /// The reason why that node cannot be reached.
@@ -133,8 +133,8 @@ impl Consistent {
         Some((group.cluster(), replica::entries_of(&group)))
     }
 
-    /// Returns a receiver that is notified when the result of [`Self::copy`] changes. Many log
-    /// records may cause only one notification. The receiver is also notified when this node loses
+    /// Returns a receiver that is notified when the result of [`Self::copy`] changes. One
+    /// notification may cover many log records. The receiver is also notified when this node loses
     /// its copy, or gets a copy again. Returns `None` if this node has no copy now.
     pub fn changes(&self) -> Option<watch::Receiver<()>> {
         let replica = self.replica();

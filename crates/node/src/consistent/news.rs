@@ -3,7 +3,7 @@
 //!
 //! If the state is large, the manager handles no input for several seconds after its start. The
 //! leader can change in this time, for example during a rolling restart. So in this time, the node
-//! follows the leader news (the gossip about the leader), as a worker does.
+//! learns the leader from gossip (the leader news), in the same way as a worker.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -13,12 +13,12 @@ pub(super) const TIME_EVERY_MS: u64 = 5_000;
 /// leases exist. Without a majority, clients cannot renew their leases, so the leases must not
 /// expire.
 const LOOK_EVERY_MS: u64 = 1_000;
-/// How long the leader waits before it checks a lease again, in ms, if the lease is due to expire
-/// but a renewal is in progress.
+/// If a lease is due to expire but a renewal is in progress, the leader checks the lease again
+/// after this time, in ms.
 const RENEWAL_MS: u64 = 20;
 
-/// The settings for the leader's maintenance of the consistent entries, such as the quota and the
-/// compaction.
+/// The settings that the leader uses to maintain the consistent entries. Examples are the quota and
+/// how much history to keep.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Policy {
     settings: Settings,

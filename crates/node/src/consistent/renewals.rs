@@ -21,7 +21,8 @@ pub(super) struct Renewals(Mutex<Queue>);
 #[derive(Debug, Default)]
 struct Queue {
     waiting: Batch,
-    /// The leases that the last command renews. The managers may still be writing this command.
+    /// The leases that are renewed by the last command. The managers may still be writing this
+    /// command.
     written: Vec<i64>,
     /// Whether a task is writing the renewals.
     is_served: bool,

@@ -59,7 +59,7 @@ struct Known {
 pub(super) struct Lead {
     term: u64,
     group: Arc<Group>,
-    /// The task that does the leader's own work.
+    /// The leader's background task, which expires leases and compacts old history.
     task: AbortHandle,
     /// Whether this leader has determined the agreed time (the clock for leases). Until then, the
     /// leader must not write.
@@ -214,8 +214,8 @@ impl Replica {
         })
     }
 
-    /// Records whether the member `id` is alive, if this member is the leader. Called when a member
-    /// has come back, has failed or has left.
+    /// If the member `id` is the leader, records whether it is alive. Called when a member has come
+    /// back, has failed or has left.
     pub(crate) fn see_member(&self, id: NodeId, is_here: bool) {
         self.known.send_if_modified(|known| {
             let is_new = known.seen.leader == Some(id) && known.seen.is_here != is_here;
@@ -280,8 +280,8 @@ impl Replica {
         let _room = self.room.acquire_many(kib.min(ROOM_KIB) as u32).await;
         if !is_alone {
             // Other changes are in progress. Yield, so that this thread first reads all requests
-            // that have arrived. The changes of these requests are then written together, and share
-            // one sync and one request to each follower.
+            // that have arrived. The changes of these requests are then written together. They need
+            // only one disk sync, and one request to each follower.
             tokio::task::yield_now().await;
         }
         self.propose(&group, change).await
@@ -321,7 +321,8 @@ impl Replica {
         if is_first {
             self.runtime.spawn(self.clone().renew());
         }
-        // The task `renew` always sends a result. So the channel closes only if the node stops.
+        // The task that writes the renewals always sends a result. So the channel closes only if
+        // the node stops.
         renewed.await.unwrap_or(Err(Failure::NotLeader))
     }
 

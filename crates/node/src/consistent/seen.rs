@@ -57,9 +57,10 @@ impl Seen {
         }
     }
 
-    /// Determines the leader from this manager's Raft status (`group`) or from gossip (`news`). The
-    /// Raft status is preferred, unless `news` has a later term. This can happen to a former voter,
-    /// because it no longer receives Raft messages.
+    /// Determines the leader from this manager's Raft status (`group`) or from gossip (`news`). If
+    /// `news` has a later term than the Raft status, uses `news`. Otherwise, uses the Raft status.
+    /// For example, a former voter no longer receives Raft messages, so its Raft status can be
+    /// outdated.
     fn newest(group: Option<(ClusterId, &RaftStatus)>, news: Option<&LeaderNews>) -> Self {
         let is_old = |cluster: ClusterId, raft: &RaftStatus| {
             news.is_some_and(|news| news.cluster_id == cluster.0 && news.term > raft.term)

@@ -52,11 +52,10 @@ impl AgreedTime {
     pub(super) fn lead(&mut self, now: Duration) {
         self.follow(now);
         self.leads = true;
-        // Resume the clock at the value that it had when the previous leader's last message
-        // arrived. But do not use a moment more than `TIME_EVERY_MS` after the last applied
-        // command. A longer period without commands means that the previous leader had lost its
-        // majority. Clients could not renew their leases in that period, so the period must not
-        // count.
+        // Set the clock back to the moment when the last message from the previous leader arrived.
+        // But go back at least to `TIME_EVERY_MS` after the last applied command. A longer period
+        // without commands means that the previous leader had lost its majority. Clients could not
+        // renew their leases in that period, so the period must not count.
         let agreed = self.agreed + Duration::from_millis(TIME_EVERY_MS);
         self.clock.lead(self.led.min(agreed), now);
     }
@@ -72,8 +71,9 @@ impl AgreedTime {
     pub(super) fn follow(&mut self, now: Duration) {
         if std::mem::take(&mut self.leads) {
             self.led = now;
-            // Another manager might already be the leader. If the time from the applied commands
-            // (`heard`) is behind this manager's clock, set the clock back to that time.
+            // Another manager might already be the leader. `heard` is the time according to the
+            // applied commands. If this manager's clock is ahead of `heard`, set the clock back to
+            // `heard`.
             if self.heard.now_ms(now) < self.clock.now_ms(now) {
                 self.clock = self.heard;
             }

@@ -24,7 +24,7 @@ pub(super) struct Background {
     task: AbortHandle,
 }
 
-/// The part of the provider that its task uses to report addresses.
+/// The provider's task uses this value to report addresses.
 #[derive(Debug)]
 pub(super) struct Findings {
     provider: &'static str,

@@ -81,8 +81,8 @@ async fn follow(
         }
         tokio::select! {
             () = sleep(LOOK_INTERVAL) => {}
-            // The node's `Situation` has changed. With a new address, the node might be able to
-            // reach different peers. So read the file again.
+            // The node's `Situation` has changed. If the node has a new address, it might be able
+            // to reach different peers. So read the file again.
             changed = node.changed() => match changed {
                 Ok(()) => seen = None,
                 Err(_) => return,

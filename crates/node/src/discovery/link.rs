@@ -7,10 +7,10 @@
 //! is bound to the group's address. Both sockets select their interface explicitly, so no route is
 //! needed.
 //!
-//! A host can lose its membership in a multicast group. This happens if a network switch misses the
-//! host's membership reports, or if the interface goes down. To renew the membership, both sockets
-//! are opened again every minute, and after each change of the network. On loopback this is not
-//! needed.
+//! A host can lose its membership in a multicast group. This happens if a network switch does not
+//! receive the membership reports of the host, or if the interface goes down. To renew the
+//! membership, both sockets are opened again every minute, and after each change of the network. On
+//! loopback this is not needed.
 
 use std::future::Future;
 use std::io;
@@ -105,8 +105,8 @@ impl Link {
     }
 
     fn reopen(&mut self) {
-        // Close the old sockets first. When a new socket joins the multicast group, the kernel
-        // sends a membership report only if the host is not a member already.
+        // Close the old sockets first, so that the host leaves the multicast group. The kernel then
+        // sends a new membership report when the new socket joins the group.
         self.sockets = None;
         match Sockets::open(self.kind, self.here, self.port) {
             Ok(sockets) => {

@@ -36,9 +36,9 @@ pub(crate) struct Discovery {
 }
 
 impl Discovery {
-    /// Starts the chosen providers on the interface that has the address `here`. If
-    /// a provider does not work, the error and the remedy are reported, and the
-    /// provider tries again. The others continue.
+    /// Starts the chosen providers on the interface that has the address `here`. If a provider does
+    /// not work, the error and the remedy are reported, and the provider tries again. The other
+    /// providers continue.
     pub(crate) fn start(choices: &[options::Provider], here: HostIp, port: u16) -> Self {
         let (node, situation) = watch::channel(Situation { alone: true, here });
         let board = Board::default();
@@ -66,7 +66,7 @@ impl Discovery {
                 }
             };
             // Skip broadcast on loopback, because multicast reaches all nodes there. IPv6 has no
-            // broadcast. So skip broadcast on IPv6 too, if multicast is enabled (the default).
+            // broadcast. So if multicast is enabled (the default), skip broadcast on IPv6 too.
             let multicast = choices.contains(&options::Provider::Multicast);
             if kind == Kind::Broadcast
                 && (here.ip().is_loopback() || here.ip().is_ipv6() && multicast)

@@ -21,8 +21,8 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::udp;
 
-/// The largest number of packets within [`WAKES_SPAN`] for which the node wakes up individually. If
-/// more packets arrive, the node reads the socket on a timer instead.
+/// Normally, the node wakes up for each packet. If more than this number of packets arrive within
+/// [`WAKES_SPAN`], the node reads the socket on a timer instead.
 const WAKES_MAX: u32 = 8;
 const WAKES_SPAN: Duration = Duration::from_secs(1);
 /// The first interval between two reads when the node reads the socket on a timer. Each further
@@ -155,7 +155,8 @@ mod tests {
         packet.await.0
     }
 
-    /// Returns a receiver that has just received this many packets, and a socket that sends to it.
+    /// Returns a receiver, and a socket that sends to this receiver. The receiver has just received
+    /// `packets` packets.
     async fn after(packets: u32) -> (Receiver, Arc<UdpSocket>) {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_nonblocking(true).unwrap();

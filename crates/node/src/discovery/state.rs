@@ -1,5 +1,5 @@
-//! State: stores whether each provider works. These states can explain why a node finds no other
-//! nodes.
+//! State: stores whether each provider works. This information can explain why a node finds no
+//! other nodes.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -41,9 +41,9 @@ pub(crate) struct Loader {
     /// All writes in their order, including older writes of the same key. The core later selects
     /// the newest write of each key. That is faster than using a map here.
     entries: Vec<Entry>,
-    /// Maps each removed version of an entry to the length that `entries` had at the removal. The
-    /// removal applies only to the items before this index. This map stays small, because removals
-    /// are rare.
+    /// Maps each removed version of an entry to an index in `entries`. The index is the length of
+    /// `entries` at the time of the removal. The removal applies only to the items before this
+    /// index. This map stays small, because removals are rare.
     removed: HashMap<[u8; 24], usize>,
 }
 

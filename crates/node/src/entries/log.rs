@@ -22,8 +22,8 @@
 //!
 //! If another process removes a file while the node runs, the node can still write to the open
 //! file, but the data can never be read again. So a record counts as durable only if it is synced
-//! and all files of the log still exist. Otherwise the log is *lost*: it accepts no records until a
-//! new checkpoint of all entries is written.
+//! and all files of the log still exist. If a file is missing, the log is *lost*: it accepts no
+//! records until a new checkpoint of all entries is written.
 
 use std::io;
 
@@ -60,7 +60,7 @@ pub(crate) enum LogError {
     Wrong { file: String, wrong: Wrong },
 }
 
-/// The findings of `Log::open` that must be reported to the operator.
+/// The problems that `Log::open` has found. They must be reported to the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Opened {
     /// Set if a crash has left an incomplete record at the end of a file. Contains the file name
@@ -229,9 +229,9 @@ impl Log {
             }
             Err(error) => {
                 let lacked_space = is_full(&error) && current.unsynced() == 0;
-                // Continue in the same file only if the disk was full, and truncating the file has
-                // removed the failed record. After any other error, the contents of the file are
-                // unknown.
+                // Continue in the same file only if two conditions are true: the disk was full, and
+                // the failed record was removed by truncating the file. After any other error, the
+                // contents of the file are unknown.
                 if !current.cut() || !lacked_space {
                     self.current = None;
                 }
@@ -249,8 +249,8 @@ impl Log {
             return;
         };
         let before = current.room();
-        // Allocate twice as much as `append` asks for. Then the next call of `append` does not have
-        // to allocate space, unless its record is large.
+        // Allocate twice as much as `append` asks for. Then the next call of `append` has to
+        // allocate space only for a large record.
         let made = current.make_room(2 * self.room_bytes).and_then(|_| {
             if current.room() > before {
                 current.sync()?;

@@ -21,7 +21,7 @@ struct State<T> {
     /// Whether a queued job is urgent. If so, the writer thread does not wait for more requests.
     urgent: bool,
     closed: bool,
-    /// The number of client requests that the writer thread waits for; `None` if the thread is not
+    /// How many client requests the writer thread wants to collect; `None` if the thread is not
     /// waiting.
     wanted: Option<usize>,
 }

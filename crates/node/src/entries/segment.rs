@@ -7,9 +7,9 @@
 //! invalid record is within these bytes, the previous file is damaged. Any data after these bytes
 //! was never acknowledged, and is ignored.
 //!
-//! The valid length of the newest log file is not stored anywhere. This file counts as damaged if a
-//! valid record follows an invalid record. A crash cannot have this effect, because each record is
-//! synced before the next record is written.
+//! The valid length of the newest log file is not stored anywhere. The newest file counts as
+//! damaged if a valid record follows an invalid record. A crash cannot have this effect, because
+//! each record is synced before the next record is written.
 
 use dui_disk::{FRAME_BYTES_MAX, Format, Frames, ReadError};
 

@@ -270,9 +270,9 @@ fn a_newer_format_is_told_apart_from_damage() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
-    /// Tests that a flipped bit is reported as damage. The exception is the last record, where a
-    /// flipped bit can look like an incomplete write before a crash. In that case, the record is
-    /// reported as incomplete and is skipped.
+    /// Tests that a flipped bit is reported as damage. The exception is the last record. There, a
+    /// flipped bit can look like a write that was interrupted by a crash. In that case, the record
+    /// is reported as incomplete and is skipped.
     #[test]
     fn a_flipped_bit_is_named_and_never_served(at in any::<prop::sample::Index>(), bit in 0..8_u8, which in any::<prop::sample::Index>()) {
         let disk = Memory::default();

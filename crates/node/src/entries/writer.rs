@@ -8,7 +8,7 @@
 //! reduces the number of syncs.
 //!
 //! If another process removes the log files, the thread writes all entries again as soon as the log
-//! directory exists. Writes are not reported as stored until this rewrite is complete.
+//! directory exists. Client writes are reported as stored only after this rewrite is complete.
 //!
 //! A sync blocks its thread. So the writer has its own thread, and the node can answer probes
 //! during a sync.
@@ -28,8 +28,8 @@ use super::{Kept, format};
 use crate::storage::{GONE_REMEDY, Store};
 use crate::timings::Timings;
 
-/// The size in bytes at which the writer stops collecting entries, and writes them as one log
-/// record. Entries are never split, so a record can exceed this size by up to one entry.
+/// When the collected entries reach this size in bytes, the writer writes them as one log record.
+/// Entries are never split, so a record can exceed this size by up to one entry.
 const GROUP_BYTES: usize = 4 << 20;
 /// Time between two attempts to write all entries again, after another process has removed files of
 /// the log.
@@ -185,8 +185,8 @@ struct Desk {
     copying: bool,
     /// Whether the most recent checkpoint has failed.
     copies_fail: bool,
-    /// The time of the next attempt to write all entries again, if another process has removed
-    /// files of the log.
+    /// If another process has removed files of the log, all entries must be written again. This is
+    /// the time of the next attempt.
     anew_at: Instant,
     pace: Pace,
     syncs: Timings,
@@ -195,9 +195,9 @@ struct Desk {
 /// Decides how long the writer waits for more writes, so that it can sync them as one group.
 #[derive(Debug, Default)]
 struct Pace {
-    /// The number of client requests that the next group of writes waits for. It is the number of
-    /// requests in the previous group, plus the number of requests that arrived while that group
-    /// was written.
+    /// How many client requests the writer wants to collect for the next group. This is the sum of
+    /// two numbers: the requests in the previous group, and the requests that arrived while that
+    /// group was being written.
     expected: usize,
     /// How long it took to write and sync the previous group of writes.
     sync: Duration,
@@ -395,8 +395,8 @@ impl Desk {
     }
 
     /// Checks whether the disk has recovered from a failure. Called after a successful write. A
-    /// full disk may still accept small records. So the disk counts as working again only if it has
-    /// room for the largest record that could not be written.
+    /// full disk may still accept small records. So look at the largest record that could not be
+    /// written. The disk has recovered only if it has room for a record of this size.
     fn note_success(&mut self, bytes: usize) {
         let Some(largest) = self.failing else {
             return;
@@ -413,7 +413,7 @@ impl Desk {
     }
 
     /// Returns a human-readable description of `error`, and whether the disk is full. Also logs the
-    /// error, but only once until the disk has recovered.
+    /// error if `failing` is not set yet. So a disk failure is logged only once.
     fn complain(&mut self, error: &io::Error) -> (String, bool) {
         let remedy = remedy(error);
         if self.failing.is_none() {
@@ -451,7 +451,7 @@ struct Group {
     batch: Option<u64>,
     /// The number of client requests that wait for these changes.
     requests: usize,
-    /// If an earlier part of the batch has failed: the reason, and whether the disk
+    /// Set if an earlier part of the batch has failed. Contains the reason, and whether the disk
     /// was full.
     failed: Option<(String, bool)>,
 }

@@ -27,20 +27,21 @@ const GATHER: Duration = Duration::from_millis(20);
 /// How often the task checks the node's address if the kernel sends no notification.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// The capacity of the channel that carries reports about network changes to the node's main loop.
+/// The capacity of the channel to the node's main loop. The channel carries reports about network
+/// changes.
 const NEWS_MAX: usize = 8;
 
 /// Reports that the network has changed, or may have changed.
 #[derive(Debug)]
 pub(crate) struct News {
     /// The address that the node must use from now on. The value is `None` if the node keeps its
-    /// address, or if there is no usable one.
+    /// address, or if there is no usable address.
     pub(crate) location: Option<Location>,
     /// Whether the kernel has reported a change.
     pub(crate) network: bool,
 }
 
-/// Reports changes of the network until this value is dropped.
+/// Watches the network, and reports each change. Dropping this value stops the reports.
 #[derive(Debug)]
 pub(crate) struct Follower {
     news: mpsc::Receiver<News>,

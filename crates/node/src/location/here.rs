@@ -20,8 +20,8 @@ pub(super) struct Candidate {
     /// The network mask of an IPv4 address.
     pub(super) netmask: Option<Ipv4Addr>,
     pub(super) rank: Rank,
-    /// Whether the interface seems to be connected only to containers or virtual machines of this
-    /// host.
+    /// Whether the interface seems to be local: it connects only to containers or virtual machines
+    /// of this host.
     pub(super) inside: bool,
 }
 
@@ -34,8 +34,8 @@ pub(super) enum Rank {
     /// A deprecated address, which expires soon. It must not be used for new connections
     /// (RFC 4862, section 5.5.4).
     Deprecated,
-    /// A self-assigned address (RFC 3927). The machine uses such an address only until the network
-    /// assigns an address.
+    /// A self-assigned address (RFC 3927). The machine stops using such an address when the network
+    /// assigns a regular address.
     LinkLocal,
 }
 
@@ -59,8 +59,8 @@ impl Candidate {
     }
 
     /// How suitable this address is for a node. Smaller values are better. IPv4 is preferred,
-    /// because other nodes often have only IPv4 addresses in their configuration, and they must be
-    /// able to reach this node.
+    /// because other nodes must be able to reach this node. Their configuration often contains only
+    /// IPv4 addresses.
     pub(super) fn worth(&self) -> (bool, bool, bool, Rank) {
         let made_up = self.rank == Rank::LinkLocal;
         (self.inside, made_up, self.address.is_ipv6(), self.rank)
@@ -74,16 +74,16 @@ impl Candidate {
     }
 }
 
-/// All addresses of interfaces that are up. An address is left out while the kernel's duplicate
-/// address detection is still running for it.
+/// All addresses of interfaces that are up. An address is left out if the kernel is still checking
+/// it for duplicates (duplicate address detection).
 ///
 /// # Errors
 /// If the operating system cannot list the addresses.
 pub(super) fn candidates() -> io::Result<Vec<Candidate>> {
     // Without `/proc`, all addresses count as stable. That is correct for most addresses.
     let flags = ipv6_flags(&std::fs::read_to_string("/proc/net/if_inet6").unwrap_or_default());
-    // If the interfaces cannot be listed, continue without the list. The list only adds details,
-    // such as alternative interface names and which bridges are empty.
+    // If the interfaces cannot be listed, continue without the list. The list only adds details.
+    // For example, it has alternative interface names, and it shows which bridges are empty.
     let links = links().unwrap_or_default();
     let empty = empty_bridges(&links);
     let ways_out = [ANYWHERE_V4, ANYWHERE_V6].map(source_toward);

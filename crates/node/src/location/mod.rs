@@ -12,9 +12,9 @@
 //!
 //! If no rule selects an address, the start fails with an error that lists the available addresses.
 //! After each change of the network, the rules apply again: see [`follow`]. The node normally keeps
-//! its current address. It switches if that address disappears, if a more suitable address appears,
-//! or if one of the first three rules selects another address. A new route alone does not change
-//! the node's address.
+//! its current address. The node changes its address in three cases: the address disappears, a more
+//! suitable address appears, or one of the first three rules selects another address. A new route
+//! alone does not change the node's address.
 
 mod addresses;
 pub(crate) mod follow;
@@ -42,8 +42,8 @@ use view::{View, list, show};
 /// The longest time that a starting node waits for DNS lookups.
 const START_PATIENCE: Duration = Duration::from_secs(2);
 
-/// The largest number of peers whose routes are checked to select this node's address (rule 4 of
-/// the module documentation).
+/// To select its address, the node checks the routes to at most this many peers (rule 4 of the
+/// module documentation).
 const PEERS_MAX: usize = 16;
 
 impl Options {

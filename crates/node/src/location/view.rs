@@ -24,8 +24,8 @@ pub(super) struct View<'a> {
 
 impl View<'_> {
     /// Returns `Some(true)` if the node must use IPv4, `Some(false)` if it must use IPv6, and
-    /// `None` if both are possible. A running node keeps its IP version, because some of its peers
-    /// might not support the other version.
+    /// `None` if both are possible. A running node never switches between IPv4 and IPv6, because
+    /// some of its peers might not support the other version.
     pub(super) fn family(&self, bind: &Place) -> Option<bool> {
         match (self.current, bind) {
             (Some(current), _) => Some(current.bind().ip().is_ipv4()),
@@ -89,8 +89,7 @@ impl View<'_> {
     }
 
     /// The addresses that can be selected automatically. Loopback addresses are left out. An
-    /// address that expires soon is included only if there is no better address of the same IP
-    /// version.
+    /// address that expires soon is left out if there is a better address of the same IP version.
     pub(super) fn possible(&self, family: Option<bool>) -> Vec<&Candidate> {
         let beyond = self.here.iter().filter(|it| !it.address.is_loopback());
         let wanted = |it: &&Candidate| family.is_none_or(|ipv4| it.address.is_ipv4() == ipv4);
@@ -136,8 +135,8 @@ impl View<'_> {
 /// Lists the addresses from which an operator can choose.
 pub(super) fn list(here: &[Candidate]) -> String {
     let beyond = |it: &&Candidate| it.usable() && !it.address.is_loopback();
-    // Every interface has a link-local IPv6 address. So show link-local addresses only if the
-    // machine has no other non-loopback address.
+    // Every interface has a link-local IPv6 address. So these addresses are normally hidden. Show
+    // them only if all other addresses of the machine are loopback addresses.
     let all = !here.iter().any(|candidate| beyond(&candidate));
     let shown = here.iter().filter(|candidate| all || candidate.usable());
     let list: Vec<String> = shown.map(show).collect();

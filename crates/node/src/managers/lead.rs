@@ -31,21 +31,21 @@ pub(crate) const ASK_MAX: Duration = Duration::from_secs(1);
 const DEPART_MAX: Duration = Duration::from_secs(2);
 /// The longest time that a leaving leader waits for another manager to replace it as a voter.
 const PREPARE_MAX: Duration = Duration::from_millis(750);
-/// The timeout for a request that checks whether a manager has loaded its state. If the state is
-/// loaded, the answer takes much less time.
+/// The timeout for asking a manager whether it has loaded its state. A manager that has loaded its
+/// state answers long before this timeout.
 const READY_MAX: Duration = Duration::from_millis(100);
 /// The longest time that the old leader waits for the new leader's `Elected` record after a
 /// leadership transfer.
 const CLAIM_MAX: Duration = Duration::from_millis(100);
 
-/// The longest time that the leader works on an operator's request before it returns an
-/// error. If a majority answers, a request takes much less time.
+/// The longest time that the leader works on an operator's request before it returns an error. If a
+/// majority answers, a request finishes long before this limit.
 const ROUND_MAX: Duration = Duration::from_secs(10);
 /// The timeout for the leadership check before a backup. In this check, a majority of the voters
 /// must confirm that this manager is still the leader.
 const CONFIRM_MAX: Duration = Duration::from_secs(2);
-/// The longest time that an operator's command waits until the managers have abandoned a bootstrap
-/// proposal.
+/// An operator can ask the managers to abandon a bootstrap proposal. This is the longest time that
+/// the operator's command waits for the result.
 const ABANDON_MAX: Duration = Duration::from_secs(10);
 
 /// Writes a command to the Raft log, and reports the result to the manager's main task.
@@ -190,8 +190,8 @@ pub(crate) fn back_up(
 }
 
 /// Repeatedly asks the group's leader to hand over leadership to this manager. Stops as soon as the
-/// Raft group has decided whether to create the cluster. Later requests would only disturb the
-/// leader of the new cluster.
+/// Raft group has decided whether to create the cluster. Later requests would be useless, and would
+/// disturb the leader of the new cluster.
 pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClient) {
     let (mut watch, mut agreed) = (group.watch_status(), group.agreed());
     let asking = async {
@@ -220,10 +220,10 @@ pub(crate) async fn ask_for_leadership(group: Group, me: NodeId, calls: RpcClien
     let _ = timeout(ABANDON_MAX, asking).await;
 }
 
-/// Waits until this manager has applied the `Elected` record of a new leader, whose term is higher
-/// than `term`. After that record is applied, this manager knows the result of all writes that its
-/// clients have sent. Without this wait, the process might exit before the clients get these
-/// results.
+/// Waits until this manager has applied an `Elected` record with a term higher than `term`. A new
+/// leader writes such a record. After that record is applied, this manager knows the result of all
+/// writes that its clients have sent. Without this wait, the process might exit before the clients
+/// get these results.
 async fn await_successor(group: &Group, term: u64) {
     let mut agreed = group.agreed();
     let is_claimed = |agreed: &Agreed| agreed.state.election().is_some_and(|it| it.term > term);
@@ -248,9 +248,9 @@ pub(crate) struct Departure {
 }
 
 impl Departure {
-    /// Hands over leadership. If this manager is leaving permanently, it also stops being a voter.
-    /// The function stops trying after a timeout, because the other managers can continue without
-    /// this manager.
+    /// Hands over leadership. If this manager is leaving permanently, the manager also stops being
+    /// a voter. The function stops trying after a timeout, because the other managers can continue
+    /// without this manager.
     pub(crate) async fn go(mut self, ticket: Option<Ticket>, sender: mpsc::Sender<Message>) {
         let by = Instant::now() + DEPART_MAX;
         let going = async {

@@ -89,8 +89,8 @@ impl Handle {
     /// Sends an operator's request to the leader.
     ///
     /// # Errors
-    /// [`NotDone`]. Nothing was changed, unless its code is `no_answer` or
-    /// `outcome_unknown`.
+    /// [`NotDone`]. If the error code is `no_answer` or `outcome_unknown`, the result is unknown.
+    /// With any other code, nothing was changed.
     pub async fn operate(&self, operation: Operation) -> Result<(), NotDone> {
         let leader = self.leader().await;
         let leader = leader.map_err(|gone| NotDone::new("stopped", gone.to_string()))?;

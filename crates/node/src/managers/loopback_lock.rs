@@ -6,8 +6,8 @@
 //! ends. Like loopback addresses, the names are local to a network namespace. There are three kinds
 //! of names:
 //!
-//! - The manager that binds `\0dui/CLUSTER/founder` creates the cluster alone. The
-//!   others cannot bind the name, so they join.
+//! - The manager that binds `\0dui/CLUSTER/founder` creates the cluster alone. The other managers
+//!   cannot bind the name, so they join that cluster.
 //! - Each manager that belongs to a cluster binds one of the sixteen names `seat/N`. A manager
 //!   creates a cluster only if all of these names are free.
 //! - If a cluster has lost its majority permanently, the manager that binds `heir/ID` creates a new
@@ -92,8 +92,8 @@ impl LoopbackLock {
         Ok(())
     }
 
-    /// Releases the abstract socket name `heir/ID`, so that another manager can create the cluster
-    /// that replaces the lost cluster `ID`.
+    /// Releases the abstract socket name `heir/ID`. Another manager can then create a replacement
+    /// for the lost cluster `ID`.
     pub(crate) fn release(&mut self) {
         self.successor = None;
     }

@@ -1,9 +1,9 @@
 //! Managers: connects this node to the Raft consensus of the managers.
 //!
 //! This module runs on every node, including workers. Only managers take part in the bootstrap and
-//! in the Raft group. The leader spreads the decisions of the group by gossip, and all other nodes
-//! learn them from that gossip. The decision logic is in the crate `dui-managers`. This module
-//! gives that logic access to the disk, the network and the clock.
+//! in the Raft group. The leader sends the decisions of the group to all other nodes by gossip. The
+//! decision logic is in the crate `dui-managers`. This module gives that logic access to the disk,
+//! the network and the clock.
 
 mod lead;
 mod leader;

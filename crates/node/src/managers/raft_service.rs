@@ -53,8 +53,9 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
             let request = ManagerRequest::Rpc(from, request);
             match managers.request(request).await? {
                 Reply::Response(response) => response,
-                // Do not send the backup data, which can be too large for one message. Another node
-                // requests a backup only to check whether this leader still has a majority.
+                // Do not send the backup data, which can be too large for one message. Other nodes
+                // do not need the data. They request a backup to check whether this leader still
+                // has a majority.
                 Reply::Backup(_) => Response::Done,
                 _ => return None,
             }

@@ -128,7 +128,7 @@ pub(crate) fn write(store: &Store, id: NodeId, written: &Written) -> io::Result<
 /// Reads the record that the node `id` has written.
 ///
 /// # Errors
-/// The outer `Result` has an error if the file system fails. The inner `Result` has the error
+/// The outer `Result` is an error if the file system fails. The inner `Result` is the error
 /// [`Lost`] if the record cannot be used.
 pub(crate) fn read(store: &Store, id: NodeId) -> io::Result<Result<Written, Lost>> {
     let Some(bytes) = store.read(FILE, RECORD_BYTES_MAX)? else {
@@ -157,8 +157,8 @@ pub(crate) fn remove_unfinished(store: &Store, group: ClusterId) -> io::Result<u
     store::remove_unfinished(&group_directory(store, group))
 }
 
-/// Renames the bootstrap record and the Raft data that a node with an earlier id has left in this
-/// directory. These files must not be used again, but they are not deleted.
+/// Renames the bootstrap record and the Raft data in this directory, because they belong to an
+/// earlier node id. These files must not be used again, but they are not deleted.
 ///
 /// # Errors
 /// An error of the file system.

@@ -35,19 +35,19 @@ pub struct Recovered {
     /// The revision at which this manager became the leader of the new cluster. This
     /// revision is the first fencing token.
     pub revision: u64,
-    /// The number of records in the manager's log that might not have been committed. The
-    /// new cluster contains these records.
+    /// How many records of the manager's log were possibly uncommitted. The new cluster contains
+    /// these records.
     pub records_unknown: u64,
 }
 
 impl Handle {
     /// Creates a new cluster from this manager's data, after most voters of the old cluster were
-    /// lost permanently. No other manager takes part. Returns an error if a majority of the voters
-    /// is alive, unless `force` is set.
+    /// lost permanently. No other manager takes part. If a majority of the voters is alive, this
+    /// function returns an error. `force` skips this check.
     ///
     /// # Errors
-    /// [`NotDone`]. Nothing was changed, unless its code is `no_answer` or
-    /// `outcome_unknown`.
+    /// [`NotDone`]. If the error code is `no_answer` or `outcome_unknown`, the result is unknown.
+    /// With any other code, nothing was changed.
     pub async fn recover_quorum(&self, force: bool) -> Result<Recovered, NotDone> {
         let began = Instant::now();
         loop {
@@ -102,8 +102,8 @@ impl Handle {
         self.order(Order::Reset, done).await?
     }
 
-    /// Abandons the bootstrap proposal that this manager has accepted, unless the managers have
-    /// already decided on the proposal.
+    /// Abandons the bootstrap proposal that this manager has accepted. This is not possible if the
+    /// managers have already decided on the proposal.
     ///
     /// # Errors
     /// [`NotDone`]: `not_founding` if there is no proposal, `no_quorum` if too few of the proposed

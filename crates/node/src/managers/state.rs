@@ -26,9 +26,9 @@ pub(crate) enum Message {
     Input(Input),
     /// A request, and the sender for its answer.
     Request(ManagerRequest, oneshot::Sender<Reply>),
-    /// Another manager has sent a Raft request for this cluster. So the sender expects this manager
-    /// to be in the cluster's Raft group. If the group is running, the manager's main task returns
-    /// the group through the channel.
+    /// Another manager has sent a Raft request for this cluster. This means that the other manager
+    /// expects this manager to be in the cluster's Raft group. If the group is running, the
+    /// manager's main task returns the group through the channel.
     Group(ClusterId, oneshot::Sender<Option<Group>>),
 }
 
@@ -107,12 +107,13 @@ pub(crate) struct ManagersState {
     pub(super) group: Mutex<Option<Group>>,
     pub(super) view_history: Mutex<ViewHistory>,
     pub(super) why: Mutex<String>,
-    /// Whether gossip reports a leader, but this manager's own Raft status contradicts that report.
+    /// `true` if there is a leader according to gossip, but this manager's own Raft status
+    /// contradicts the gossip.
     pub(super) doubt: AtomicBool,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
-    /// The conditions that this node waits for before it is ready. The value is `None`
-    /// without `--expect`.
+    /// The conditions that must be true before this node is ready. The value is `None` without
+    /// `--expect`.
     waits: Option<Waits>,
 }
 
@@ -125,10 +126,10 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
-    /// Whether the manager is ready. There must be a leader. A manager without a data directory
-    /// must also be a voter, unless there are enough other voters. These conditions protect the
-    /// majority during a rolling restart, in which the next manager is stopped as soon as this
-    /// manager is ready.
+    /// Whether the manager is ready. There must be a leader. If the manager has no data directory,
+    /// one more condition applies: this manager is a voter, or the cluster already has at least
+    /// `expect` voters. These conditions protect the majority during a rolling restart. In a
+    /// rolling restart, the next manager is stopped as soon as this manager is ready.
     pub(crate) fn is_over(self, leader: &LeaderStatus) -> bool {
         let voters = leader.news.iter().flat_map(|news| &news.voters);
         let full = voters.clone().count() >= self.expect as usize;
@@ -182,7 +183,7 @@ impl ManagersState {
     /// Asks the manager to hand over its duties. Waits until the manager has finished, but no
     /// longer than `limit`.
     pub(crate) async fn depart(&self, limit: Duration) {
-        // The node leaves even if this times out.
+        // Ignore a timeout. The node leaves even if the manager has not finished.
         let _ = tokio::time::timeout(limit, self.request(ManagerRequest::Depart)).await;
     }
 

@@ -3,7 +3,7 @@
 //! Voters and learners read the views from their Raft log. The other nodes learn by gossip that
 //! there is a newer view. Then they ask a voter for the views that they have missed. So every node
 //! gets the same views in the same order. If a node was offline for a long time, the node first
-//! receives a complete member list, and then the views that follow this list.
+//! receives a complete member list. Then it receives the views that are newer than this list.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -136,7 +136,7 @@ mod tests {
             Vec::<u64>::new()
         );
         assert_eq!(view_history.members().len(), 1);
-        // The views of another cluster replace the old ones.
+        // Views from another cluster replace all stored views.
         let next = Views::Next(vec![view(1)]);
         assert_eq!(numbers(&view_history.take(ClusterId(2), next)), [1]);
     }

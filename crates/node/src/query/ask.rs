@@ -50,7 +50,7 @@ pub enum NoAnswer {
 }
 
 /// The channel on which a program receives its queries. Dropping this value unregisters the
-/// program, and another program can then answer the queries.
+/// program. Another program can then answer the queries.
 #[derive(Debug)]
 pub struct Queries {
     received: mpsc::Receiver<Query>,
@@ -76,8 +76,8 @@ impl Queries {
 
 impl Handle {
     /// Registers a program to answer queries that are sent to this node. If `name` is set, the
-    /// program gets the queries with this name. Otherwise, the program gets all queries that no
-    /// other program has registered for.
+    /// program gets the queries with this name. If `name` is `None`, the program gets all queries
+    /// that no other program answers.
     pub fn answer_queries(&self, name: Option<String>) -> Queries {
         Queries {
             received: self.desk.open(name),

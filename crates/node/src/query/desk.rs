@@ -46,7 +46,7 @@ pub(crate) struct Desk(Mutex<Vec<Program>>);
 
 #[derive(Debug)]
 struct Program {
-    /// The program answers only queries of this name. If this is `None`, the program answers all
+    /// The name of the queries that the program answers. If this is `None`, the program answers all
     /// queries for which there is no other program.
     name: Option<String>,
     queries: mpsc::Sender<Query>,

@@ -34,8 +34,9 @@ struct Response {
 
 #[derive(Clone, PartialEq, Message)]
 struct Answered {
-    /// The kind of the reply. 1 means that `payload` is the answer. 2 means that no program answers
-    /// such queries. 3 means that the program has not answered in time.
+    /// The kind of the reply. The value 1 means that `payload` is the answer. The value 2 means
+    /// that no program answers such queries. The value 3 means that the program has not answered in
+    /// time.
     #[prost(uint32, tag = "1")]
     how: u32,
     #[prost(bytes = "vec", tag = "2")]
@@ -134,7 +135,7 @@ mod tests {
     #[test]
     fn queries_and_answers_are_read_as_written() {
         let sent = question().encode();
-        // If these bytes change, the wire format has changed.
+        // These bytes are the wire format, so they must not change.
         let golden = [
             0xc2, 0x02, 14, 0x0a, 4, b'l', b'o', b'a', b'd', 0x12, 3, b'c', b'p', b'u', 0x18, 0x88,
             0x27,

@@ -113,8 +113,8 @@ fn resolver(servers: &Servers, ipv4: bool) -> Result<TokioResolver, NetError> {
     builder.build()
 }
 
-/// Reads at most [`FILE_BYTES_MAX`] bytes of a file. A line that crosses this limit is dropped. If
-/// the file is a pipe, this does not wait for data.
+/// Reads at most [`FILE_BYTES_MAX`] bytes of a file. If the limit is in the middle of a line, that
+/// line is dropped. If the file is a pipe, this function does not wait for data.
 fn read(path: &str) -> io::Result<Vec<u8>> {
     let mut options = OpenOptions::new();
     let nonblocking = OFlag::O_NONBLOCK.bits();

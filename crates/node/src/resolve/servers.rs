@@ -15,7 +15,7 @@ use crate::interfaces::link_local_on;
 /// The largest number of search domains that are tried. The C library tries fewer domains.
 const SEARCH_MAX: usize = 32;
 
-/// The largest number of bytes of an invalid line that are quoted in an error message.
+/// An error message quotes at most this many bytes of an invalid line.
 const LINE_SHOWN: usize = 60;
 
 /// The parsed contents of `/etc/resolv.conf`.
@@ -64,8 +64,8 @@ impl Servers {
     pub(super) fn options(&self) -> ResolverOpts {
         let mut options = ResolverOpts::default();
         options.edns0 = self.config.edns0;
-        // Let the kernel choose the random source ports. The resolver library could also choose
-        // them, but then it would drop the interface of a link-local address.
+        // Let the kernel choose the random source ports. If the resolver library chose the ports,
+        // it would lose the interface index of a link-local address.
         options.os_port_selection = true;
         options
     }

@@ -1,7 +1,7 @@
 //! Assembly: reassembles messages from the frames of a connection.
 //!
-//! The node has a memory [budget](Budget) for incoming messages. Each frame is charged to this
-//! budget when it arrives. If the budget is used up, the connection stops reading until memory is
+//! The node has a memory [budget](Budget) for incoming messages. When a frame arrives, its size is
+//! reserved in this budget. If the budget is used up, the connection stops reading until memory is
 //! free again. If the rest of a message does not arrive, the connection is closed, which frees the
 //! memory.
 
@@ -44,8 +44,8 @@ pub(super) struct Message {
     pub(super) account: Account,
 }
 
-/// The connection must be closed: the other side has sent an invalid frame or too much
-/// data, or it sends too slowly.
+/// The connection must be closed. The other side has sent an invalid frame, has sent too much data,
+/// or is sending too slowly.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Unfit;
 

@@ -70,7 +70,7 @@ impl RpcClient {
         }))
     }
 
-    /// The number of requests that this node has made, including those that got no response.
+    /// The number of requests that this node has made, including requests that got no response.
     pub(crate) fn made(&self) -> u64 {
         self.0.made.load(Ordering::Relaxed)
     }
@@ -104,7 +104,7 @@ impl RpcClient {
             }
         });
         let closed = |error| Unreached(format!("{to} closed the connection: {error}"));
-        // Write the hello message with a single call, so that it is sent as one frame.
+        // Write the *hello* message with a single call, so that it is sent as one frame.
         tunnel.write_all(&hello).await.map_err(closed)?;
         tunnel.flush().await.map_err(closed)?;
         Ok(tunnel)

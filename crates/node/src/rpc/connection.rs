@@ -32,9 +32,9 @@ struct Shared {
     /// The callers that wait for a response, indexed by request number.
     waiting: Mutex<HashMap<u32, oneshot::Sender<Vec<u8>>>>,
     silence: Mutex<Silence>,
-    /// Whether a caller gave up after only a part of its request was sent. The connection is then
-    /// unusable. The other node waits for the rest of the request, and closes the connection
-    /// after a timeout.
+    /// Whether a caller gave up in the middle of sending its request. The connection is then
+    /// unusable. The other node waits for the rest of the request, and closes the connection after
+    /// a timeout.
     broken_off: AtomicBool,
 }
 

@@ -42,16 +42,16 @@ const IDLE_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of concurrent requests on one connection.
 const OPEN_MAX: usize = 64;
 /// The maximum number of queued frames in each direction of a connection. These queues are short,
-/// because their memory is not charged to the node's memory budget. Further data waits in other
-/// buffers, which are charged to the budget.
+/// because they do not count towards the node's memory budget. Further data waits in other buffers,
+/// which count towards the budget.
 const QUEUE_FRAMES_MAX: usize = 4;
 /// The size of a frame's header: 4 bytes for the message number, and 1 byte that marks the last
 /// frame of a message.
 const HEAD_BYTES: usize = 5;
 const PART_BYTES_MAX: usize = dui_core::wire::FRAME_BYTES_MAX - HEAD_BYTES;
 
-/// The largest size, in bytes, of a message that does not count towards the node's memory budget.
-/// Heartbeats and votes are smaller, so they never have to wait for free memory.
+/// Messages up to this size, in bytes, do not count towards the node's memory budget. Heartbeats
+/// and votes are smaller, so they never have to wait for free memory.
 const UNCOUNTED_BYTES: usize = 4 << 10;
 
 const MARK: u8 = 0;
@@ -88,7 +88,7 @@ fn hello(kind: Kind, cluster: &ClusterName, from: NodeId, to: NodeId) -> Vec<u8>
 }
 
 /// Reads the kind and the caller from the first frame of a connection. Returns `None` if the frame
-/// is not for `me` in this cluster.
+/// is for another cluster, or for a node other than `me`.
 fn caller(frame: &[u8], cluster: &ClusterName, me: NodeId) -> Option<(Kind, NodeId)> {
     let [MARK, kind, body @ ..] = frame else {
         return None;

@@ -35,8 +35,8 @@ pub(crate) trait Service: Send + Sync + 'static {
 pub(crate) struct RpcServer {
     cluster: ClusterName,
     me: NodeId,
-    /// The service that answers requests. Until the service is set, the server closes incoming RPC
-    /// connections.
+    /// The service that answers requests. If the service is not set yet, the server closes incoming
+    /// RPC connections.
     service: OnceLock<Arc<dyn Service>>,
     tunnels: Arc<Tunnels>,
     /// The memory budget for requests and their responses.
@@ -138,9 +138,9 @@ pub(crate) fn is_hello(frame: &[u8]) -> bool {
 /// dropped.
 async fn respond(number: u32, answer: &[u8], mut account: Account, frames: &mpsc::Sender<Vec<u8>>) {
     if answer.len() > UNCOUNTED_BYTES {
-        // First release the memory budget that the request has reserved. Otherwise, several
-        // responses could deadlock, because each response would keep its reservation while it waits
-        // for more memory.
+        // First release the memory budget that the request has reserved. Otherwise, each response
+        // would keep its reservation while it waits for more memory. Several such responses could
+        // deadlock.
         account = account.another();
         tokio::select! {
             room = timeout(BUDGET_WAIT_MAX, account.wait(answer.len())) => if room.is_err() {

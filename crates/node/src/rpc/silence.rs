@@ -75,7 +75,8 @@ mod tests {
         assert_eq!(silence.standing(), Standing::Doubtful);
 
         // A request begins at time 6. While this request is pending, the response to an earlier
-        // request arrives. So this request does not count as unanswered.
+        // request arrives. This response resets the counter. So the request from time 6 does not
+        // count as unanswered.
         silence = Silence::new(at(7));
         silence.note_unanswered(at(6), at(9));
         assert_eq!(silence.standing(), Standing::Works);

@@ -134,7 +134,7 @@ async fn a_decision_about_entries_that_misses_the_disk_is_reported() {
     let mut shell = shell(parted_peer(), &store);
     let mut recovering = Box::pin(shell.recover_shared(SharedChoice::Keep));
 
-    // Let the first write succeed: it stores the state from before the decision. Then fill the
+    // Let the first write succeed: it stores the old state, without the decision. Then fill the
     // disk, so that the decision itself cannot be stored.
     let first = poll_fn(|context| Poll::Ready(recovering.as_mut().poll(context))).await;
     assert!(first.is_pending());

@@ -13,8 +13,8 @@ use nix::unistd::Uid;
 /// Checks whether other users have too much access to the directory. If so, returns a description
 /// of the problem, and a shell command that fixes the problem.
 ///
-/// It is no problem if the Unix group can list the directory, because only the owner can read the
-/// files.
+/// The Unix group is allowed to list the directory. This is harmless, because only the owner can
+/// read the files.
 pub(super) fn of_others(dir: &Path, found: &Metadata) -> Option<(String, String)> {
     let (us, owner, mode) = (Uid::effective().as_raw(), found.uid(), found.mode() & 0o777);
     let dir = dir.display();

@@ -34,8 +34,8 @@ struct Body {
     founding: bool,
     known: Vec<KnownLine>,
     forgotten: Vec<String>,
-    /// For each other node: the time when this node last exchanged shared entries with it. Files
-    /// that were written before dui had shared entries do not have this field.
+    /// For each other node: the time when this node last exchanged shared entries with that node.
+    /// This field is missing in files from old versions of dui, which had no shared entries.
     #[serde(default)]
     contacts: Vec<ContactLine>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -81,7 +81,7 @@ pub enum StorageError {
         /// The directory.
         dir: PathBuf,
     },
-    /// The process can open no more files. The directory itself is not the problem.
+    /// The process has reached its limit of open files. The directory itself is not the problem.
     #[error(
         "cannot open the files of data directory {}: {source}; {FILES_REMEDY}", dir.display()
     )]
@@ -202,8 +202,8 @@ impl Store {
         self.root.path()
     }
 
-    /// The data directory as a `Directory`. If a subdirectory is opened inside this value, its
-    /// checks for missing files also cover the files of the data directory.
+    /// The data directory as a `Directory`. Subdirectories can be opened from this value. When such
+    /// a subdirectory checks for missing files, it also checks the files of the data directory.
     pub(crate) fn root(&self) -> &Arc<Directory> {
         &self.root
     }
@@ -568,8 +568,8 @@ mod tests {
         store.heal().unwrap();
         store.root().check().unwrap();
 
-        // Remove the directory. `heal` must not create it again, because a missing directory may be
-        // on a disk that is not mounted.
+        // Remove the directory. `heal` must not create it again, because the cause of a missing
+        // directory might be an unmounted disk.
         fs::remove_dir_all(&dir).unwrap();
         for _ in 0..2 {
             let error = store.heal().unwrap_err();

@@ -24,8 +24,8 @@ use tokio::time::{Instant, sleep_until};
 use super::{GONE_REMEDY, Reckoning, State, Store};
 
 const LAZY_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between two checks that the files of the data directory still exist. Each check takes five
-/// calls of `stat`.
+/// How often the writer checks that the files of the data directory still exist. Each check takes
+/// five calls of `stat`.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The latest record and its sequence number. The sequence numbers begin at 1.
@@ -147,12 +147,13 @@ struct Disk {
     founding: bool,
     /// Whether the last write has failed.
     failing: bool,
-    /// Whether files are missing, and the last attempt to recreate them has failed.
+    /// Whether the last attempt to recreate missing files has failed.
     ailing: bool,
 }
 
 impl Disk {
-    /// Recreates missing files. Returns `true` only for the first success after a failure.
+    /// Recreates missing files. Returns `true` if this attempt has succeeded and the previous
+    /// attempt has failed.
     async fn heal(&mut self) -> bool {
         let store = self.store.clone();
         let healed = tokio::task::spawn_blocking(move || store.heal()).await;

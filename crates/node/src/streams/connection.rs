@@ -28,8 +28,8 @@ pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(5);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The longest time that this node waits for the other side to close a stream, after this node has
-/// closed its own side.
+/// After this node has closed its side of a stream, it waits at most this long for the other side
+/// to close too.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects from the address `source`.
@@ -86,7 +86,7 @@ pub(super) async fn report(
     }
 }
 
-/// Why no first frame has arrived on an accepted stream.
+/// Why the first frame of an accepted stream has not arrived.
 #[derive(Debug)]
 pub(super) enum NoFrame {
     /// The other side uses a different protocol. The value is the name of that protocol.
@@ -145,8 +145,8 @@ pub(crate) async fn carry(
     let _ = run(StreamId(0), socket, sealing, queue, &events).await;
 }
 
-/// Sends and receives frames until the stream ends. Returns how it ended; `None` if
-/// this node has closed it.
+/// Sends and receives frames until the stream ends. Returns how the stream ended, or `None` if this
+/// node has closed the stream.
 pub(super) async fn run(
     stream: StreamId,
     socket: TcpStream,
@@ -154,9 +154,9 @@ pub(super) async fn run(
     mut queue: mpsc::Receiver<Vec<u8>>,
     events: &mpsc::Sender<StreamEvent>,
 ) -> Option<EndOfStream> {
-    // A delayed small frame can make a member look dead. So the kernel must send small frames at
-    // once, without waiting for more data. Ignore errors: a socket that refuses this option will
-    // fail soon anyway.
+    // If a small frame is delayed, other nodes might conclude that a member has failed. So the
+    // kernel must send small frames at once, without waiting for more data. Ignore errors: a socket
+    // that refuses this option will fail soon anyway.
     let _ = socket.set_nodelay(true);
     let mut incoming = Incoming::default();
     let mut read_by: Option<Instant> = None;

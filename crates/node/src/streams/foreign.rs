@@ -1,7 +1,7 @@
 //! Foreign: recognizes other protocols at the peer port by their first bytes.
 //!
-//! An operator may have configured an orchestrator's health check with the wrong port. Then the
-//! health check connects to the peer port every few seconds. The node logs the recognized protocol.
+//! An operator might give the wrong port to the health check of an orchestrator. Then the health
+//! check connects to the peer port every few seconds. The node logs the recognized protocol.
 //! Without this hint, the operator would mistake the health check for a node with another protocol
 //! version.
 

@@ -44,7 +44,7 @@ pub use tunnel::Tunnel;
 const QUEUE_FRAMES_MAX: usize = 64;
 
 /// The maximum number of open incoming streams from one address. A node needs only a few streams:
-/// to its neighbours, and for large transfers.
+/// streams to its neighbours, and streams for large transfers.
 const PER_ADDRESS_MAX: usize = 64;
 
 /// The capacity of the queue that carries the events of all streams to the node's main task.
@@ -60,7 +60,7 @@ pub(crate) struct Streams {
     open: HashMap<StreamId, Open>,
     events: mpsc::Sender<StreamEvent>,
     /// Limits the accepted streams. The node never closes a peer's stream to make room for a new
-    /// stream. The peer would take the closed stream as a sign that this node has failed.
+    /// stream. If the stream were closed, the peer would conclude that this node has failed.
     admission: Admission,
     rates: Rates,
     /// The id of the next accepted stream. Accepted streams have odd ids.
@@ -90,8 +90,9 @@ impl Streams {
         let total = Descriptors::of_process().peers;
         let bounds = Bounds {
             total,
-            // `unnamed` applies to connections without an authenticated client name. No peer has
-            // such a name, so `unnamed` must equal `total`.
+            // `unnamed` is the limit for connections from unauthenticated clients. Peers do not
+            // authenticate with a client name, so they all count towards this limit. So `unnamed`
+            // must equal `total`.
             unnamed: total,
             per_address: PER_ADDRESS_MAX.min(total.div_ceil(4)),
             // All nodes of a host share the loopback address, so the only limit for this address is
@@ -232,7 +233,8 @@ impl Streams {
         self.open.remove(&stream);
     }
 
-    /// Returns `event`, or `None` if its stream was closed after the event was queued.
+    /// Returns `event`. Returns `None` instead if the stream was closed while the event was in the
+    /// queue.
     pub(crate) fn admit(&mut self, event: StreamEvent) -> Option<StreamEvent> {
         let current = match &event {
             StreamEvent::Frame(stream, _) | StreamEvent::Refused(stream, ..) => {

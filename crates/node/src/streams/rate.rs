@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How many streams one address can open per second. A burst can have twice as many streams.
+/// How many streams one address can open per second. A short burst can have twice this number of
+/// streams.
 const PER_SECOND: f64 = 64.0;
 
 /// How many streams one loopback address can open per second. This limit is higher than
@@ -62,8 +63,8 @@ impl Rates {
         allowed
     }
 
-    /// Returns whether another address can be stored. If the map is full and a scan is due, first
-    /// removes the addresses without recent streams.
+    /// Returns whether another address can be stored. If the map is full and a scan is due, this
+    /// function first removes inactive addresses.
     fn make_room(&mut self, now: Instant) -> bool {
         let is_due = self.scanned_at.is_none_or(|at| now >= at + SCAN_INTERVAL);
         if self.tokens.len() >= ADDRESSES_MAX && is_due {

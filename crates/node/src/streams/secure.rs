@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The Noise pattern is `NNpsk0`. Both sides use ephemeral keys, which gives forward secrecy. The
-//! handshake uses the cluster key in its first step, to authenticate both sides. So a client
-//! without the key is refused after one failed decryption, before any elliptic-curve
+//! handshake uses the cluster key in its first step, to authenticate both sides. So the node
+//! refuses a client without the key after one failed decryption. This costs no elliptic-curve
 //! multiplication.
 //!
 //! An attacker can record the first handshake message and replay it, but cannot use the response.
@@ -64,9 +64,9 @@ pub(crate) struct Security {
 /// Why a stream could not be encrypted.
 #[derive(Debug)]
 pub(crate) enum Unsecured {
-    /// The other side does not belong to the cluster. If that side has sent details about itself,
-    /// they are in the second field: the fingerprint of its key, its clock time, and a check value
-    /// for its cluster name.
+    /// The other side does not belong to the cluster. That side might have sent details about
+    /// itself. The second field contains these details: the fingerprint of its key, its clock time,
+    /// and a check value for its cluster name.
     Refused(Refusal, Option<Stranger>),
     /// The other side has closed the stream, was too slow, or has sent invalid
     /// data.

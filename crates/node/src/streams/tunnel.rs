@@ -25,7 +25,7 @@ pub struct Tunnel {
     socket: TcpStream,
     sealing: Sealing,
     incoming: Incoming,
-    /// The last frame that has arrived. It is kept until the program has read all of it.
+    /// The last frame that has arrived. The frame is kept until the program has read all its bytes.
     frame: Vec<u8>,
     read: usize,
     outgoing: Option<Outgoing>,

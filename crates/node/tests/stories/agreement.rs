@@ -1,4 +1,4 @@
-//! Agreement: tests how managers create a cluster and elect a leader, and that all nodes
+//! Agreement: tests how managers create a cluster and elect a leader. Also tests that all nodes
 //! learn the result.
 
 use std::path::Path;
@@ -355,7 +355,7 @@ async fn on_loopback_nobody_founds_beside_a_cluster_however_that_was_founded() {
     let ann = ann.unwrap();
     leads(&ann.handle(), "ann leads", |_| true).await;
     // Bo has no discovery providers, so it finds no other nodes. Bo can detect the existing cluster
-    // only through the lock that managers on loopback share.
+    // only through a lock. All managers that listen on a loopback address share this lock.
     let deaf = Options {
         discovery: Vec::new(),
         ..town.options("bo")

@@ -56,8 +56,8 @@ async fn noise_on_every_socket_is_counted_and_changes_nothing() {
     assert_eq!(ann.handle().members().await.unwrap().len(), 2);
 }
 
-/// Sends packets to a port, faster than any node can read them. Stops when this
-/// value is dropped.
+/// Sends packets to a port, faster than any node can read them. The sending stops when this value
+/// is dropped.
 struct Flood {
     ends: Arc<AtomicBool>,
     floods: Option<JoinHandle<()>>,

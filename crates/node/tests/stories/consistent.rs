@@ -1,5 +1,5 @@
-//! Consistent entries: tests that only the leader writes, that the voters replicate the writes, and
-//! that every node can reach the leader.
+//! Consistent entries: tests that only the leader writes, and that the voters replicate the writes.
+//! Also tests that every node can reach the leader.
 
 use dui_kv::{Change, PutRequest, RangeRequest, Store};
 use dui_node::consistent::{Consistent, Failure, Place, Tunnel};

@@ -46,8 +46,8 @@ async fn what_the_disk_does_not_take_is_refused_and_changes_nothing() {
     );
     sees(&ann.handle(), "bo", MemberState::Alive).await;
 
-    // Put the directory back. Writes succeed again, but the refused removal of Bo must not reach
-    // the disk.
+    // Put the directory back. Writes succeed again, but they must not store Bo as forgotten,
+    // because that request was refused.
     fs::rename(&away, &dir).unwrap();
     assert_eq!(ann.handle().forget(NodeId(7), true).await, Ok(None));
     assert!(keeps(&dir, NodeId(7)));

@@ -40,8 +40,8 @@ async fn the_seat_of_a_voter_that_was_killed_goes_to_a_stand_by_at_once() {
     let killed = take(&mut nodes, votes).await;
     let gone = id(&killed).await;
     kill(killed, &nodes).await;
-    // The stand-by becomes a voter at once, because there is proof that the old voter is dead. If
-    // the old voter had only stopped answering, the replacement would take a minute.
+    // The stand-by manager becomes a voter at once, because there is proof that the old voter is
+    // dead. Without such proof, the replacement would take a minute.
     let all: Vec<&Node> = nodes.iter().collect();
     let seated = |news: &LeaderNews| news.voters.len() == 3 && !news.voters.contains(&gone);
     let after = agree(&all, "the stand-by votes", seated).await;

@@ -12,8 +12,7 @@ use crate::town::{PATIENCE, Town};
 
 const LIAR: NodeId = NodeId(0x11a4);
 
-/// Sends a packet that is not encrypted. Nodes without a key do the same on
-/// loopback.
+/// Sends a packet that is not encrypted. Nodes without a key also send such packets on loopback.
 fn send(socket: &UdpSocket, to: &Member, cluster: &ClusterName, packet: &Packet) {
     let mut bytes = vec![1, 0, 0, 0, 0];
     bytes.extend(packet.encode(cluster));
@@ -71,7 +70,7 @@ async fn news_of_a_leader_that_never_was_leave_the_leader_and_recovery_as_they_a
     gossip(&nodes, &stranger, 2).await;
     // Now forge messages whose revision is only a little too high. The nodes accept such a message,
     // and the real leader reacts by moving to an even higher revision. This reaction proves that
-    // forged packets reach the nodes, including the two packets above.
+    // forged messages reach the nodes. So the two forged messages above have also reached them.
     let mut above = before.revision;
     for counter in 3..6 {
         let near = LeaderNews {

@@ -11,8 +11,8 @@ use crate::town::Town;
 
 const TIME: Duration = Duration::from_secs(2);
 
-/// Starts a program that answers every query of this name with the name of its
-/// node.
+/// Starts a program that answers every query that is called `name`. The answer is the name of
+/// `node`.
 fn answers(node: &Node, name: &str) {
     let text = node.member().name.to_string();
     let mut queries = node.handle().answer_queries(Some(name.into()));

@@ -1,5 +1,5 @@
-//! Recovery: tests the commands with which an operator recovers a cluster after managers
-//! were lost permanently.
+//! Recovery: tests the commands that recover a cluster. An operator runs them after managers were
+//! lost permanently.
 
 use std::fs;
 use std::path::Path;
@@ -129,8 +129,8 @@ async fn after_a_majority_is_lost_for_good_the_last_one_founds_anew_with_what_it
     let led_by = grown.leader;
     let after = agree(&[&di, &ed], "another leads", |news| news.leader != led_by).await;
     assert_eq!(after.cluster_id, refounded.cluster.0);
-    // Restore the directory of the old cluster's Raft group. This simulates a crash of Cy just
-    // after Cy has stored that it belongs to the new cluster.
+    // Restore the directory of the old cluster's Raft group. This simulates that Cy saved its
+    // membership in the new cluster, and crashed immediately afterwards.
     let raft = dirs.path().join("cy/raft");
     let kept = groups(&dirs.path().join("cy"));
     let lost = kept.iter().find(|name| name.starts_with(&aside)).unwrap();
@@ -191,8 +191,8 @@ async fn a_backup_that_is_restored_twice_issues_no_token_again() {
     let (mut nodes, _) = founded(&town, dirs.path(), &["ann"]).await;
     let mut copy = backup_of(&[&nodes[0]]).await;
     destroy(nodes.pop().unwrap(), &dirs.path().join("ann")).await;
-    // The first iteration restores the original backup twice. The second iteration does the same
-    // with a backup of a restored cluster.
+    // The first iteration restores the original backup twice. The second iteration restores another
+    // backup twice. That backup was made from a restored cluster.
     for _ in 0..2 {
         let (mut issued, mut later) = (0, copy.clone());
         for _ in 0..2 {
@@ -286,7 +286,8 @@ async fn half_blind(town: &Town, dirs: &Path, blind_leader: bool) -> (Node, Node
     } else {
         (other, leader)
     };
-    // Stop both managers at the same time, so that no new leader can be elected in between.
+    // Stop `lost` and `blind` at the same time, so that no new leader can be elected between the
+    // two stops.
     let lost_dir = dirs.join(lost_name);
     tokio::join!(destroy(lost, &lost_dir), blind.stop());
     let group = ClusterId(old.cluster_id).to_string();
@@ -297,8 +298,8 @@ async fn half_blind(town: &Town, dirs: &Path, blind_leader: bool) -> (Node, Node
         fs::write(file, bytes).unwrap();
     }
     sees(&left.handle(), lost_name, MemberState::Failed).await;
-    // Wait until the old process is marked as failed. Otherwise, the wait for *alive* below
-    // could match the old process.
+    // Wait until the old process is marked as failed. Without this wait, the check for `Alive`
+    // below could see the old process instead of the new process.
     sees(&left.handle(), name, MemberState::Failed).await;
     let blind = Node::start(durable(town, name, dirs, 3)).await.unwrap();
     sees(&left.handle(), name, MemberState::Alive).await;

@@ -16,13 +16,13 @@ use dui_node::core::{MemberState, NodeId};
 use dui_node::{Handle, Node, NotDone};
 use tokio::task::JoinHandle;
 
-/// The time limit for the operator's command to abandon a bootstrap proposal. Without the command,
+/// The time in which the operator's command must abandon a bootstrap proposal. Without the command,
 /// the managers abandon an unconfirmed proposal five seconds after they have elected a leader. This
-/// limit is shorter than five seconds, so the test passes only if the command works.
+/// constant is shorter than five seconds, so the test passes only if the command works.
 const AT_ONCE: Duration = Duration::from_secs(4);
 
-/// The id of the permanently lost manager, which proposed to create the cluster. This id is lower
-/// than all other ids.
+/// The id of the manager that proposed to create the cluster, and was then lost permanently. This
+/// id is lower than all other ids.
 const LOST: NodeId = NodeId(1);
 
 /// The proposal that the managers have accepted.
@@ -63,8 +63,8 @@ async fn accepted(town: &Town, dirs: &Path, names: &[&str]) {
     }
 }
 
-/// Starts one of the managers that `accepted` has prepared. Returns when this manager runs the Raft
-/// group that decides on the proposal.
+/// Starts a manager whose record was written by the function `accepted`. Returns when this manager
+/// runs the Raft group that decides on the proposal.
 async fn waiting(town: &Town, dirs: &Path, name: &str) -> Node {
     let node = Node::start(durable(town, name, dirs, 3)).await.unwrap();
     until("it takes part in the decision", async || {

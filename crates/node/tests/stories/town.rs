@@ -1,4 +1,4 @@
-//! Town: a test cluster. It starts a few nodes in this process, and gives them a free discovery
+//! Town: a test cluster. It starts a few nodes in this process. These nodes get their own discovery
 //! port, so that they do not find the nodes of other tests.
 
 use std::net::{SocketAddr, UdpSocket};
@@ -110,8 +110,8 @@ pub(crate) async fn settles<T>(
             if let Some(answer) = answer(&members) {
                 return answer;
             }
-            // Some changes of the member list cause no event. So read the list again after 50 ms at
-            // the latest.
+            // Some changes of the member list cause no event. So wait at most 50 ms for an event,
+            // and then read the list again.
             let _ = timeout(Duration::from_millis(50), news.next()).await;
         }
     };

@@ -4,7 +4,7 @@
 //! After each commit, the Raft library sends a request that has only the commit index and no
 //! records. A follower gets one request at a time. So if a client sends its writes one after the
 //! other, each write needs two requests to each follower. Each write also has to wait for the
-//! commit request of the previous write.
+//! request with the commit index of the previous write.
 //!
 //! To avoid this, a busy leader briefly delays each request that has no records. If a request with
 //! new records follows during the delay, the leader sends only the new request, which also contains
@@ -56,9 +56,9 @@ mod tests {
     use super::*;
     use crate::group::probes::tests::request;
 
-    /// Feeds requests into `merged`. Each item of `made` describes one request: its time in
-    /// ms, and its number of records. Returns the time and the number of records of each
-    /// request that `merged` passes on.
+    /// Feeds requests into `merged`. Each item of `made` describes one request: its time in ms, and
+    /// its number of records. Returns the time and the number of records of each request that
+    /// `merged` passes on.
     async fn sent(made: &'static [(u64, usize)]) -> Vec<(u128, usize)> {
         let began = Instant::now();
         let requests = stream::iter(made).then(|&(ms, records)| async move {

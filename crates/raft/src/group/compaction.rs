@@ -15,20 +15,20 @@ use tokio::time::{Instant, sleep_until};
 use crate::state_machine::Raft;
 use crate::store::Opened;
 
-/// The thresholds for a snapshot: the number of new log records, and their size in bytes. Only one
-/// of the two thresholds has to be reached.
+/// The thresholds for a snapshot: the number of new log records, and their size in bytes. It is
+/// enough to reach one of the two thresholds.
 ///
 /// A snapshot contains the whole state, and a large state must not be written too often. So there
-/// is a second condition: the new records must be at least half as large as the last snapshot. A
-/// higher fraction would slow down restarts, because a restarted manager applies all records after
-/// the snapshot again. Simulations are short but also need snapshots, so they use a lower record
-/// limit.
+/// is a second condition: the new records must be at least half as large as the last snapshot.
+/// Requiring more than half would slow down restarts, because a restarted manager applies all
+/// records after the snapshot again. Simulations are short but also need snapshots, so they use a
+/// lower record limit.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
-/// How many old records stay in the log after a snapshot, and their largest total size in bytes. A
-/// manager that was offline briefly can catch up from these records, and needs no snapshot. More
-/// than [`KEPT_RECORDS`] records can stay if their total size is smaller than the size of the
-/// snapshot.
+/// Limits for the old records that stay in the log after a snapshot: their number, and their total
+/// size in bytes. A manager that was offline briefly can catch up from these records, and needs no
+/// snapshot. More than [`KEPT_RECORDS`] records can stay if their total size is smaller than the
+/// size of the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
 

@@ -23,9 +23,9 @@ pub(super) async fn answer(
 ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
     let (vote, before) = (append.vote, append.prev_log_id);
     let on_disk = raft.watch_log_progress().get();
-    // Check whether the record `prev_log_id` is already on disk. If the last write to the log came
-    // from the leader that sent this request, the log on disk is a prefix of the leader's log. So
-    // comparing the last log id is enough.
+    // Check whether the record `prev_log_id` is already on disk. If the sender of this request also
+    // sent the last write to the log, the log on disk is a prefix of the sender's log. In that
+    // case, it is enough to compare the last log id with `prev_log_id`.
     let has_all = append.entries.is_empty()
         && on_disk.is_some_and(|end| end.vote == vote && end.last_log_id >= before);
     let answering = raft.append_entries(append);
@@ -33,8 +33,8 @@ pub(super) async fn answer(
         return answering.await;
     }
     tokio::select! {
-        // Poll `answering` first, so that openraft gets the append request before the query
-        // that `follows` sends.
+        // Poll `answering` first, so that openraft gets the append request before the query from
+        // the function `follows`.
         biased;
         answer = answering => answer,
         true = follows(raft, vote) => Ok(AppendEntriesResponse::Success),

@@ -62,7 +62,7 @@ const SNAPSHOT_MS: u64 = 10_000;
 /// separately.
 const PAYLOAD_MAX: u64 = 256;
 /// The capacity of the queue for batches of log records that are not applied yet. The queue grows
-/// while the state is being loaded. If this queue is full, openraft no longer answers other
+/// until the state has been loaded. If this queue is full, openraft no longer answers other
 /// managers.
 const BATCHES_MAX: u64 = 1 << 16;
 
@@ -73,7 +73,7 @@ pub enum GroupError {
     /// The stored data of the group cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Another manager leads, or no manager leads.
+    /// Another manager is the leader, or there is no leader.
     #[error("this manager does not lead")]
     NotLeader(Option<NodeId>),
     /// Another change of the voters is under way. Nothing was changed.
@@ -201,8 +201,8 @@ impl Group {
         })
     }
 
-    /// Waits until the state is in memory. If this manager knew before its last stop that a record
-    /// was committed, the loaded state includes that record.
+    /// Waits until the state is in memory. The loaded state includes every record that this manager
+    /// knew to be committed when it last stopped.
     ///
     /// # Errors
     /// [`GroupError::Stopped`], if the state cannot be read. After this error, the group is
@@ -275,8 +275,8 @@ impl Group {
         self.network.cluster
     }
 
-    /// Returns a watch channel with the current replicated state. The channel sends no notification
-    /// if only consistent entries have changed.
+    /// Returns a watch channel with the current replicated state. A change that affects only the
+    /// consistent entries causes no notification.
     pub fn agreed(&self) -> watch::Receiver<Agreed> {
         self.agreed.clone()
     }
@@ -309,8 +309,8 @@ impl Group {
         self.network.election_timeout.is_stretched()
     }
 
-    /// The longest election timeout. If a follower receives nothing from the leader, it assumes for
-    /// this duration that the leader is still alive.
+    /// The longest election timeout. After the last message from the leader, a follower assumes for
+    /// this long that the leader is alive.
     pub fn election_timeout(&self) -> Duration {
         Duration::from_millis(self.network.election_timeout.max_ms())
     }
@@ -335,8 +335,8 @@ impl Group {
     /// Writes a record, and returns when this manager has applied the record.
     ///
     /// # Errors
-    /// [`GroupError`]: nothing was written, unless it is
-    /// [`GroupError::Unknown`].
+    /// [`GroupError`]. After [`GroupError::Unknown`], the record might have been written. After any
+    /// other error, nothing was written.
     pub async fn write(&self, command: Command) -> Result<Outcome, GroupError> {
         let written = self.raft.client_write(command).await;
         Ok(written.map_err(write_error)?.data)
@@ -349,10 +349,10 @@ impl Group {
         observer.applied(agreed_ms, true);
     }
 
-    /// Finishes the change of the voters that is under way. After this, only the new voters vote. A
-    /// change consists of two log records. If the leader fails after it has written only the first
-    /// record, the change stays unfinished. In this state, each decision needs a majority of the
-    /// old voters and a majority of the new voters.
+    /// Finishes an incomplete change of the voters. Afterwards, only the new voters vote. A change
+    /// consists of two log records. If the leader fails after it has written only the first record,
+    /// the change stays unfinished. In this state, each decision needs a majority of the old voters
+    /// and a majority of the new voters.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -376,7 +376,7 @@ impl Group {
     }
 
     /// Makes these managers the only voters. This is a single Raft membership change (joint
-    /// consensus). Former voters get no more records.
+    /// consensus). The removed voters no longer receive records.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -434,7 +434,7 @@ impl Group {
         self.raft.runtime_config().elect(campaigns);
     }
 
-    /// Waits until a majority has confirmed that this manager leads, and until this
+    /// Waits until a majority has confirmed that this manager is the leader. Also waits until this
     /// manager has applied all earlier records. A read after this call is not stale.
     ///
     /// # Errors
@@ -578,9 +578,9 @@ impl Group {
     /// Changes the voters or the learners. If `retain` is set, a removed voter becomes a
     /// learner.
     ///
-    /// After a leader has removed itself, it continues to lead for 150 ms. During this time,
+    /// After a leader has removed itself, it remains the leader for 150 ms. During this time,
     /// openraft would accept another change. But other code in openraft assumes that a removed
-    /// leader makes no changes. So this method refuses such a change.
+    /// leader never changes the membership. So this method refuses such a change.
     async fn change(
         &self,
         change: ChangeMembers<RaftId, ManagerKind>,
@@ -594,8 +594,8 @@ impl Group {
             return Err(GroupError::NotLeader(None));
         }
         // A concurrent membership change could remove this manager before openraft receives the
-        // requested change. So apply the requested change only if the membership is still the same
-        // as in the check above.
+        // requested change. So apply the requested change only if the membership has not changed
+        // after the check above.
         let unchanged = Precondition::LastMembershipLogId {
             last_membership_log_id: *present.log_id(),
         };
@@ -669,8 +669,8 @@ fn write_error(error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {
         RaftError::APIError(ClientWriteError::PreconditionFailed(failed)) => {
             GroupError::Unknown(format!("the managers were changed otherwise ({failed})"))
         }
-        // The outcome is unknown, because the error does not say whether the record was
-        // already in the log when openraft stopped.
+        // The outcome is unknown. The record might already have been in the log when openraft
+        // stopped, and the error gives no information about that.
         RaftError::Fatal(fatal) => GroupError::Unknown(format!("the log stopped ({fatal})")),
     }
 }

@@ -34,12 +34,13 @@ use crate::store::SYNC_BYTES;
 use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 
 /// The shortest timeout for a request with records. It is long enough for four syncs of 300 ms
-/// each. If the disks are slower, the election timeout is longer than this value, and is used
-/// instead.
+/// each. If a sync takes longer, the election timeout exceeds this value. Such requests then use
+/// the election timeout.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 
-/// The pause before a snapshot is sent again, if the receiver could not save it. Without the
-/// pause, openraft would retry at once, although a disk can stay full for hours.
+/// The pause before a snapshot is sent again, if the receiver could not save it. Without the pause,
+/// openraft would retry at once. Such fast retries are useless, because a disk can stay full for
+/// hours.
 const NOT_SAVED_PAUSE: Duration = Duration::from_secs(5);
 
 /// The result of a request to another manager.
@@ -66,8 +67,8 @@ pub(super) struct Link {
     network: Network,
     to: NodeId,
     lane: Lane,
-    /// Whether the other manager has reported that it lacks a record of an earlier leader. If so,
-    /// requests to that manager include the records of earlier leaders.
+    /// Whether the other manager has reported that it lacks a record from an earlier leader. After
+    /// such a report, requests to that manager include the records from earlier leaders.
     is_behind: bool,
 }
 
@@ -93,8 +94,7 @@ impl Network {
         APPEND_TIMEOUT_MIN.max(Duration::from_millis(longest.min_ms()))
     }
 
-    /// The longest time that the slowest disk is expected to need for saving a snapshot of this
-    /// size.
+    /// An estimate of the longest time that the slowest disk needs to save a snapshot of this size.
     fn save_timeout(&self, bytes: u64) -> Duration {
         // The snapshot is synced once for every `SYNC_BYTES`. `append_timeout` is long enough for
         // four syncs, so a quarter of this timeout is long enough for one sync.
@@ -189,7 +189,8 @@ impl Link {
             };
             // The last part gets a longer timeout, because the other manager answers it only after
             // saving the snapshot. If this part timed out, openraft would send a newer snapshot,
-            // and that transfer would time out too. This would repeat as long as clients write.
+            // and that transfer would time out too. These timeouts would repeat until the clients
+            // stop writing.
             let limit = match rest {
                 Some(_) => option.hard_ttl(),
                 None => option.hard_ttl() + self.network.save_timeout(end),
@@ -225,7 +226,7 @@ impl Link {
     }
 }
 
-/// The data of a snapshot that has not been sent yet. Each piece is encoded only when it is needed.
+/// The unsent data of a snapshot. Each piece is encoded only when it is needed.
 struct Unsent {
     bytes: Vec<u8>,
     pieces: Box<dyn Iterator<Item = Vec<u8>> + Send>,

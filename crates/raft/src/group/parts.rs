@@ -16,12 +16,12 @@ use crate::rpc::SnapshotPart;
 use crate::store::SNAPSHOT_BYTES_MAX;
 use crate::types::{SnapshotMeta, Vote};
 
-/// The longest time that an incomplete snapshot is kept after its latest part has arrived. The
-/// sender waits only 10 s for each answer, so after this time the sender has given up.
+/// An incomplete snapshot is dropped if no new part arrives for this long. By then the sender has
+/// given up, because it waits only 10 s for each answer.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// The incomplete snapshots that other managers are sending. See the [module](self).
-/// Clones share these snapshots.
+/// The incomplete snapshots that other managers are sending. See the [module](self). All clones of
+/// this value share the same snapshots.
 #[derive(Clone, Debug)]
 pub(super) struct Parts {
     arriving: Arc<Mutex<BTreeMap<NodeId, Arriving>>>,

@@ -1,4 +1,5 @@
-//! Probes: shortens the requests with which a new leader finds the end of a follower's log.
+//! Probes: a new leader sends requests to find the end of a follower's log. This module shortens
+//! these requests.
 //!
 //! A new leader does not know how long the log of a follower is. openraft finds the length with a
 //! binary search, and each step sends a request that is full of records from earlier terms. Clients

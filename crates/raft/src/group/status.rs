@@ -20,7 +20,7 @@ pub struct StatusWatch {
     all: WatchReceiverOf<Types, RaftMetrics<Types>>,
     /// The metrics that do not change when records are added.
     server: WatchReceiverOf<Types, RaftServerMetrics<Types>>,
-    /// Whether `server` has changed since [`Self::changed`] last returned.
+    /// Whether `server` has changed after the last call of [`Self::changed`] returned.
     is_pending: bool,
 }
 

@@ -12,7 +12,7 @@ use dui_core::NodeId;
 pub enum Lane {
     /// Heartbeats and votes.
     Heartbeat,
-    /// Records, and all other requests.
+    /// Requests with log records, and all requests that belong to no other lane.
     Log,
     /// Snapshots.
     Bulk,
@@ -26,7 +26,7 @@ pub enum Lane {
 #[error("{0}")]
 pub struct Unreached(pub String);
 
-/// The response to a request, once it arrives.
+/// A future that returns the response to a request.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, Unreached>> + Send>>;
 
 /// Sends requests to other managers. The caller specifies a manager by its id, because the address

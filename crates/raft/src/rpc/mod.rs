@@ -42,7 +42,7 @@ pub enum Request {
     Snapshot(Vote, SnapshotMeta, Vec<u8>),
     /// One part of a snapshot. A snapshot is split if it is too large for one message.
     SnapshotPart(Vote, SnapshotMeta, SnapshotPart),
-    /// The leader hands leadership over.
+    /// The leader transfers the leadership to another manager.
     Transfer(TransferLeaderRequest<Types>),
 }
 
@@ -103,8 +103,8 @@ impl Request {
             return Err("it uses another manager's id");
         }
         let late = ids.iter().flatten().any(|id| id.leader_id > vote.leader_id);
-        // Vote requests are exempt from this check, because the term of a candidate's last record
-        // can be higher than the candidate's own term.
+        // Skip this check for vote requests, because the term of a candidate's last record can be
+        // higher than the candidate's own term.
         if late && !matches!(self, Request::Vote(_) | Request::PreVote(_)) {
             return Err("its records come from a later leader than the sender");
         }
@@ -231,7 +231,7 @@ fn counts(bytes: &[u8]) -> Option<()> {
     (entries <= ENTRIES_MAX).then_some(())
 }
 
-/// The length-delimited fields of a message, up to the first invalid field.
+/// The length-delimited fields of a message. The iteration stops at the first invalid field.
 fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 

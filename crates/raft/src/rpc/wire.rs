@@ -31,7 +31,7 @@ pub(super) struct Append {
     pub(super) prev: Option<LogId>,
     #[prost(message, optional, tag = "3")]
     pub(super) commit: Option<LogId>,
-    /// The records, encoded as in the log.
+    /// The records, with the same encoding as in the log.
     #[prost(bytes = "vec", repeated, tag = "4")]
     pub(super) entries: Vec<Vec<u8>>,
 }

@@ -4,7 +4,7 @@
 //! This module replaces `runtime`. The caller provides a single-threaded tokio runtime with a
 //! paused clock. Outside a simulation, two things are random: the choices of the Raft library, and
 //! the order in which a `watch` channel wakes its receivers. In a simulation, the seed determines
-//! the choices, and [`watch`] has a fixed order.
+//! the library's choices, and [`watch`] wakes the receivers in a fixed order.
 //!
 //! The checksums of the log on disk also use random keys, but no behavior depends on these keys.
 

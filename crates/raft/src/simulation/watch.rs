@@ -1,8 +1,8 @@
 //! Watch: a channel that wakes its receivers in the order in which they began to wait.
 //!
 //! In tokio's `watch` channel, each receiver chooses one of eight wait queues at random, so the
-//! wake-up order is not reproducible. The channel in this module has a single wait queue. It uses
-//! tokio's channel only to check for a new value.
+//! wake-up order is not reproducible. The channel in this module has a single wait queue.
+//! Internally, it uses tokio's channel to check for a new value, but never to wait.
 
 use std::sync::Arc;
 

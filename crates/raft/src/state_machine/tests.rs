@@ -1,5 +1,5 @@
-//! Tests that readers can keep old states while records are applied, and that
-//! readers wake up only for relevant records.
+//! Tests that readers can keep an old state when new records are applied. Also tests that readers
+//! wake up only for relevant records.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,8 +1,8 @@
 //! Attempts: decides when a manager retries after it failed to save a snapshot.
 //!
-//! A manager keeps working without a new snapshot, as long as it can write its log. But the log
-//! grows until a snapshot is saved. So the manager tries again. The pauses between attempts grow,
-//! because a disk often stays full for hours and each attempt causes disk load.
+//! If a manager can write its log, it keeps working without a new snapshot. But the log grows until
+//! a snapshot is saved. So the manager tries again. Each attempt causes load on the disk, and a
+//! disk often stays full for hours. So the pauses between attempts get longer.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(crate) struct Attempts(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     state: Mutex<State>,
-    /// Notified when a snapshot that openraft has requested cannot be saved.
+    /// Notified when openraft has requested a snapshot, but the snapshot cannot be saved.
     refused: Notify,
 }
 
@@ -53,7 +53,7 @@ impl Attempts {
         state.last = Some(result);
     }
 
-    /// The result of the last attempt; `None` before the first one.
+    /// The result of the last attempt. `None` before the first attempt.
     pub(crate) fn last(&self) -> Option<Result<(), String>> {
         lock(&self.0.state).last.clone()
     }

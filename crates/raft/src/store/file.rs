@@ -6,10 +6,11 @@
 //! unsafe: a manager that has lost a vote could vote twice. A manager that has lost an entry could
 //! help to elect a leader that also lacks this entry.
 //!
-//! An incomplete frame and a damaged frame are both unreadable, so only the position distinguishes
-//! them. An unreadable frame is treated as damaged if a valid frame or another file follows it. It
-//! is also treated as damaged if it lies before the offset in the header field `mark`. All bytes
-//! before this offset were synced before the file got its final name.
+//! An incomplete frame and a damaged frame are both unreadable. The store can distinguish them only
+//! by their position in the log. An unreadable frame is treated as damaged if a valid frame or
+//! another file follows it. It is also treated as damaged if it lies before the offset in the
+//! header field `mark`. All bytes before this offset were synced before the file got its final
+//! name.
 //!
 //! When the log is closed, an extra frame is appended, so that a valid frame follows the last real
 //! frame. After a crash there is no extra frame, so damage to the last frame can go undetected.
@@ -30,8 +31,8 @@ pub(super) const FORMAT: Format = Format {
     mismatch: "not a log of managers",
 };
 
-/// The value of the header field `kind` in a file that starts a log. Any older files are leftovers
-/// from a crash.
+/// The value of the header field `kind` in a file that starts a log. If older files exist, a crash
+/// has prevented their removal.
 pub(super) const WHOLE: u32 = 0;
 /// The value of the header field `kind` in a file that continues the previous file.
 pub(super) const NEXT: u32 = 1;
@@ -121,7 +122,7 @@ pub(super) fn open(disk: &dyn Disk, name: &str) -> Result<Frames, ReadError> {
 }
 
 /// Passes the body of each frame to `take`. If the file ends with an incomplete frame, returns the
-/// size of this frame. Only the newest file can end in this way.
+/// size of this frame. Only the newest file is allowed to end with an incomplete frame.
 pub(super) fn read(
     mut frames: Frames,
     is_newest: bool,
@@ -139,7 +140,7 @@ pub(super) fn read(
     Ok(rest.bytes)
 }
 
-/// The name that the file with this sequence number has while it is the newest file.
+/// The file name for this sequence number. A file keeps this name until a newer file exists.
 pub(super) fn name_of(number: u64) -> String {
     format!("log-{number:010}")
 }

@@ -143,7 +143,8 @@ impl Held {
         self.purged
     }
 
-    /// The id of the last entry. If there is no entry, the id of the last purged one.
+    /// The id of the last entry. If the log has no entries, returns the id of the last purged
+    /// entry.
     pub(super) fn last(&self) -> Option<LogId> {
         self.last_entry().or(self.purged)
     }
@@ -180,7 +181,8 @@ impl Held {
         self.appended_bytes
     }
 
-    /// Counts the entries that fit into `bytes`, going backwards from the index `end` (exclusive).
+    /// Counts the entries that fit into `bytes`. Starts with the entry before the index `end`, and
+    /// goes backwards.
     pub(super) fn count_within(&self, end: u64, bytes: u64) -> u64 {
         let before = self.range(..end);
         if self.entry_bytes <= bytes {
@@ -195,8 +197,8 @@ impl Held {
         fits.count() as u64
     }
 
-    /// Returns as many entries from the start of `range` as fit into `bytes`. The
-    /// first entry is returned even if it is larger.
+    /// Returns the first entries of `range`, up to a total size of `bytes`. The first entry is
+    /// returned even if it is larger than `bytes`.
     pub(super) fn first_entries(&self, range: Range<u64>, bytes: usize) -> Vec<Arc<Entry>> {
         let mut left = bytes;
         let mut entries = Vec::new();
@@ -228,7 +230,7 @@ impl Held {
 
     /// Applies the change. `bytes` is the size of the change on disk. Returns the removed entries,
     /// so that the caller can free them later. One change can remove a million entries, and freeing
-    /// so many is slow.
+    /// so many entries is slow.
     pub(super) fn apply(
         &mut self,
         change: Change,

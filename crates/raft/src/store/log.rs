@@ -1,5 +1,4 @@
-//! Log: the interface through which openraft reads and changes the log and
-//! vote.
+//! Log: the interface that openraft uses to read and change the log and the vote.
 
 use std::ops::RangeBounds;
 use std::path::Path;
@@ -26,7 +25,7 @@ use crate::types::{Entry, LogId, Types, Vote};
 const RECORDS_BYTES: usize = REQUEST_BYTES - 1024;
 
 /// A group's log and vote. Clones are handles of the same store. When the last handle is dropped,
-/// the store closes as with [`Self::close`].
+/// the store is closed. The effect is the same as a call of [`Self::close`].
 #[derive(Clone, Debug)]
 pub struct LogStore(Arc<Owner>);
 
@@ -96,7 +95,8 @@ impl LogStore {
         self.0.shared.look(Held::appended_bytes)
     }
 
-    /// Counts the records that fit into `bytes`, going backwards from the index `end` (exclusive).
+    /// Counts the records that fit into `bytes`. Starts with the record before the index `end`, and
+    /// goes backwards.
     pub(crate) fn count_within(&self, end: u64, bytes: u64) -> u64 {
         let shared = &self.0.shared;
         shared.look(|held| held.count_within(end, bytes))
@@ -170,7 +170,7 @@ impl Owner {
 
     fn close(&self) {
         self.shared.close();
-        // Hold this lock until the writer thread has exited. So a second caller of `close`
+        // Hold this lock until the writer thread has exited, so that a second caller of `close`
         // also waits for the thread.
         let mut thread = lock(&self.thread);
         if let Some(thread) = thread.take() {
@@ -200,7 +200,7 @@ impl RaftLogReader<Types> for LogStore {
         Ok(entries.iter().map(|entry| (**entry).clone()).collect())
     }
 
-    /// Returns as many records from `start..end` as fit into one request to another
+    /// Returns the first records of `start..end`, up to the size limit of one request to another
     /// manager.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let first = |held: &Held| held.first_entries(start..end, RECORDS_BYTES);
@@ -248,8 +248,8 @@ impl RaftLogStorage<Types> for LogStore {
         self.0.shared.change(entries.collect(), callback)
     }
 
-    /// Waits until the truncation is durable. Until then, a crash could bring the
-    /// removed entries back, so their replacements must not be acknowledged yet.
+    /// Waits until the truncation is durable. Until then, a crash could bring the removed entries
+    /// back. So the entries that replace them must not be acknowledged earlier.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let index = last_log_id.map(|id| id.index);
         self.make_durable(Change::TruncateAfter(index)).await

@@ -25,8 +25,8 @@
 //! A manager must not continue from an empty directory or from an old copy, because it could vote
 //! twice. So if files are missing, a running process restores them from its memory
 //! ([`open_again`]). A new process does not have this data in memory, so it refuses to use the
-//! store ([`is_in`]). Every log file except the newest has the suffix `.full`. So the store notices
-//! at startup if the newest file is missing.
+//! store ([`is_in`]). Every log file except the newest has the suffix `.full`. If all files have
+//! this suffix at startup, the store knows that the newest file is missing.
 
 mod attempts;
 mod error;
@@ -61,7 +61,7 @@ pub use snapshots::Snapshots;
 pub(crate) use snapshots::{Pieces, SNAPSHOT_BYTES_MAX, SYNC_BYTES};
 use writer::Writer;
 
-/// The size in bytes that a log file must exceed before the store begins the next file.
+/// The store begins the next log file only after the current file exceeds this size in bytes.
 const FILE_BYTES_MIN: u64 = 1 << 20;
 
 /// The open store of a group. Clones are handles of the same store.
@@ -96,9 +96,9 @@ pub fn open_written(directory: Directory) -> Result<Opened, StoreError> {
     open(directory)
 }
 
-/// Reopens a store that has failed or was closed in this process. See also [`open`]. The store
-/// continues from its files if they are still in place. Otherwise the store is rebuilt from the log
-/// in memory and from the state machine's `snapshot`. Together, this log and this snapshot contain
+/// Reopens a store that has failed or was closed in this process. See also [`open`]. If the files
+/// of the store still exist, the store uses them. If not, the store is rebuilt from the log in
+/// memory and from the state machine's `snapshot`. Together, this log and this snapshot contain
 /// every change that the store has acknowledged.
 ///
 /// # Errors
@@ -167,8 +167,8 @@ fn write_anew(
     go_on(disk, dir, &names, log, FILE_BYTES_MIN)
 }
 
-/// Removes the temporary files that a crash has left in the store of a group.
-/// Returns how many there were. The caller ensures that the store is not open.
+/// Removes the temporary files that a crash has left in the store of a group. Returns the number of
+/// these files. The caller ensures that the store is not open.
 ///
 /// # Errors
 /// An error of the disk.
@@ -238,7 +238,7 @@ fn go_on(
     };
     let mut sync = measure()?;
     if ElectionTimeout::of(sync).is_stretched() {
-        // The sync was so slow that the election timeout would increase. Measure again. The disk
+        // The sync was so slow that the election timeout would increase. So measure again. The disk
         // may have been busy only for a moment, which often happens when a machine starts.
         sync = sync.min(measure()?);
     }

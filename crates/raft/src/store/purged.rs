@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use super::held::Kept;
 
-/// The number of bytes that `free` frees before it yields to other tasks.
+/// The function `free` yields to other tasks each time that it has freed this many bytes.
 const SLICE_BYTES: usize = 32 << 10;
 
 /// Frees the entries in a separate task.

@@ -28,8 +28,8 @@ pub(super) struct Restored {
 }
 
 impl Restored {
-    /// A log that so far exists only in memory. It will be written to one new file
-    /// with this sequence number.
+    /// A log that is in memory, but not on disk yet. It will be written to one new file with this
+    /// sequence number.
     pub(super) fn in_one_file(held: Held, number: u64) -> Self {
         Self {
             bodies: bodies_of(&held),

@@ -1,8 +1,8 @@
-//! Shared: the log and vote in memory, and the changes that wait for the disk.
+//! Shared: the log and the vote in memory, and the changes that are not on disk yet.
 //!
-//! Readers see a change at once. One lock is held while a change is applied in memory and queued
-//! for the disk. So the disk gets the same changes as the memory, in the same order. A caller that
-//! must wait for the disk passes a callback. The writer thread calls this callback when the change
+//! Readers see a change at once. A change is applied in memory and queued for the disk under the
+//! same lock. So the disk gets the same changes as the memory, in the same order. If a caller must
+//! wait for the disk, it passes a callback. The writer thread calls this callback when the change
 //! is durable.
 
 use std::collections::VecDeque;
@@ -56,7 +56,7 @@ pub(super) struct Shared {
 struct State {
     held: Held,
     queue: Vec<Frame>,
-    /// Whether the commit index has changed since it was last queued for writing. The index is
+    /// Whether the commit index has changed after it was last queued for writing. The index is
     /// written with the next frame, so a commit needs no sync of its own.
     committed_changed: bool,
     closing: bool,
@@ -67,7 +67,7 @@ struct State {
 /// Changes that are written and synced together.
 #[derive(Default)]
 pub(super) struct Frame {
-    /// The encoded changes. Empty if the frame only holds callbacks.
+    /// The encoded changes. Empty if the frame has callbacks but no changes.
     pub(super) body: Vec<u8>,
     /// The number of log entries in this frame.
     pub(super) records: u64,
@@ -115,7 +115,7 @@ pub(super) struct Work {
     /// The initial contents of the next log file. `None` if the writer keeps using the current file
     /// after it has written `frames`.
     pub(super) next_file: Option<Held>,
-    /// The index of the last entry that is purged once `frames` has been written.
+    /// The index of the last purged entry. This purge is durable after `frames` has been written.
     pub(super) purged: Option<u64>,
     /// Whether this is the writer's last task.
     pub(super) last: bool,
@@ -294,8 +294,8 @@ impl State {
         &mut self.queue[last]
     }
 
-    /// Returns the last frame of the queue. If `bytes` more bytes do not fit into this
-    /// frame, a new frame is added first.
+    /// Returns the last frame of the queue. If this frame has no space for a change of the size
+    /// `bytes`, a new frame is added first.
     fn frame_for(&mut self, bytes: usize) -> &mut Frame {
         let used = self.last_frame().body.len();
         if used > 0 && used + bytes > FRAME_BYTES {
@@ -345,9 +345,9 @@ impl Shared {
 
         let last = state.closing;
         if last {
-            // When the log is closed, append one extra frame. Suppose that the last real
-            // frame is unreadable at the next start. Then the extra frame proves that the
-            // cause is damage, and not a write that a crash interrupted.
+            // When the log is closed, append one extra frame. Suppose that the last real frame is
+            // unreadable at the next start. Then the extra frame proves that no crash interrupted
+            // the write, so the frame must be damaged.
             state.queue.push(Frame::default());
         }
         if mem::take(&mut state.committed_changed) || last {
@@ -363,7 +363,7 @@ impl Shared {
         }
     }
 
-    /// The same wait as in [`Self::wait`], but without blocking a thread.
+    /// Waits until the writer has work. Unlike [`Self::wait`], this method does not block a thread.
     #[cfg(feature = "simulation")]
     pub(super) async fn wait_in_simulation(&self) {
         while lock(&self.state).is_idle() {
@@ -382,7 +382,7 @@ impl Shared {
         counts.recent.push_front(sync);
     }
 
-    /// Marks the store as failed. From now on, it refuses all changes and reads.
+    /// Marks the store as failed. From now on, the store refuses all changes and reads.
     pub(super) fn fail(&self, what: &str, error: &io::Error) -> Failure {
         let remedy = remedy(error);
         let failure = Failure {

@@ -50,9 +50,9 @@ const NUMBER: u64 = 0;
 
 /// The maximum size of a frame body, in bytes. A larger piece is split into several frames.
 const FRAME_BYTES: usize = 1 << 20;
-/// The number of bytes that are written between two syncs of the snapshot file. While the
-/// snapshot is synced, a sync of the log has to wait. So several short syncs are better than
-/// one long sync.
+/// The number of bytes that are written between two syncs of the snapshot file. During a sync of
+/// the snapshot, a sync of the log has to wait. So several short syncs are better than one long
+/// sync.
 pub(crate) const SYNC_BYTES: u64 = 4 << 20;
 /// The maximum size of a snapshot from another manager, in bytes. Real snapshots are far smaller,
 /// because their contents must fit into memory.
@@ -72,9 +72,9 @@ pub struct Snapshots {
     /// A snapshot that another manager has sent. It is on disk, but not in use yet. The mutex is
     /// held while a snapshot is written.
     prepared: Arc<Mutex<Option<Prepared>>>,
-    /// Set when `close` begins. A running save then fails at once.
+    /// Set when `close` begins. If a save is in progress, it then fails at once.
     is_closing: Arc<AtomicBool>,
-    /// The size of the snapshot that was saved or loaded last.
+    /// The size of the most recently saved or loaded snapshot.
     bytes: Arc<AtomicU64>,
     attempts: Attempts,
 }
@@ -145,7 +145,7 @@ impl Snapshots {
         }
     }
 
-    /// The size in bytes of the snapshot that this process saved or loaded last.
+    /// The size in bytes of the snapshot that this process has most recently saved or loaded.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
@@ -282,8 +282,8 @@ impl Snapshots {
         });
     }
 
-    /// Stops a running save, and refuses later saves. Otherwise, after a restart of the group, the
-    /// old store could overwrite a snapshot that the new store has saved.
+    /// Stops a save that is in progress, and refuses later saves. A restarted group opens a new
+    /// store. Without this method, the old store could overwrite a snapshot of the new store.
     pub(crate) fn close(&self) {
         self.is_closing.store(true, Ordering::Relaxed);
         *lock(&self.latest) = None;
@@ -307,8 +307,8 @@ fn with_needed_space(error: &io::Error, disk: &dyn Disk, bytes: u64) -> io::Erro
              free",
             free / MIB
         ),
-        // The free space is unknown, or seems large enough. In the second case, the user may have
-        // exceeded a disk quota.
+        // The free space is unknown, or seems large enough. If the disk has enough space, the user
+        // may have exceeded a disk quota.
         _ => format!("{error}: there is no space for a snapshot of the managers' log"),
     };
     io::Error::new(error.kind(), what)
@@ -409,8 +409,8 @@ fn read(mut reader: Reader) -> Result<(u64, ReadPieces), ReadError> {
 /// The body of the frame at this offset.
 fn next_frame(frames: &mut Frames, from: u64) -> Result<Vec<u8>, ReadError> {
     let mut next = Vec::new();
-    // `each` reads all frames that begin before the offset `from + 1`. So it reads only the
-    // frame at `from`.
+    // The method `each` reads all frames that begin before the offset `from + 1`. So it reads only
+    // the frame at `from`.
     frames.each(Some(from + 1), |body| {
         next.extend_from_slice(body);
         Ok(())

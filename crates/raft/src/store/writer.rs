@@ -1,8 +1,8 @@
-//! Writer: one thread that makes all waiting changes durable at once.
+//! Writer: one thread that makes all queued changes durable together.
 //!
-//! Changes that arrive during a sync form the next frame. So the frames are larger if the disk is
-//! slower, and no change waits much longer than two syncs. A sync blocks the thread, so the writer
-//! has a thread of its own. During a sync, other threads can still answer heartbeats.
+//! If changes arrive during a sync, they are collected in the next frame. So a slower disk leads to
+//! larger frames. No change waits much longer than two syncs. A sync blocks the thread, so the
+//! writer has a thread of its own. During a sync, other threads can still answer heartbeats.
 //!
 //! When a file is large enough, the next frames go to a new file. A file is removed when
 //! all of its entries are purged. So an open log never copies entries from one file to
@@ -28,7 +28,8 @@ const SEALED_BYTES: usize = 1 << 20;
 /// value of `FILES` is a compromise. The writer checks after each sync that all files exist, so
 /// there must be few files. The newest file is rewritten at startup, so each file must be small.
 const FILES: u64 = 8;
-/// The pause before the writer checks again that its files exist, after a failed check.
+/// The writer checks that its files exist. If this check fails, the writer pauses this long before
+/// it checks again.
 const CHECK_AGAIN: Duration = Duration::from_millis(100);
 /// The maximum number of retries after a failed check of the files.
 const CHECKS_MAX: usize = 20;
@@ -42,11 +43,10 @@ pub(super) struct Writer {
     /// The sequence number of the current file.
     number: u64,
     file: Appender,
-    /// The size in bytes that a file must exceed before the writer begins the next file.
+    /// The writer begins the next file only after the current file exceeds this size in bytes.
     file_bytes_min: u64,
-    /// The size in bytes that the current file must exceed before the writer tries again to create
-    /// the next file. Normally 0. It is set when an attempt fails for lack of space or file
-    /// descriptors.
+    /// Normally 0. Set when the writer cannot create the next file, because no space or no file
+    /// descriptor is free. The writer tries again when the current file exceeds this size in bytes.
     next_attempt: u64,
 }
 
@@ -130,8 +130,8 @@ impl Writer {
         {
             return give_up(shared, [], &failed);
         }
-        // Remove the files whose entries are all purged. This must happen after the frames are
-        // written, because the purge is not durable before that.
+        // Remove the files whose entries are all purged. The purge becomes durable only when the
+        // frames are written, so the files must not be removed earlier.
         while let Some(older) = self.older.pop_front_if(|file| file.last <= work.purged) {
             // Ignore an error. If the file cannot be removed now, it is removed after the
             // next start.

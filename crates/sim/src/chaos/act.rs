@@ -347,8 +347,8 @@ impl Stage {
         dead.get(pick).copied()
     }
 
-    /// Returns the hosts through which new nodes join: three hosts of the main cluster, and one
-    /// host of the second cluster, if there is such a cluster.
+    /// Returns the hosts through which new nodes join. The result has three hosts of the main
+    /// cluster. If there is a second cluster, the result also has one host of that cluster.
     pub(super) fn first(&self) -> impl Iterator<Item = Place> + use<> {
         let strangers = self.plan.nodes..self.plan.nodes + self.plan.strangers;
         (0..3.min(self.plan.nodes)).chain(strangers.take(1))

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::plan::Plan;
 
-/// The parameters of one run. The same case gives the same run, if the code is the same.
+/// The parameters of one run. With unchanged code, a case always produces the same run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Case {
     /// The seed of the plan and of all random numbers.
@@ -40,7 +40,8 @@ impl Case {
     }
 }
 
-/// Formats the case as the `dui-sim` arguments that run the same case again.
+/// Formats the case as arguments for `dui-sim`. With these arguments, `dui-sim` runs the same case
+/// again.
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "chaos --seeds {}..{}", self.seed, self.seed + 1)?;

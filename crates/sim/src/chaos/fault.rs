@@ -20,10 +20,10 @@ pub enum Fault {
     RestartElsewhere(u64),
     /// A dead node starts again as a new node, at the same address.
     Replace(u64),
-    /// Two nodes are killed and start again, each at the other's address.
+    /// Two nodes are killed, exchange their addresses, and start again.
     Swap(u64, u64),
-    /// Both nodes are killed. The first moves to a new address, and the second
-    /// to the old address of the first. Then both start again.
+    /// Two nodes are killed. The first node moves to a new address. The second node moves to the
+    /// old address of the first node. Then both nodes start again.
     TakeOver(u64, u64),
     /// The host of a running node gets a new address, and the node switches to this address.
     Move(u64),
@@ -88,6 +88,6 @@ pub enum Fault {
     LieOfEnd(u64, u64),
     /// An operator tells the first node to forget the second node, which may still be alive.
     Forget(u64, u64),
-    /// All faults end, and no new fault begins during this time.
+    /// All faults end, and no new fault begins for the given duration.
     Rest(Duration),
 }

@@ -5,7 +5,7 @@
 //! plan and runs every checker. After the last fault, all nodes must agree within `agreed_within`,
 //! and must still agree 6 s later. After that, each newly published event must reach all nodes
 //! without delay. If a run violates a rule, `shrink` removes nodes and faults that are not
-//! necessary for the violation. The output is one command that repeats the smaller case.
+//! necessary for the violation. The output is one command that runs the reduced case again.
 
 mod act;
 mod case;
@@ -35,7 +35,7 @@ pub struct Tally {
     pub virtual_time: Duration,
     /// The total number of inputs that the nodes handled.
     pub inputs: u64,
-    /// The longest time, over all runs, from the last fault until all nodes agreed.
+    /// The time from the last fault until all nodes agreed, in the run that needed the longest.
     pub agreed_after_max: Duration,
     /// The seed of the run that needed `agreed_after_max`.
     pub slowest_seed: u64,

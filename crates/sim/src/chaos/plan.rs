@@ -24,7 +24,8 @@ pub struct Plan {
     pub same_key: bool,
     /// Percentage of nodes with a data directory.
     pub durable_percent: u64,
-    /// Whether beacons arrive. If they do not, nodes join through fixed addresses.
+    /// Whether the network delivers multicast beacons. Without beacons, nodes join through fixed
+    /// addresses.
     pub multicast: bool,
     /// Whether a node notices that the process of a peer has exited, or that a port of the peer is
     /// closed.
@@ -41,8 +42,8 @@ impl Plan {
     /// The plan of a seed.
     pub fn of(seed: u64) -> Self {
         let mut dice = Dice::new(seed);
-        // Most plans get few nodes. Most bugs also appear in small clusters, and a large
-        // cluster takes much longer to simulate.
+        // Most plans have only a few nodes, because a large cluster takes much longer to simulate.
+        // A small cluster is enough to find most bugs.
         let spread = 1 + dice.below(NODES_MAX - NODES_MIN + 1);
         let nodes = (NODES_MIN + dice.below(spread)) as usize;
         let latency = match dice.below(4) {
@@ -93,7 +94,7 @@ impl Plan {
 
     /// For half of the seeds, adds `Fault::Lead` items to the plan. These items have no delay, so
     /// the other faults keep their times. This function has its own random number generator, so
-    /// that it has no effect on which other faults a seed produces.
+    /// that it does not change the other faults of a seed.
     fn draw_leaders(&mut self, seed: u64) {
         let mut dice = Dice::new(seed ^ 0x1ead_0000);
         let first = self.faults.len();

@@ -1,13 +1,13 @@
 //! Shrink: reduces a failing chaos case to a smaller case that breaks the same rule.
 //!
 //! It first tries to remove half of the faults at once, then a quarter, and finally single faults
-//! (delta debugging, Zeller and Hildebrandt, 2002). It also removes nodes, as long as the case
-//! still fails.
+//! (delta debugging, Zeller and Hildebrandt, 2002). It also removes nodes, if the case still fails
+//! without them.
 
 use super::Case;
 use crate::check::Violation;
 
-/// The maximum number of smaller cases that one call of `shrink` runs.
+/// One call of `shrink` runs at most this many smaller cases.
 const TRIES_MAX: u32 = 400;
 
 /// Finds a smaller case that breaks the same rule. Returns this case and its violation.

@@ -16,8 +16,8 @@ use crate::world::{Habitat, World};
 
 /// Time between two checks of agreement.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How long all nodes must stay in agreement. Nodes keep a rumor for five seconds.
-/// `STAYS_AGREED` is longer, so a run also tests that nodes drop old rumors.
+/// How long all nodes must stay in agreement. Nodes keep a rumor for five seconds. `STAYS_AGREED`
+/// is longer than five seconds, so a run also tests that nodes drop old rumors.
 const STAYS_AGREED: Duration = Duration::from_secs(6);
 
 /// The results of a run.
@@ -59,7 +59,7 @@ pub struct Stage {
     /// The total number of hours by which `Fault::HoursPass` has advanced all wall clocks.
     pub(super) hours: u64,
     pub(super) published: u64,
-    /// The highest revision of leader news that `Fault::Lead` has given to any node.
+    /// The highest revision of all leader announcements that `Fault::Lead` has given to the nodes.
     pub(super) revision: u64,
     /// How many `Fault::Lie` faults have been applied.
     pub(super) lied: u64,

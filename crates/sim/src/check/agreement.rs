@@ -1,8 +1,8 @@
 //! Agreement: some time after the last fault, all live members must have the same information.
 //!
-//! All nodes must list the same live members with the right addresses. They
-//! must also store the same events, the same leader news and the same forgotten
-//! ids. [`agreed_within`] returns the time limit.
+//! All nodes must list the same live members with the right addresses. They must also store the
+//! same events, the same announcement of the leader, and the same forgotten ids. [`agreed_within`]
+//! returns the time limit.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,14 +13,14 @@ use dui_core::{Incarnation, MemberState, NodeId, Peer, UserEvent};
 use crate::host::Host;
 use crate::world::World;
 
-/// The checker waits at least this many probe rounds, so that some node probes a dead member. If
-/// each node probes a random member in each round, the dead member is missed for r rounds with
-/// probability e^-r. For 12 rounds, this is 1 in 160,000. With N members, `agreed_within` also
-/// waits at least 2N - 1 rounds. In that many rounds, a single node probes every member (SWIM,
-/// section 4.3).
+/// The checker waits at least this many probe rounds, so that some node probes a dead member.
+/// Suppose that each node probes a random member in each round. Then e^-r is the probability that
+/// no node probes the dead member in r rounds. For 12 rounds, this probability is 1 in 160,000.
+/// With N members, `agreed_within` also waits at least 2N - 1 rounds. In that many rounds, a single
+/// node probes every member (SWIM, section 4.3).
 const ROUNDS_MIN: u32 = 12;
-/// The longest time until a probe fails. On a slow network, the probe timeout is 5 × 400 ms. A node
-/// that considers itself very unhealthy (awareness score 8) waits nine times as long.
+/// The longest time until a probe fails. On a slow network, the probe timeout is 5 × 400 ms. If a
+/// node considers itself very unhealthy (awareness score 8), it multiplies this timeout by nine.
 pub const VERDICT: Duration = Duration::from_millis(5 * 400 * 9);
 /// The maximum suspicion timeout for up to 1,000 members. It is twice the minimum timeout.
 const SUSPICION: Duration = Duration::from_millis(6_400);
@@ -32,8 +32,8 @@ const LOST: Duration = Duration::from_secs(12);
 /// their next probe, and reconcile if the difference still exists 200 ms later. If a message is
 /// lost, they reconcile again.
 const RECONCILED: Duration = Duration::from_secs(5);
-/// The time after which a node tries UDP again, if it has switched to TCP for a peer. A node
-/// switches to a TCP stream (a *detour*) when its UDP packets do not reach the peer.
+/// If the UDP packets of a node do not reach a peer, the node switches to a TCP stream (a
+/// *detour*). After this time, the node tries UDP again.
 const DETOUR: Duration = Duration::from_secs(30);
 
 /// The longest time from the last fault until all members agree. Nodes must detect the dead
@@ -66,8 +66,8 @@ pub fn disagreement(world: &World) -> Option<String> {
 }
 
 fn differs(hosts: &[&Host]) -> Option<String> {
-    // Compare the view fingerprints and event counts first. This check is cheap, and finds
-    // most disagreements.
+    // First compare the fingerprints of the views, and the numbers of events. This check is cheap,
+    // and finds most disagreements.
     let peers = || hosts.iter().filter_map(|host| host.peer());
     let mut views = peers().map(|peer| (peer.this().view, peer.holdings().events));
     let first = views.next()?;

@@ -1,10 +1,11 @@
-//! Answering: checks that a reachable member is never reported as failed. Also checks that no node
-//! replaces ("supersedes") a member that still runs at its listed address.
+//! Answering: checks that a reachable member is never reported as failed. The second check is about
+//! a member that still runs at its listed address: no node is allowed to replace ("supersede") this
+//! member.
 //!
-//! The first check applies only if no fault has been active for the duration `SETTLED`. By then,
-//! earlier suspicions have either timed out or been refuted. If only one node suspects a member,
-//! the suspicion timeout can be longer than `SETTLED`. But this node probes the member in every
-//! round, so a reachable member soon learns of the suspicion and refutes it.
+//! The first check begins when the time `SETTLED` has passed after the end of the last fault. By
+//! then, earlier suspicions have either timed out or been refuted. If only one node suspects a
+//! member, the suspicion timeout can be longer than `SETTLED`. But this node probes the member in
+//! every round, so a reachable member soon learns of the suspicion and refutes it.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Bounds: packets, frames and the memory of each node stay within their limits.
 //!
-//! The number of rumors must also stay limited. A node must drop its expired rumors, at the latest
-//! when a new rumor arrives.
+//! The number of rumors must also stay limited. When a new rumor arrives, a node must drop all
+//! expired rumors that it still has.
 
 use super::rule::{Check, Truth};
 use crate::world::World;

@@ -1,5 +1,5 @@
-//! Incarnations: while a node lists a member, the reported incarnation of this
-//! member never decreases.
+//! Incarnations: a node never reports a lower incarnation for a member than it reported before.
+//! This rule applies until the node removes the member from its list.
 
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ use dui_core::{Event, LeaderNews, NodeId};
 use super::rule::{Check, PerLife, Truth, cluster_of};
 use crate::world::{News, World};
 
-/// The node id that every forged leader announcement names as the leader.
+/// Every forged announcement claims that the node with this id is the leader.
 pub const LIAR: NodeId = NodeId(0x11a4_11a4);
 
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! Leavers: if a node saw that a member left, it never reports this member as failed.
 //!
-//! If the member left while no fault was active, no node at all is allowed to report the member as
-//! failed. This includes nodes that did not see the member leave.
+//! If the member left at a time without faults, this rule applies to all nodes, even to nodes that
+//! did not see the member leave.
 
 use std::collections::BTreeMap;
 

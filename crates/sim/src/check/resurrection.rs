@@ -1,8 +1,8 @@
 //! Resurrection: a member that has left never becomes alive again with the same
 //! incarnation.
 //!
-//! A forgotten id never becomes alive again at all. Both rules apply only to a node that
-//! has itself reported that the member left or was forgotten.
+//! A forgotten id never becomes alive again at all. The two rules are checked separately for each
+//! node. They apply after this node has reported that the member left or was forgotten.
 
 use std::collections::BTreeMap;
 

@@ -14,7 +14,7 @@ pub struct Truth {
     pub calm_since: Option<Mono>,
     /// For each host: when its present process started, and with which incarnation.
     pub started: BTreeMap<Place, (Mono, Incarnation)>,
-    /// For each host that moved while its process ran: the time of the last move.
+    /// For each host whose running process changed its address: the time of the last change.
     pub moved: BTreeMap<Place, Mono>,
     /// For each host: when its process last resumed, and how long it had been stopped.
     pub woken: BTreeMap<Place, (Mono, Mono)>,

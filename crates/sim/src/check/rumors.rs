@@ -11,7 +11,7 @@ use crate::world::{News, World};
 /// The time limit for gossip to deliver an event to all nodes. If a node has missed the event, a
 /// repair message makes the node request it. Gossip sends the last repair message after 630 ms.
 /// Probes also reveal a missed event, but only after a second. The limit lies between these two
-/// times, so that it tests gossip alone.
+/// times, so gossip must deliver the event without the help of probes.
 pub const PROMPT: Duration = Duration::from_millis(900);
 
 #[derive(Debug, Default)]

@@ -1,5 +1,5 @@
 //! Waking: checks a node that has just resumed after a stall. For one second, the node must not
-//! accuse any member on the basis of its own failed probes.
+//! accuse a member just because the node's own probe of this member has failed.
 
 use std::time::Duration;
 

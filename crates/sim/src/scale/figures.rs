@@ -27,8 +27,8 @@ pub struct Figures {
     /// For each remaining node: the time from the death of a member until this node reported the
     /// member as failed.
     pub detect: Vec<Duration>,
-    /// For each remaining node: the time from a member's request to leave until this node knew that
-    /// the member had left.
+    /// For each remaining node: how long this node needed to learn that a member had left. The time
+    /// starts with the member's request to leave.
     pub leave: Vec<Duration>,
     /// The number of healthy members that some node wrongly reported as failed. Each incarnation of
     /// a member counts separately.
@@ -42,11 +42,9 @@ pub struct Figures {
     /// The number of overloaded members that some node suspected. Each incarnation of a member
     /// counts separately.
     pub stalled_suspected: usize,
-    /// The number of times that a node sent an event with its payload. There is one count per node
-    /// and event.
+    /// For each node and each event: how many times the node sent the event with its payload.
     pub sends: Tally,
-    /// The number of times that a node sent only the id of an event. There is one count per node
-    /// and event.
+    /// For each node and each event: how many times the node sent only the id of the event.
     pub ids: Tally,
     /// The average number of bytes per second that a node sent while the cluster was idle. IP and
     /// UDP headers are not counted.

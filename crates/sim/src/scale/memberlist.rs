@@ -24,8 +24,7 @@ const RETRANSMIT_MULT: u32 = 4;
 const PROBE_INTERVAL_MS: u64 = 1_000;
 const SUSPICION_MULT: f64 = 4.0;
 const SUSPICION_MAX_MULT: f64 = 6.0;
-/// The number of additional accusers that are needed to reduce the suspicion timeout to its
-/// minimum.
+/// The suspicion timeout falls to its minimum when this many additional nodes suspect the member.
 const CONFIRMATIONS: usize = 2;
 const MS: Ns = 1_000_000;
 const LIMIT: Ns = 300_000 * MS;
@@ -121,8 +120,8 @@ impl Model {
         let others = self.nodes.len() - 1;
         if let Some(dead) = dead {
             for node in (0..self.nodes.len()).filter(|node| *node != dead) {
-                // Choose when this node's probe of the dead node fails. The time depends on
-                // the position of the dead node in the shuffled probe list, and on the
+                // Choose when this node's probe of the dead node fails. The time depends on the
+                // position of the dead node in the shuffled probe list. It also depends on the
                 // offset of this node's probe timer.
                 let turn = self.dice.below(others as u64);
                 let phase = self.dice.below(PROBE_INTERVAL_MS * MS);
@@ -180,8 +179,7 @@ impl Model {
         }
         if let Message::Suspect(_) = message {
             let suspicions = state.heard.len();
-            // A node counts and forwards only the first suspicion and the next `CONFIRMATIONS`
-            // suspicions.
+            // A node counts and forwards at most `1 + CONFIRMATIONS` suspicions.
             if suspicions > 1 + CONFIRMATIONS {
                 return;
             }

@@ -1,10 +1,10 @@
 //! Scale: measures clusters with thousands of nodes.
 //!
-//! The stages run one after another. First all nodes start at the same time, and join
-//! through the first node. Then nodes publish events, one by one. After an idle time,
-//! members are killed, and then other members leave. Finally, new nodes join at the same
-//! time. [`Figures`] records how long each node needed to learn of each change. These
-//! results do not depend on the speed of the machine.
+//! The stages run one after another. First all nodes start at the same time, and join through the
+//! first node. Then nodes publish events, one event at a time. After an idle time, members are
+//! killed, and then other members leave. Finally, new nodes join at the same time. [`Figures`]
+//! records how long each node needed to learn of each change. These results do not depend on the
+//! speed of the machine.
 
 mod figures;
 mod memberlist;
@@ -62,7 +62,8 @@ struct Run<'a> {
     began: Mono,
     /// The ids of all nodes that ever started, with their hosts.
     places: BTreeMap<NodeId, Place>,
-    /// Running nodes that the simulation has neither killed nor asked to leave.
+    /// The nodes that are running. Nodes that the simulation has killed or asked to leave are not
+    /// included.
     living: Vec<Place>,
     stalls: Stalls,
     /// Running nodes that another node wrongly reported as failed.
@@ -270,8 +271,9 @@ mod tests {
         assert_eq!(figures.detect.len(), 29 + 28);
     }
 
-    /// Checks that false failure reports appear in the results. The test sets a very short
-    /// suspicion timeout. So if a node stalls for a few seconds, other nodes report it as failed.
+    /// Checks that the results show when a live member was wrongly reported as failed. The test
+    /// sets a very short suspicion timeout. So if a node stalls for a few seconds, other nodes
+    /// report it as failed.
     #[test]
     fn whoever_is_called_dead_and_lives_is_counted() {
         let mut hasty = Scale {

@@ -31,9 +31,8 @@ pub struct Scale {
     pub leave: usize,
     /// Number of nodes that join at the same time, at the end.
     pub join: usize,
-    /// Whether other nodes can notice that a process has died, because they get an ICMP error, a
-    /// TCP reset or a closed stream. If `false`, the simulation kills a process by cutting the
-    /// power of its host.
+    /// Whether other nodes get evidence that a process has died: an ICMP error, a TCP reset or a
+    /// closed stream. If `false`, the simulation kills a process by cutting the power of its host.
     pub evidence: bool,
     /// Whether packets are encrypted.
     pub sealed: bool,

@@ -167,8 +167,8 @@ impl Run<'_> {
     /// Measures, for each remaining node, the time until it learns that `member` is in `state`.
     fn learn(&mut self, start: Mono, member: Place, state: MemberState) -> Vec<Duration> {
         let id = self.world.host(member).id;
-        // Skip overloaded nodes. They receive updates late because they stall, and this delay says
-        // nothing about the protocol.
+        // Skip overloaded nodes. They receive updates late because they stall. The protocol does
+        // not cause this delay.
         let well = self.living.iter().filter(|place| !self.stalls.has(**place));
         let mut lack: BTreeSet<Place> = well.copied().collect();
         let mut took = Vec::new();

@@ -1,9 +1,9 @@
 //! Stalls: simulates overloaded machines, whose processes stop for a while.
 //!
-//! Each machine works normally for some seconds. Then one of two things happens. Either its process
-//! stops for 2 to 10 s, as with a busy hypervisor or a full disk. Or the process gets too little
-//! CPU time for 10 s. In this case, it alternates between stops of 50 to 500 ms and runs of 10 to
-//! 100 ms.
+//! Each machine works normally for some seconds. Then one of two things happens. In the first case,
+//! the process stops for 2 to 10 s. This simulates a busy hypervisor or a full disk. In the second
+//! case, the process gets too little CPU time for 10 s. It then alternates between stops of 50 to
+//! 500 ms and runs of 10 to 100 ms.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

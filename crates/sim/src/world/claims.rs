@@ -1,7 +1,7 @@
 //! Claims: simulates how a node asks a manager to confirm leader news (the announcement of a
 //! leader). Unconfirmed news is called a claim.
 //!
-//! A real node sends this request to a manager. In the simulator, any reachable node can answer
+//! A real node asks a manager to confirm a claim. In the simulator, any reachable node can answer
 //! instead, if its own news is confirmed.
 
 use std::time::Duration;
@@ -14,8 +14,7 @@ use crate::host::Place;
 
 /// The round-trip time of a simulated call from a node to a manager.
 const CALL: Duration = Duration::from_millis(2);
-/// The delay before a node repeats its request, if no manager has confirmed the node's news about
-/// the leader.
+/// If no manager has confirmed a node's leader news, the node repeats its request after this delay.
 const AGAIN: Duration = Duration::from_secs(5);
 
 impl World {

@@ -9,11 +9,11 @@ use dui_core::{Config, EndOfStream, Incarnation, Input, NodeId, Now, Peer, Role,
 use super::{Happening, World};
 use crate::host::{Arrival, Host, Pause, Place, Process};
 
-/// The longest time that a leaving node waits for acknowledgements before it exits. The
-/// real node has the same default.
+/// The longest time that a leaving node waits for acknowledgements before it exits. A real node
+/// uses this value by default.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(8);
-/// The number of member records in one frame. This many records always fit, even with the
-/// longest names.
+/// The number of member records in one frame. These records always fit into the frame, even if all
+/// members have the longest possible names.
 const RECORDS_PER_FRAME: usize = 250;
 
 impl World {
@@ -151,8 +151,8 @@ impl World {
         self.hosts[place].on = true;
     }
 
-    /// Sends SIGTERM: the node leaves. Its process exits when enough peers have
-    /// acknowledged the leave.
+    /// Sends SIGTERM: the node leaves. Its process exits when enough peers have acknowledged that
+    /// the node leaves.
     pub fn leave(&mut self, place: Place) {
         let life = self.hosts[place].life;
         if let Some(process) = &mut self.hosts[place].process
@@ -223,9 +223,9 @@ impl World {
         self.plan_going_on(place);
     }
 
-    /// Gives a host another address on the network, without informing its node. Peers see
-    /// the new source address, and nobody answers at the old one. In a real network, this
-    /// happens when a NAT changes its mapping or a DHCP lease expires.
+    /// Gives a host another address on the network, without informing its node. Peers see the new
+    /// source address, and nobody answers at the old address. In a real network, this happens when
+    /// a NAT changes its mapping or a DHCP lease expires.
     pub fn readdress(&mut self, place: Place, outer: SocketAddr) {
         let old = self.hosts[place].outer;
         if self.by_address.get(&old) == Some(&place) {

@@ -2,8 +2,8 @@
 //!
 //! Usually each host has its own CPU. If the simulation has a fixed number of shared cores, a
 //! process must wait for a free core. Then the process reads all input that has arrived in the
-//! meantime, and handles its timer if the timer has expired. If more processes compete for the
-//! cores, each process waits longer, and then has more input to read.
+//! meantime. If its timer has expired, the process also handles the timer. If more processes
+//! compete for the cores, each process waits longer, and then has more input to read.
 
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
 //! Engine: the event loop of the simulator. It passes each event to the right process.
 //!
-//! A simulated process calls its `Peer` (the *core*) in the same order as a real node. If the
-//! process was suspended, it first informs the core of the suspension. Then the process passes the
-//! input to the core, and carries out all outputs. A process reads all waiting input before it
-//! checks its timer. Finally, if `Peer::pause` allows a pause, the process stops reading for a
-//! short time.
+//! A simulated process and a real node make the same sequence of calls to their `Peer` (the
+//! *core*). If the process was suspended, it first informs the core of the suspension. Then the
+//! process passes the input to the core, and carries out all outputs. A process reads all waiting
+//! input before it checks its timer. Finally, if `Peer::pause` allows a pause, the process stops
+//! reading for a short time.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::disk::SYNC;
 use crate::host::{Arrival, Pause, Place, Process};
 use crate::queue::Ns;
 
-/// The largest number of inputs that a process handles before it checks its timer again.
+/// A process handles at most this many inputs before it checks its timer again.
 const BATCH_MAX: usize = 64;
 
 impl World {
@@ -256,8 +256,8 @@ impl World {
         }
     }
 
-    /// Schedules a wake-up for the timer of the `Peer`, unless an earlier wake-up is already
-    /// scheduled.
+    /// Schedules a wake-up for the timer of the `Peer`. Does nothing if an earlier wake-up is
+    /// already scheduled.
     fn arm(&mut self, place: Place) {
         let host = &mut self.hosts[place];
         let life = host.life;

@@ -37,7 +37,7 @@ pub struct Habitat {
     pub name: String,
     /// The cluster that the node belongs to.
     pub cluster: String,
-    /// The cluster keys. If there are none, packets are not encrypted.
+    /// The cluster keys. Without a key, packets are not encrypted.
     pub keys: Keyring,
     /// Whether the node has a data directory.
     pub data_dir: bool,
@@ -283,8 +283,8 @@ impl World {
         self.traffic
     }
 
-    /// Returns the number of queued events and the number of streams. Tests check that both
-    /// stay bounded.
+    /// Returns the number of queued events and the number of streams. Tests check that these two
+    /// numbers do not grow without limit.
     pub fn backlog(&self) -> (usize, usize) {
         (self.queue.len(), self.wires.len())
     }
@@ -354,7 +354,8 @@ impl World {
 
     // --- time ---
 
-    /// Runs the next event. Returns `false`, and runs nothing, if no event is due by `end`.
+    /// Runs the next event. If no event is due at or before the time `end`, runs nothing and
+    /// returns `false`.
     pub fn step(&mut self, end: Mono) -> bool {
         let end = end.as_nanos() as Ns;
         if self.queue.next_at().is_none_or(|at| at > end) {

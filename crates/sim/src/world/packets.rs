@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Happening, World};
 use crate::host::{Arrival, Place};
 
-/// The largest number of bytes that an ICMP error includes from the packet that caused the error.
+/// An ICMP error includes at most this many bytes of the packet that caused the error.
 const QUOTED_BYTES_MAX: usize = 64;
 
 impl World {
@@ -84,7 +84,7 @@ impl World {
         self.later(Duration::from_nanos(delay), answer);
     }
 
-    /// Sends a beacon to every process in the domain. The sender gets it, too.
+    /// Sends a beacon to every process in the domain. The sender also receives its own beacon.
     pub(super) fn send_beacon(&mut self, from: Place, bytes: &[u8]) {
         self.traffic.beacons += 1;
         if !self.network.multicast {

@@ -146,8 +146,8 @@ impl World {
             let at = self.now + back;
             return self.end_later(at, opener, life, stream, EndOfStream::Broken);
         }
-        // The TCP connection is ready after the delay `back`, when the answer of the accepting host
-        // arrives. With a key, the handshake then needs two more messages.
+        // The answer of the accepting host arrives after the delay `back`. Then the TCP connection
+        // is ready. With a cluster key, the handshake needs two more messages.
         let mut ready_at = self.now + back;
         if keyed {
             ready_at += self.network.frame(opener, acceptor, &mut self.dice);
@@ -283,8 +283,8 @@ impl World {
         self.queue.push(at, segment);
     }
 
-    /// Returns the sending and the receiving host for a segment from the side `end`.
-    /// Returns `None` if these hosts cannot reach each other now.
+    /// Returns the sender and the receiver of a segment that is sent from the side `end`. Returns
+    /// `None` if these hosts cannot reach each other now.
     fn way_of(&self, wire: u64, end: usize) -> Option<(Place, Place)> {
         let wire = self.wires.get(wire)?;
         let (near, far) = (wire.ends[end].as_ref()?, wire.ends[1 - end].as_ref()?);
@@ -297,7 +297,7 @@ impl World {
         (both && there(near) && there(far)).then_some((from, to))
     }
 
-    /// Closes a stream on one side, even if the other side considers it open.
+    /// Closes a stream on one side. The other side might still consider the stream open.
     fn reset(&mut self, wire: u64, end: usize, how: EndOfStream) {
         let Some(near) = self.end_mut(wire, end) else {
             return;
@@ -363,7 +363,7 @@ impl World {
         let refused = |refusal, stranger| Arrival::Refused { refusal, stranger };
         if ours != theirs && other.keys.find(ours).is_none() {
             // `stranger` describes the accepting host. The opening host learns these details in the
-            // handshake, which happens only if both hosts have a key.
+            // handshake. There is a handshake only if both hosts have a key.
             let keyed = ours != KeyFingerprint::NONE && theirs != KeyFingerprint::NONE;
             let name = other.cluster.parse().ok();
             let wall_ms = other.clock.now(self.now).wall_ms;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use dui_sim::{Cores, Habitat, Latency, World, ms, secs};
 
-/// Starts `nodes` nodes that share two CPU cores, with a pause of `gap` between two starts. `cost`
-/// is the CPU time for each input. Returns two values. The first value is the total number of
-/// packets, divided by `nodes` squared. (A beacon counts once for each receiver.) The second value
-/// is the time from the last start until every node saw all others.
+/// Starts nodes that share two CPU cores. `nodes` is their number, and `gap` is the pause between
+/// two starts. `cost` is the CPU time for each input. Returns two values. The first value is the
+/// total number of packets, divided by `nodes` squared. (A beacon counts once for each receiver.)
+/// The second value is the time from the last start until every node saw all others.
 pub(crate) fn arrive(
     mut world: World,
     nodes: usize,

@@ -1,5 +1,5 @@
-//! Forger: a test helper for amplification attacks. It sends short requests that ask for
-//! large answers. The sender of each request is forged.
+//! Forger: a test helper for amplification attacks. It sends short requests that ask for large
+//! answers. Each request has a forged sender.
 
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
@@ -66,8 +66,8 @@ pub fn drawn(town: &mut Town, from: &str, sender: (NodeId, SocketAddr)) -> (f64,
     most
 }
 
-/// Returns the requests that a node with no data could send. `told` contains the ids of rumors that
-/// the receiver might store.
+/// Returns the requests that a new node could send before it has any data. `told` contains the ids
+/// of rumors that the receiver might store.
 fn questions(told: RumorIds) -> Vec<(&'static str, Packet)> {
     let all = |body| {
         vec![Range {

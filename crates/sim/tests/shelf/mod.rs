@@ -46,8 +46,8 @@ pub fn get(town: &mut Town, name: &str, on: &str) -> Option<String> {
     })
 }
 
-/// The same as [`get`], but this function only inspects the state of the node, and does not run the
-/// node.
+/// Reads an entry, like [`get`]. But this function inspects the state of the node without running
+/// the node.
 pub fn read(town: &Town, on: &str, name: &str) -> Option<String> {
     let entry = town
         .peer(on)

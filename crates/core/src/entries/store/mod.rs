@@ -1,18 +1,18 @@
 //! Store: the entries that a node holds, and the order of their keys.
 //!
 //! One tree contains all entries, sorted by name (a hash of the key, then a hash of the version).
-//! This tree also stores the fingerprints that nodes use to compare their entries. Reads and writes
-//! of one key use this tree, because searching for a hash is much faster than searching for a
-//! string. A second tree contains the keys of all values, sorted by key, and is used for listings.
-//! Overwriting an existing value does not change the second tree.
+//! This tree also stores the fingerprints that nodes use to compare their entries. The store uses
+//! this tree to read or write a single key, because searching for a hash is much faster than
+//! searching for a string. A second tree contains the keys of all values, sorted by key, and is
+//! used for listings. Overwriting an existing value does not change the second tree.
 //!
 //! A delete leaves a tombstone, and an expiry leaves a similar marker, called a stub. Tombstones
 //! and stubs are included in fingerprints, like values. Every node refuses writes that are older
-//! than a fixed limit. When a tombstone or stub reaches that age, it is no longer needed and is
-//! dropped.
+//! than a fixed limit. When a tombstone or stub becomes older than this limit, it is no longer
+//! needed and is dropped.
 //!
-//! The expiry of a ttl is not a write. Each node decides by itself when an entry expires. The node
-//! uses the hybrid logical clock, which shows almost the same time on all nodes.
+//! The expiry of a ttl is not a write. Each node detects the expiry of an entry independently. The
+//! node uses the hybrid logical clock, which shows almost the same time on all nodes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -81,7 +81,7 @@ pub(crate) enum Merged {
     Old,
 }
 
-/// A change in the store that happens because an entry's time has run out.
+/// A change that the store makes because an entry has expired or is too old.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Due {
     /// A value has expired, and was replaced with this stub (a marker similar to a tombstone).
@@ -130,8 +130,7 @@ impl Store {
         named.sort_unstable_by_key(|(name, _)| *name);
         named.dedup_by_key(|(name, _)| *name);
         self.by_name = Tree::from_sorted(named);
-        // No entry is due at time 0. The only purpose of this call is to make the tree compute when
-        // the next entry is due.
+        // No entry is due at time 0. This call only makes the tree compute the next due time.
         self.due_by(0, usize::MAX);
     }
 
@@ -153,8 +152,8 @@ impl Store {
     /// Looks up a key. The result is needed to [`merge`](Self::merge) an entry.
     pub(crate) fn search(&self, key: &[u8]) -> Found {
         let (lowest, highest) = names_of(key);
-        // All entries in this range of names have the same key, unless two keys have the
-        // same hash. So compare the key itself to exclude a hash collision.
+        // Normally all entries in this range of names have the same key. But two keys can have the
+        // same hash, so compare the key itself, too.
         let mut named = self.by_name.range(&lowest, &highest);
         let held = named.find(|(_, held)| held.key_bytes() == key);
         let held = held.map(|(name, held)| (*name, held.entry(&self.origins)));
@@ -355,8 +354,8 @@ impl Store {
 
     // --- helpers ---
 
-    /// Handles an entry whose time has run out. A value is replaced with an expiry marker (a stub).
-    /// A tombstone or stub is removed.
+    /// Handles an entry that has reached its due time. A value is replaced with an expiry marker (a
+    /// stub). A tombstone or stub is removed.
     fn pass(&mut self, name: Key) -> Option<Due> {
         if let Some(Held::Value(entry)) = self.by_name.get(&name) {
             let stub = entry.expired();
@@ -367,8 +366,8 @@ impl Store {
         Some(Due::Gone(self.release(&name, &gone)))
     }
 
-    /// Returns the due times and names of the entries that must expire or be dropped by the time
-    /// `at_ms`. The result has up to `most` items, and is sorted by due time.
+    /// Finds the entries that must expire or be dropped at or before `at_ms`. Returns the due time
+    /// and the name of up to `most` entries, sorted by due time.
     fn due_by(&mut self, at_ms: u64, most: usize) -> Vec<(u64, Key)> {
         let life_ms = self.life_ms;
         let spared = &self.spared;

@@ -242,8 +242,8 @@ fn own_bytes() -> u64 {
 }
 
 /// Fills a store with many deleted or expired entries. Returns two values for the memory per entry:
-/// the measured value and the store's own estimate. `kept` keeps the stores of earlier calls alive.
-/// Otherwise a new store would reuse their freed memory.
+/// the measured value and the store's own estimate. `kept` holds the stores of earlier calls. If
+/// those stores were freed, the new store would reuse their memory.
 fn bytes_of_each(kept: &mut Vec<Store>, left: Left, key_bytes: usize) -> (u64, u64) {
     const SOME: u64 = 200_000;
     let mut entries = Store::new(LIFE);

@@ -1,5 +1,5 @@
-//! Answer: answers the requests of nodes that examine this node, and limits the
-//! answers.
+//! Answer: responds to the requests of nodes that examine this node, and limits the number of
+//! responses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::id::NodeId;
 use crate::types::StreamId;
 use crate::wire::{Examine, Examined, Path, Way, Ways};
 
-/// Maximum number of examinations by other nodes that this node tracks at the same time.
-/// `OTHERS_KEPT` is how long it tracks each examination.
+/// Other nodes can examine this node. This node tracks at most `OTHERS_MAX` such examinations at
+/// the same time, each for the duration `OTHERS_KEPT`.
 const OTHERS_MAX: usize = 64;
 const OTHERS_KEPT: Duration = Duration::from_secs(15);
 /// Limits for one examination by another node. This node sends at most `ANSWERS_MAX` answers and

@@ -14,8 +14,9 @@
 //!
 //! Every message contains the random id of the examination. An examined node also answers unknown
 //! nodes, but does not add them to its member list. An answer in a packet is never longer than the
-//! request. Test packets go through the usual checks against replays and forged addresses. A node
-//! limits the memory and the number of messages that it uses for other nodes' examinations.
+//! request. Test packets go through the usual checks against replays and forged addresses. When
+//! other nodes examine a node, that node uses only a limited amount of memory and a limited number
+//! of messages.
 
 mod act;
 mod answer;
@@ -40,8 +41,8 @@ use own::{Asker, Own};
 pub use own::{LASTS_MAX, SUBJECTS_MAX};
 pub(super) use subject::Subject;
 
-/// A special examination id. A beacon with this id belongs to no examination, and only asks its
-/// receivers to send hellos.
+/// A special examination id. A beacon with this id belongs to no examination. Its only purpose is
+/// to ask the receivers to send hellos.
 pub(super) const CALL: u64 = 0;
 /// Maximum number of addresses in `overheard`.
 const OVERHEARD_MAX: usize = 64;
@@ -161,9 +162,10 @@ impl Examinations {
         let Some(from) = refusal.from() else {
             return;
         };
-        // The refused message may be a beacon, whose source port is not the sender's listening
-        // port. So also match peers by IP address alone. Skip a peer that has answered or is an
-        // alive member: the refused message must then come from another node on the same host.
+        // The refused message may be a beacon. The source port of a beacon is not the port on which
+        // its sender listens. So a peer also matches if its IP address is the same and its port
+        // differs. Skip a peer that has answered or is an alive member. In that case, the refused
+        // message must come from another node on the same host.
         let fits = |subject: &Subject| {
             let alone = !from.ip().is_loopback() && subject.seen.state != Some(MemberState::Alive);
             subject.id.is_none()

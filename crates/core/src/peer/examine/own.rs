@@ -22,8 +22,8 @@ pub const SUBJECTS_MAX: usize = 64;
 /// The time between two attempts to send an unanswered request. Even if a path loses a third of its
 /// packets in each direction, the chance that all attempts fail is only 1 in 40,000.
 const TRY_EVERY: Duration = Duration::from_millis(150);
-/// The index of the first attempt that always asks the peer which test messages have arrived. All
-/// later attempts ask, too.
+/// Starting with the attempt with this index, every attempt asks the peer which test messages have
+/// arrived.
 const ROLL_CALL: u32 = 6;
 /// The value of `tries` when an examination is over.
 const OVER: u32 = u32::MAX;
@@ -130,9 +130,9 @@ impl Own {
                 seen.stream = StreamSeen::Silent;
             }
             if !seen.answered() && seen.stream == StreamSeen::Silent {
-                // A peer without a cluster key does not say why it refuses a stream. But this node
-                // may have refused the peer's beacons for the same reason. So look for a refusal
-                // with the peer's IP address.
+                // A peer without a cluster key does not say why it refuses a stream. But if the
+                // keys differ, this node may have refused the peer's beacons, too. So search our
+                // own refusals for the peer's IP address.
                 let from_there =
                     |it: &&Refusal| it.from().is_some_and(|from| from.ip() == seen.address.ip());
                 let refusal = refusals.iter().find(from_there).cloned();
@@ -253,8 +253,8 @@ impl Own {
         }
     }
 
-    /// Repeats the request, and includes the peer's cookie. The peer has demanded this cookie in a
-    /// challenge, to make sure that our packets are not replays.
+    /// Repeats the request, and includes the peer's cookie. The peer has sent this cookie in a
+    /// challenge. It needs the echo to make sure that our packets are not replays.
     pub(super) fn handle_challenge(
         &mut self,
         asker: Asker,
@@ -295,8 +295,8 @@ impl Own {
         for way in Way::PACKETS {
             let through = there.contains(way) && back.contains(way);
             let due = match way {
-                // From attempt number `ROLL_CALL` on, always send the short packet, because its
-                // answer reports which other messages have arrived.
+                // Starting with attempt number `ROLL_CALL`, always send the short packet. The
+                // answer to this packet says which other messages have arrived.
                 Way::Packet => !through || turn >= ROLL_CALL,
                 // Long packets are sent only if short ones get through.
                 _ => !through && (there.contains(Way::Packet) || back.contains(Way::Packet)),

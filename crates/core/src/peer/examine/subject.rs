@@ -52,8 +52,8 @@ impl Subject {
         used.all(|link| self.seen.back.contains(link))
     }
 
-    /// Whether the stream test has a final result: the peer has answered or refused our
-    /// stream.
+    /// Whether the stream test has a final result: the peer has either answered on our stream, or
+    /// refused the stream.
     pub(super) fn is_done_with_streams(&self) -> bool {
         let turned_away = |told: TurnedAway| told.by.contains(Way::Stream);
         [StreamSeen::Answered, StreamSeen::Refused].contains(&self.seen.stream)

@@ -1,10 +1,10 @@
 //! Due: finds the items whose deadline has passed, without a second index.
 //!
-//! Each branch stores a lower bound for the due times of its items. A new item lowers the
-//! bounds on its path from the root. If an item is removed or postponed, the bounds do
-//! not change. So a bound may be too early, but never too late. A search visits only the
-//! branches whose bound has passed, and corrects their bounds. A separate ordered set of
-//! due times would need another 45 bytes for each item.
+//! Each branch stores a lower bound for the due times of its items. A new item lowers the bounds on
+//! its path from the root. If an item is removed or postponed, the bounds do not change. So a bound
+//! may be too early, but never too late. A search visits only the branches whose bound is not in
+//! the future, and corrects their bounds. A separate ordered set of due times would need another 45
+//! bytes for each item.
 
 use super::{Child, Key, NEVER, Node, Tree, child_of};
 
@@ -15,7 +15,7 @@ impl<V> Tree<V> {
         (self.due_ms != NEVER).then_some(self.due_ms)
     }
 
-    /// Notes when the item with this key is due. Call it after each insertion.
+    /// Records the due time of the item with this key. Call this method after each insertion.
     pub fn note_due(&mut self, key: &Key, due_ms: u64) {
         self.due_ms = self.due_ms.min(due_ms);
         let mut node = &mut self.root;

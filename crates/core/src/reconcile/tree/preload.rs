@@ -10,17 +10,17 @@ use std::hint::black_box;
 
 use super::{Key, Node, Tree, child_of, guess, place_of};
 
-/// The smallest number of items at which a tree uses prefetching. A smaller tree stays in
-/// the CPU cache.
+/// A tree uses prefetching only if it has at least this many items. A smaller tree stays in the CPU
+/// cache.
 const ITEMS_MIN: usize = 4_096;
 /// The number of items to prefetch on each side of the estimated index. Most searches end
 /// within this distance.
 const NEAR: usize = 3;
 
 impl<V> Tree<V> {
-    /// Prefetches the memory for range searches that start at these keys. `read` is called
-    /// with the first value that each search finds. `read` can prefetch the memory to which
-    /// the value points.
+    /// Prefetches the memory that is needed to search the ranges that start at these keys. `read`
+    /// is called with the first value that each search finds. `read` can prefetch the memory to
+    /// which the value points.
     pub fn preload<T>(&self, keys: impl ExactSizeIterator<Item = Key>, read: impl Fn(&V) -> T) {
         if keys.len() < 2 || self.len() < ITEMS_MIN {
             return;

@@ -1,4 +1,4 @@
-//! Tests: the tree behaves as a map of the standard library does.
+//! Tests: the tree behaves like a map of the standard library.
 
 use std::collections::BTreeMap;
 
@@ -37,8 +37,8 @@ proptest! {
         let mut model: BTreeMap<Key, u64> =
             (0..loaded as u64).map(|n| (key(n), n)).collect();
         let mut tree = Tree::from_sorted(model.clone().into_iter().collect());
-        // One half of the steps mostly inserts items, and the other half mostly
-        // removes them.
+        // In half of the steps, an insertion is more likely. In the other steps, a removal is more
+        // likely.
         let half = steps.len() / 2;
         for (place, (n, dice)) in steps.iter().enumerate() {
             let grows = if (place < half) == fall { *dice < 2 } else { *dice < 8 };

@@ -2,11 +2,12 @@
 //! model lists all events that can happen next.
 //!
 //! Each manager runs the real [`Bootstrap`]. Messages can arrive in any order, more than once, or
-//! never. Managers can crash. A crashed manager restarts with the record on its disk, or with a new
-//! id if this record is lost. Each manager can see any subset of the other managers.
+//! never. Managers can crash. A crashed manager restarts with the record on its disk. If this
+//! record is lost, the manager restarts with a new id. Each manager can see any subset of the other
+//! managers.
 //!
 //! The model does not simulate Raft. If a majority of a proposal's voters has accepted the
-//! proposal, one step decides it, and this decision is final.
+//! proposal, the model decides the proposal in a single step. This decision is final.
 //!
 //! A manager can query another manager about a proposal. The query and its answer are one step,
 //! too, and the answer can be lost. The model does not delay answers: an answer that decides a
@@ -168,8 +169,8 @@ impl State {
             if bootstrap.current.is_some() {
                 steps.push(Step::Abort(id));
             } else if bootstrap.is_fresh() && self.proposals.len() < bounds.proposals {
-                // The proposer can choose any managers whose ids are higher than its own, even if
-                // they no longer exist.
+                // The proposer can choose any managers with a higher id than the proposer's id,
+                // even managers that no longer exist.
                 let others: Vec<usize> = (id + 1..self.born).collect();
                 let sets = subsets(&others, bounds.n - 1).into_iter();
                 steps.extend(sets.map(|set| Step::Propose(id, set)));
@@ -323,7 +324,8 @@ impl State {
         next
     }
 
-    /// Runs `action` on the manager `id`, and carries out the resulting writes and sends.
+    /// Runs `action` on the manager `id`, and then writes the records and sends the messages that
+    /// result.
     fn with(
         &mut self,
         id: usize,
@@ -422,8 +424,8 @@ impl State {
         !self.alive().any(|(_, manager)| waits(manager))
     }
 
-    /// Whether a manager has accepted a proposal that has permanently lost at least half of its
-    /// voters. Only an operator can resolve this situation.
+    /// Whether a manager has accepted a proposal, and at least half of the proposal's voters are
+    /// permanently lost. Only an operator can resolve this situation.
     pub(super) fn is_beyond_help(&self, bounds: Bounds) -> bool {
         self.alive().any(|(_, manager)| {
             let slot = manager.bootstrap.record.slot.as_ref();

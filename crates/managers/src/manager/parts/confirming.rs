@@ -23,8 +23,8 @@ pub(crate) struct Confirming {
 }
 
 impl Confirming {
-    /// Returns how long this node must wait before it asks again for a confirmation of its
-    /// current leader news. If the result is zero, the caller must ask now.
+    /// Returns how long this node must wait before the next request to confirm its current leader
+    /// news. If the result is zero, the caller must ask now.
     pub(crate) fn ask_about_held(&mut self, now: Duration) -> Duration {
         let due = self.held_asked.map_or(now, |at| at + AGAIN);
         let wait = due.saturating_sub(now);

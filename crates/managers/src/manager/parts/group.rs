@@ -11,8 +11,8 @@ use crate::ids::ClusterId;
 use crate::join::Observed;
 use crate::status::RaftStatus;
 
-/// The delay between the elections that two voters start. When the leader is dead, the voters start
-/// elections one after the other, in the order of their ids.
+/// When the leader is dead, the voters start elections one after the other, in the order of their
+/// ids. This is the delay between one voter and the next voter.
 const CAMPAIGN_STEP: Duration = Duration::from_millis(80);
 
 /// What the manager knows about its part in a group.
@@ -27,8 +27,8 @@ pub(crate) struct GroupPart {
     pub(crate) voters: Option<Vec<NodeId>>,
     /// The last Raft status that this manager has handled.
     pub(crate) last_status: Option<RaftStatus>,
-    /// Groups that were only in memory and have stopped. This node no longer knows how it has voted
-    /// in these groups. So it never votes in them again with the same id.
+    /// Stopped groups that had no data on disk. This node no longer knows how it has voted in these
+    /// groups. So it never votes in them again with the same id.
     pub(crate) unusable: BTreeSet<ClusterId>,
     /// The earliest time at which a group may be started again after a failure.
     pub(crate) not_before: Duration,

@@ -3,8 +3,8 @@
 //! After a failure of the disk, the manager opens the Raft log again every 10 s. If the disk stays
 //! full, the Raft log fails again each time. The error can be different each time. For example, the
 //! log cannot be opened, or there is no space for a vote or a record. This module reports each
-//! different error once. It also reports when the failure is over: when the Raft log has written
-//! data and has worked for 30 s.
+//! different error once. It also reports the end of the failure. A failure is over when the Raft
+//! log has written data and has worked for 30 s.
 //!
 //! A snapshot needs much more space than a record. If a snapshot cannot be saved, the group keeps
 //! running. So a failed snapshot is reported as a separate problem.
@@ -28,7 +28,7 @@ const SLOW_FSYNC: Duration = Duration::from_millis(10);
 /// The shortest time between two warnings about a slow disk.
 const SLOW_AGAIN: Duration = Duration::from_secs(600);
 
-/// The problems that were reported since the Raft log was last healthy.
+/// The problems that were reported during the current failure of the Raft log.
 #[derive(Debug, Default)]
 pub(crate) struct Trouble {
     reported: BTreeSet<String>,
@@ -38,7 +38,7 @@ pub(crate) struct Trouble {
     slow_reported: Option<Duration>,
     /// Whether this manager has already warned that slow disks make the election timeout longer.
     stretched_reported: bool,
-    /// Whether it was logged that no snapshot can be saved.
+    /// Whether this manager has already logged that it cannot save snapshots.
     unsaved_reported: bool,
 }
 
@@ -170,8 +170,8 @@ mod tests {
         assert!(trouble.is_new("it cannot be opened"));
         for _ in 0..100 {
             assert!(!trouble.is_new("it cannot be opened"));
-            // The failure is not over if the disk has space for a vote, but not for the
-            // next record.
+            // The disk can have space for a vote but be too full for the next record. Then the
+            // failure continues.
             assert!(!trouble.ends(second, &store(1, false)));
             assert!(!trouble.ends(WELL_AFTER, &store(1, true)));
             // Nothing was written yet, so the disk may still be full.

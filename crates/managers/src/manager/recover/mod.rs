@@ -70,8 +70,8 @@ impl Manager {
         match done {
             Done::Started(cluster, started) => self.handle_started(cluster, started),
             Done::Lock(Lock::Bootstrap, first) => self.handle_bootstrap_lock(first),
-            // Recover the cluster only if this manager got the kernel lock. An error means that the
-            // system does not support abstract Unix sockets, which implement the lock. On such a
+            // Recover the cluster only if this manager got the kernel lock. The lock is an abstract
+            // Unix socket. An error means that the system does not support such sockets. On such a
             // system, only an operator can start a recovery.
             Done::Lock(Lock::Successor(_), Ok(true)) => self.examine(By::Itself, true),
             Done::Lock(..) => {}
@@ -265,8 +265,8 @@ impl Manager {
         Ok(())
     }
 
-    /// Moves this manager from the old cluster to the new one, whose data now
-    /// exists.
+    /// Moves this manager from the old cluster to the new cluster. The data of the new cluster must
+    /// already exist.
     fn handle_group_created(
         &mut self,
         by: By,

@@ -1,6 +1,6 @@
 //! Origins: how a manager gives up its cluster or its proposal. A manager does this when an
-//! operator requests it, or when a recovery has replaced its cluster with a new one. The old
-//! cluster is then an *origin* of the new one.
+//! operator requests it, or when a recovery has replaced its cluster with a new cluster. The old
+//! cluster is then an *origin* of the new cluster.
 
 use std::time::Duration;
 
@@ -108,9 +108,8 @@ impl Manager {
 
     // --- another cluster ---
 
-    /// Asks the voters of the cluster `other` whether their cluster is the successor of this
-    /// manager's cluster. This can be the case if a recovery created `other` and this manager did
-    /// not notice.
+    /// Asks the voters of the cluster `other` whether `other` has replaced this manager's cluster.
+    /// This manager might have missed the recovery that created `other`.
     pub(in crate::manager) fn ask_origins(&mut self, other: ClusterId) {
         let now = self.now.mono;
         let asked = self.recovery.origins_asked;

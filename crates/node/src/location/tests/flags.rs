@@ -112,8 +112,9 @@ fn the_broadcast_address_of_a_network_of_this_machine_is_no_place() {
         let error = scene(told, "10.0.4.7").at().unwrap_err();
         assert!(matches!(error, StartError::BindUnusable { .. }), "{error}");
     }
-    // None of these is a broadcast address. The first two are inside the /22 network. The others
-    // belong to point-to-point links, where both ends have ordinary addresses.
+    // None of these addresses is a broadcast address. The first two addresses are inside the /22
+    // network. The other addresses belong to point-to-point links, where both ends have ordinary
+    // addresses.
     for at in ["10.0.4.255", "10.0.5.0", "10.9.0.1", "10.9.1.0", "10.9.1.1"] {
         scene("10.0.4.7", at).settles("10.0.4.7", at, "--advertise");
     }

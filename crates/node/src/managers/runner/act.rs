@@ -96,8 +96,8 @@ impl Runner {
                     ephemeral: self.store.is_none(),
                 };
                 if let Err(error) = group.begin(&voters, kind).await {
-                    // It is enough to log the error. The error has stopped the Raft group, so the
-                    // manager will notice the failure in the group's status.
+                    // It is enough to log the error. The Raft group has stopped because of the
+                    // error, so the manager will notice the failure in the group's status.
                     tracing::error!(target: "dui", event = "group_not_started", reason = %error);
                 }
             }

@@ -46,8 +46,8 @@ impl Runner {
             let led = if leader == self.setup.me {
                 matches!(timeout(LED_MAX, group.confirm()).await, Ok(Ok(())))
             } else {
-                // To check a remote leader, ask it for a backup. A leader refuses this request if
-                // no majority confirms its leadership.
+                // To check a remote leader, ask it for a backup. A leader accepts this request only
+                // if a majority confirms its leadership.
                 let call = Request::Backup(group.cluster()).encode();
                 let answer = self.calls.call(leader, Lane::Bulk, call, LED_MAX).await;
                 let answer = answer.ok().and_then(|bytes| Response::decode(&bytes).ok());
@@ -113,8 +113,8 @@ async fn call(calls: &RpcClient, to: NodeId, call: &Request) -> Option<Response>
 /// answer that confirms this.
 ///
 /// Older versions of dui do not support this request. If `claim.leader` runs such a version, this
-/// function requests a backup from that manager instead. A manager sends a backup only after a
-/// majority has confirmed its leadership, so a backup is also a valid proof.
+/// function asks that manager for a backup instead. A manager sends a backup only after a majority
+/// has confirmed its leadership, so a backup is also a valid proof.
 async fn confirm(
     calls: &RpcClient,
     asked: &[NodeId],

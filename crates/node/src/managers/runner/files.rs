@@ -38,7 +38,8 @@ impl Runner {
                     remedy = format!("{}: retried every second", remedy(&error)),
                 ),
                 Ok(Err(_)) => {}
-                // The blocking task fails when the runtime is shutting down. So stop retrying.
+                // The blocking task has failed, which means that the runtime is shutting down. So
+                // stop retrying.
                 Err(_) => break,
             }
             tokio::time::sleep(WRITE_AGAIN).await;
@@ -62,8 +63,8 @@ impl Runner {
             .map_err(|error| format!("the managers' log cannot be made: {error}"))
     }
 
-    /// Deletes the data of a Raft group. Errors are ignored: a file that cannot be deleted is never
-    /// used again.
+    /// Deletes the data of a Raft group. Errors are ignored. A remaining file does no harm, because
+    /// it is never used again.
     pub(super) async fn remove(&self, cluster: ClusterId) {
         if let Some(store) = &self.store {
             let dir = record_file::group_dir(store.dir(), cluster);
@@ -121,8 +122,8 @@ impl Runner {
         marked.map_err(|error| error.to_string())
     }
 
-    /// Checks that the files of the Raft group still exist. Without this check, a group that writes
-    /// nothing would not notice that its files were removed.
+    /// Checks that the files of the Raft group still exist. Otherwise, the group would notice
+    /// missing files only at its next write.
     pub(super) async fn look_for_files(&mut self) {
         self.files_at = Instant::now() + FILES_INTERVAL;
         let Some(group) = self.groups.group().cloned() else {

@@ -22,12 +22,13 @@ pub(super) struct Groups {
     /// The in-memory store of a Raft group that was created but has not started yet. It is used
     /// only if there is no data directory.
     pub(super) created: Option<(ClusterId, Opened)>,
-    /// The replicated state from a backup that is being restored. It is kept here until the new
-    /// Raft group is created, or until the manager refuses the backup. In both cases, another
+    /// The replicated state from a backup that is being restored. The state is kept here until the
+    /// new Raft group is created, or until the manager refuses the backup. In both cases, another
     /// thread frees the state, because freeing a large state is slow.
     pub(super) restoring: Option<State>,
-    /// Used while this manager is the leader and is leaving. The channel notifies the departure
-    /// task when another manager has replaced this manager as a voter.
+    /// Used while this manager is the leader and is leaving. The channel notifies the task that
+    /// hands over this manager's duties. The notification is sent when another manager has replaced
+    /// this manager as a voter.
     pub(super) prepared: Option<oneshot::Sender<()>>,
 }
 
@@ -36,7 +37,7 @@ pub(super) struct Running {
     pub(super) group: Group,
     watch: StatusWatch,
     agreed: watch::Receiver<Agreed>,
-    /// Whether the Raft library has stopped, and so reports no more changes.
+    /// Whether the Raft library has stopped. After that, the library reports no more changes.
     ended: bool,
 }
 

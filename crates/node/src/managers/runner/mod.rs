@@ -33,7 +33,7 @@ use crate::rpc::RpcClient;
 use crate::storage::Store;
 use groups::Groups;
 
-/// Time between two checks that the files of the Raft group still exist.
+/// How often the runner checks that the files of the Raft group still exist.
 const FILES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The task that runs a manager.
@@ -54,7 +54,8 @@ pub(crate) struct Runner {
     open: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: Ticket,
     began: Instant,
-    /// The time of the next check that the files of the Raft group still exist.
+    /// The runner regularly checks that the files of the Raft group still exist. This is the time
+    /// of the next check.
     files_at: Instant,
 }
 
@@ -97,8 +98,8 @@ impl Runner {
         }
     }
 
-    /// Starts the runner's task. This function is not async, so that the task is compiled in this
-    /// crate, which is optimized for speed. See `Driver::spawn`.
+    /// Starts the runner's task. This function is not async, so the task is compiled as a part of
+    /// this crate. This crate is optimized for speed. See `Driver::spawn`.
     #[inline(never)]
     pub(crate) fn spawn(self: Box<Self>) -> JoinHandle<()> {
         tokio::spawn(self.run())
@@ -217,7 +218,7 @@ impl Runner {
         }
     }
 
-    /// Collects the current facts that the manager needs to handle `input`: the members, the latest
+    /// Collects the current facts for handling `input`. The manager needs the members, the latest
     /// gossip about the leader, and the state of the Raft group.
     async fn facts(&self, input: &Input) -> Facts {
         let mut named = self.manager.concerned();
@@ -256,8 +257,8 @@ impl Runner {
         }
     }
 
-    /// Executes one action that the manager has requested. Returns the result of the action if the
-    /// manager needs it.
+    /// Executes one action that the manager has requested. If the manager needs the result of the
+    /// action, returns that result.
     async fn carry_out(&mut self, output: Output) -> Option<Done> {
         match output {
             Output::Write(written) => {
@@ -382,8 +383,8 @@ impl Runner {
 
 /// Whether this event must wake the runner. `manager` is `true` if this node is a manager. The
 /// filter saves work, because a node may have thousands of events. For example, the runner ignores
-/// all events about entries. If this node is a worker, the runner also ignores the join events of
-/// other workers.
+/// all events about entries. If this node is a worker, the runner also ignores the event that
+/// another worker has joined.
 fn is_wanted(event: &NodeEvent, manager: bool) -> bool {
     match event {
         NodeEvent::Core(Event::LeaderNews(_) | Event::LeaderClaimed(_)) | NodeEvent::Reset => true,

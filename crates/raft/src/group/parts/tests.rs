@@ -135,8 +135,8 @@ async fn a_large_snapshot_arrives_in_small_requests() {
     assert!(lock(&bo.parts.arriving).is_empty());
 }
 
-/// The leader must wait while the follower saves a snapshot. If the leader timed out, it would send
-/// new snapshots again and again.
+/// The leader must wait until the follower has saved a snapshot. If the leader timed out, it would
+/// send new snapshots again and again.
 #[tokio::test]
 async fn a_leader_waits_longer_until_a_large_snapshot_is_saved() {
     let bo = Arc::new(Follower::default());

@@ -32,7 +32,7 @@ pub(super) struct Cluster {
     /// The manager to disconnect during a change of the voters. Its requests are dropped if the
     /// receiver already has the first record of the change.
     cut_once_changing: Arc<Mutex<Option<NodeId>>>,
-    /// How long a request takes, unless it is a heartbeat or a vote.
+    /// How long a request takes. Heartbeats and votes do not have this delay.
     log_call_takes: Arc<Mutex<Duration>>,
     /// The size of the largest request that reached a manager.
     largest: Arc<AtomicUsize>,
@@ -62,8 +62,8 @@ impl Transport for TestTransport {
             };
             Some(group?.answer(from, call).await.encode())
         };
-        // As with a real connection, a request is carried out even if its caller no
-        // longer waits.
+        // A request is executed even if its caller no longer waits. A real connection behaves in
+        // the same way.
         let answering = tokio::spawn(answering);
         Box::pin(async move {
             let answered = tokio::time::timeout(limit, answering).await;

@@ -48,8 +48,8 @@ fn what_was_acknowledged_survives_a_crash_at_every_call_to_the_disk() {
                 let first = contents(&mut log).await;
                 assert!(possible.contains(&first), "{reported}: {first:?}");
 
-                // Data that a read has returned must survive the next crash, even if nothing is
-                // written between the read and the crash.
+                // If a read has returned some data, this data must survive the next crash. This is
+                // required even if nothing is written between the read and the crash.
                 let disk = disk.after_crash(&mut dice);
                 let mut log = open(&disk)
                     .unwrap_or_else(|e| panic!("{reported}: {e}"))
@@ -176,8 +176,8 @@ fn a_snapshot_is_the_one_before_or_the_new_one_whenever_the_disk_crashes() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// For any sequence of steps, a store has the same contents as a naive model.
-    /// This holds while the store runs, and after each restart.
+    /// After any sequence of steps, a store must have the same contents as a simple model. This
+    /// must be true for the running store, and after each restart.
     #[test]
     fn a_store_holds_the_same_as_a_naive_model(seasons in prop::collection::vec((prop::collection::vec(steps(), 0..12), any::<bool>()), 1..6)) {
         let mut disk = Memory::default();

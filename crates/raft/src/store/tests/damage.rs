@@ -31,8 +31,8 @@ proptest! {
             }
             Err(error) => return Err(TestCaseError::fail(error.to_string())),
             Ok(mut opened) => {
-                // The store must refuse to open, unless the flipped bit is in the last frame. This
-                // frame has a header of 16 bytes, and a body of 5 bytes.
+                // The store has opened without an error. This is allowed only if the flipped bit is
+                // in the last frame. This frame has a header of 16 bytes, and a body of 5 bytes.
                 prop_assert!(at >= bytes.len() - (16 + 5), "{}", at);
                 prop_assert_eq!(&block_on(contents(&mut opened.log)), history.now());
             }

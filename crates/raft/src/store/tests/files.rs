@@ -76,7 +76,7 @@ fn a_file_is_removed_when_all_of_its_entries_are_purged() {
 }
 
 /// The first file has entries that were replaced later, and the second file has their replacements.
-/// The test purges entries so that the first file is removed. Then the test opens the log again.
+/// The test purges enough entries to remove the first file. Then the test opens the log again.
 #[test]
 fn entries_that_were_replaced_in_a_later_file_do_not_come_back() {
     let disk = Memory::default();
@@ -228,8 +228,8 @@ fn a_snapshot_in_pieces_of_any_size_is_read_as_it_was_saved() {
     }
 }
 
-/// A process supervisor allows only a limited time for a shutdown. Saving a large snapshot may take
-/// longer.
+/// A process supervisor has a time limit for a shutdown. Saving a large snapshot may take longer
+/// than this limit. So `close` must not wait for the snapshot.
 #[test]
 fn a_store_that_closes_does_not_wait_until_a_snapshot_is_saved() {
     let disk = Memory::default();

@@ -105,8 +105,8 @@ async fn a_log_of_many_records_is_replaced_by_a_snapshot_but_for_the_last_thousa
     }
     join_all((0..500).map(|_| group.write(created.clone()))).await;
     let purged = until("the beginning is removed", || log.purged()).await;
-    // The exact index varies, because the snapshot is made shortly after the log reaches the length
-    // that triggers a snapshot.
+    // The exact index varies, because the snapshot is made with a short delay after the log reaches
+    // its length limit.
     assert!((3_000..3_600).contains(&purged.index), "{purged}");
     let last = log.get_log_state().await.unwrap().last_log_id.unwrap();
     assert!(last.index - purged.index >= 1_000);

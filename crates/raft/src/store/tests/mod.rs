@@ -1,7 +1,8 @@
 //! These tests compare a group's store with a simple model.
 //!
-//! This file has the steps that the tests use, the Raft library's own test suite for stores, and
-//! the tests of writing. The tests for each kind of disk failure are in a separate file.
+//! This file defines the steps that the tests use. It also has the tests of writing, and runs the
+//! Raft library's own test suite for stores. The tests for each kind of disk failure are in a
+//! separate file.
 
 #![allow(clippy::unwrap_used)]
 
@@ -39,8 +40,8 @@ use crate::codec::encode_entry;
 use crate::state_machine::StateMachine;
 use crate::types::{Entry, LogId, RaftId, Types, Vote};
 
-/// The size in bytes that a log file must exceed before the next file begins. The value is small,
-/// so that even a short test creates several files.
+/// The next log file begins only after the current file exceeds this size in bytes. The value is
+/// small, so that even a short test creates several files.
 const FILE_BYTES_MIN: u64 = 6_000;
 
 // --- the steps ---
@@ -257,7 +258,7 @@ async fn live(log: &mut LogStore, steps: &[Step]) -> History {
     history
 }
 
-/// The contents that the store reports.
+/// Reads the contents of the store.
 async fn contents(log: &mut LogStore) -> Model {
     let state = log.get_log_state().await.unwrap();
     let entries = log.try_get_log_entries(..).await.unwrap();

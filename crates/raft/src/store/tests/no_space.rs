@@ -104,8 +104,8 @@ async fn a_manager_without_space_for_a_received_snapshot_goes_on_and_gets_it_lat
     disk.room(None);
     let expected = leader.agreed().borrow().state.view();
     let caught_up = || (new.agreed().borrow().state.view() == expected).then_some(());
-    // Allow a long time, because the leader and the new manager each pause for five seconds after a
-    // snapshot could not be saved.
+    // Use a long timeout. If a snapshot cannot be saved, the leader and the new manager each pause
+    // for five seconds.
     within(Duration::from_secs(20), "it has caught up", caught_up).await;
     for group in cluster.groups() {
         group.stop().await;
@@ -147,7 +147,7 @@ fn a_large_snapshot_leaves_the_last_space_to_the_log() {
     });
     let error = snapshots.save(1, pieces).unwrap_err();
     assert!(is_full(&error), "{error}");
-    // The store checks the free space only once for every 4 MiB that it writes. So the snapshot may
+    // The store checks the free space only after each 4 MiB of written data. So the snapshot may
     // use up to 4 MiB of the reserved space.
     assert!(least + 4 * MIB >= SPARE_BYTES as usize, "{least}");
     snapshots.save(1, [vec![7; MIB]]).unwrap();

@@ -1,4 +1,4 @@
-//! Removed: tests a leader that has removed itself from the voters, but still leads.
+//! Removed: tests a manager that has removed itself from the voters, but is still the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 

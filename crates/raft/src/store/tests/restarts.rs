@@ -37,8 +37,8 @@ async fn a_leader_that_restarts_before_an_election_confirms_no_old_read() {
     for group in cluster.groups() {
         group.set_campaigning(false);
     }
-    // Delay records, but not heartbeats. So heartbeats can confirm a read before the new
-    // records are replicated.
+    // Delay the requests with records, but not the heartbeats. Then heartbeats can confirm a read
+    // before the new records are replicated.
     cluster.slow_log_calls(Duration::from_millis(20));
     for number in 0..3 {
         let group = cluster.group(leader).unwrap();

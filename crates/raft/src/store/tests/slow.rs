@@ -41,8 +41,8 @@ async fn a_dead_leader_is_replaced_although_a_vote_takes_longer_than_the_shortes
     let outpaced = || cluster.groups().iter().all(is_outpaced).then_some(());
     until("a sync that was measured", outpaced).await;
 
-    // Restart the groups, as real managers do. After the restart, the timeouts are long enough for
-    // the slow disks.
+    // Restart the groups, because real managers also restart them. After the restart, the timeouts
+    // are long enough for the slow disks.
     each(&rest, |id| {
         let cluster = cluster.clone();
         async move {
@@ -68,8 +68,8 @@ async fn a_dead_leader_is_replaced_although_a_vote_takes_longer_than_the_shortes
     }
 }
 
-/// Restarts the group each time that `TimeoutFloor` asks for a restart, until there is a
-/// leader. A real manager does the same while a majority is alive but has no leader.
+/// Waits until there is a leader. In the meantime, restarts the group each time that `TimeoutFloor`
+/// asks for a restart. A real manager also does this if a majority is alive but has no leader.
 async fn elect(cluster: Cluster, id: NodeId) {
     let (mut floor, began) = (TimeoutFloor::default(), Instant::now());
     loop {

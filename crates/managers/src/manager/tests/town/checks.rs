@@ -53,8 +53,8 @@ impl Town {
         let group = &self.groups[&cluster];
         let alive = group.voters.iter().filter(|id| self.nodes.contains_key(id));
         let lost = alive.count() <= group.voters.len() / 2;
-        // Also count a removed voter if its own leader news still lists it as a voter. If all nodes
-        // that knew of the removal are lost, this voter never learns of the removal.
+        // Also count a removed voter if its own leader news still lists it as a voter. This voter
+        // might never learn of its removal, because all nodes that knew of the removal can be lost.
         let votes = |(id, node): (&NodeId, &Node)| {
             let news = node.manager.join.own_news();
             let news = news.filter(|news| news.cluster_id == cluster.0);

@@ -49,9 +49,9 @@ impl Town {
         voters.iter().filter(follows).count() > voters.len() / 2
     }
 
-    /// Simulates an operator. If a manager reports that managers with and without a disk cannot
-    /// bootstrap together, the operator replaces each manager that has no disk, no cluster and no
-    /// proposal.
+    /// Simulates an operator. A manager can report that managers with and without a disk cannot
+    /// bootstrap together. The operator then replaces each manager that has no disk, no cluster and
+    /// no proposal.
     pub(super) fn heed(&mut self) {
         let fresh = |id: &NodeId| self.nodes[id].manager.bootstrap.is_fresh();
         let refused =

@@ -279,9 +279,9 @@ impl Town {
 
     // --- what a leader does ---
 
-    /// Decides the outcome of a round of the leader `id`. Returns the cluster, whether the
-    /// round takes effect, and whether the leader learns of the success. The last two can
-    /// differ, because the leader may be replaced during the round.
+    /// Decides the outcome of a round of the leader `id`. Returns the cluster, whether the round
+    /// takes effect, and whether the leader learns of the success. The two booleans can differ,
+    /// because the leader may be replaced during the round.
     fn round(&mut self, id: NodeId, term: u64) -> Option<(ClusterId, bool, bool)> {
         let cluster = self.runs_what(id)?;
         let group = self.groups.get(&cluster)?;
@@ -346,8 +346,8 @@ impl Town {
                 Step::SetVoters(voters) => {
                     group.learners.retain(|id| !voters.contains(id));
                     let former = std::mem::replace(&mut group.voters, voters.clone());
-                    // A change of the voters needs two log records. If the round is reported to the
-                    // leader as failed, simulate that only the first record was committed.
+                    // A change of the voters needs two log records. If the leader is told that the
+                    // round failed, the simulation commits only the first record.
                     group.former = Some(former).filter(|_| !worked);
                     group.state.note_voters();
                     self.spread(cluster, id);

@@ -95,8 +95,7 @@ pub(super) struct Town {
     cuts: BTreeSet<(NodeId, NodeId)>,
     groups: BTreeMap<ClusterId, Group>,
     mail: Vec<Envelope>,
-    /// The requests without an answer: the node that asked, and the node that was
-    /// asked.
+    /// The sender and the receiver of each request that has no answer yet.
     open: BTreeMap<Ticket, (NodeId, NodeId)>,
     tickets: Ticket,
     /// The node that has the kernel's lock for the bootstrap.
@@ -115,7 +114,7 @@ struct Node {
     manager: Manager,
     began: Duration,
     knows: BTreeMap<NodeId, MemberState>,
-    /// The members that this node shows as failed, although they are only cut off.
+    /// The members that are alive but unreachable. This node shows them as failed.
     silent: BTreeSet<NodeId>,
     news: Option<LeaderNews>,
     view: Option<(ClusterId, u64)>,
@@ -241,7 +240,7 @@ impl Town {
         }
     }
 
-    /// Starts a new node, or one that comes back with its disk.
+    /// Starts a new node, or restarts a node with its old disk.
     fn start(&mut self) {
         let with_disk = self.gone.iter().filter(|(_, (_, disk))| disk.is_some());
         let disks: Vec<NodeId> = with_disk.map(|(id, _)| *id).collect();
@@ -251,8 +250,8 @@ impl Town {
             (id, disk.unwrap())
         } else if self.nodes.len() < most {
             self.born += 1;
-            // Choose a random id, so that an earlier node can have a higher id than a later
-            // node.
+            // Choose a random id, so that the ids do not depend on the order in which the nodes
+            // start.
             let high = self.chance(1_000) as u128 * 1_000;
             (self.equip(high + self.born), Disk::default())
         } else {

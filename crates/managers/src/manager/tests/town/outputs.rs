@@ -33,8 +33,8 @@ impl Town {
                 if !self.calm && self.chance(20_000) == 0 {
                     self.crash(id);
                 }
-                // `crash` does nothing to some managers. If the manager is still running, its
-                // output must be carried out.
+                // `crash` skips some managers, so this manager might not have crashed. If the
+                // manager is still running, its output must be carried out.
                 if self.nodes.contains_key(&id) {
                     next = self.carry_out(id, output).map(Input::Done);
                 }
