@@ -117,9 +117,11 @@ impl InFlight {
         Ok(())
     }
 
-    /// Reserves memory for the next message of a stream, until the client has received the
-    /// message. `lasts` is true if the stream may last for days. Small messages of such a
-    /// stream are never counted, so that a full budget does not close a watch.
+    /// Reserves memory for the next message of a stream. The reservation ends when the client has
+    /// received the message.
+    ///
+    /// Set `lasts` for a long-lived stream, such as a watch. Small messages of such a stream need
+    /// no reservation. So the stream stays open even if the memory budget is used up.
     pub(crate) fn message(&self, bytes: Bytes, lasts: bool) -> Result<Bytes, BudgetFull> {
         if bytes.len() <= if lasts { FREE_BYTES } else { self.0.free } {
             return Ok(bytes);

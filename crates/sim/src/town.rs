@@ -423,7 +423,7 @@ pub fn key(byte: u8) -> Keyring {
     keys(&[byte])
 }
 
-/// A keyring with one key for each byte.
+/// Creates a keyring for tests. Each element of `bytes` is repeated 32 times to form one key.
 pub fn keys(bytes: &[u8]) -> Keyring {
     let key = |byte: &u8| Key::from_slice(&[*byte; 32]).expect("32 bytes are a key");
     Keyring::new(bytes.iter().map(key).collect()).expect("a keyring has room for a few keys")

@@ -97,7 +97,7 @@ settings! {
         "The address on which all sockets listen. An IP address can include its interface, as in \
          fe80::1%eth0. With a subnet such as 10.77.0.0/24, the node uses this machine's address in \
          that subnet. With an interface name, the node uses the address of that interface. With \
-         auto, the node chooses an address by the rules of --advertise. With a subnet, an \
+         \"auto\", the node chooses an address by the rules of --advertise. With a subnet, an \
          interface name or auto, the node switches to the new address when the machine's address \
          changes. Any address other than loopback requires a cluster key.";
     "advertise" advertise: Option<AdvertiseAddress> = "", "ADDR",
@@ -151,13 +151,14 @@ settings! {
          so set the same value on all managers.";
     "alarm-clears" alarm_clears: AlarmClears = "auto", "HOW",
         "How the alarm NOSPACE is cleared. The cluster raises this alarm when it reaches the limit \
-         of --quota-bytes. With auto, the alarm clears when there is space again. With manual, the \
-         alarm stays until a client clears it, as in etcd. Use the same value on all managers.";
+         of --quota-bytes. With \"auto\", the alarm clears when there is space again. With \
+         \"manual\", the alarm stays until a client clears it, as in etcd. Use the same value on \
+         all managers.";
     "compaction" compaction: Compaction = "auto", "HOW",
-        "How old history of the consistent entries is deleted. With auto, the leader deletes it, \
-         but keeps the last hour, and at least the last 10,000 revisions. If the history uses a \
-         quarter of --quota-bytes, the leader keeps less history. With off, history is deleted \
-         only when a client requests a compaction.";
+        "How old history of the consistent entries is deleted. With \"auto\", the leader deletes \
+         it, but keeps the last hour, and at least the last 10,000 revisions. If the history uses \
+         a quarter of --quota-bytes, the leader keeps less history. With \"off\", history is \
+         deleted only when a client requests a compaction.";
     "shared-memory" shared_memory: Size = "256MiB", "SIZE",
         "Memory limit for shared entries. Above the limit, writes fail with status 507. Every \
          node stores all entries, so use the same value on all nodes.";
@@ -222,8 +223,8 @@ settings! {
         "How long the node continues to serve requests before it leaves. During this time, the \
          node reports that it is not ready. For Kubernetes, 5s is a good value.";
     "log-format" log_format: LogFormat = "text", "FORMAT",
-        "Format of the logs: text for people, or json for programs. With json, each line is one \
-         object. Logs go to stderr.";
+        "Format of the logs: text for people, or json for programs. With \"json\", each line is \
+         one object. Logs go to stderr.";
     "log-level" log_level: LogLevel = "info", "LEVEL",
         "The lowest severity that the node logs: error, warn, info, debug or trace.";
 }

@@ -77,7 +77,7 @@ pub(crate) struct Delivery {
 /// The contents of a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum What {
-    /// The rumors in full.
+    /// The complete contents of the rumors.
     Full,
     /// Only the ids of the rumors. The member pulls the rumors that it lacks.
     Ids,

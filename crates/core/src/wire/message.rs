@@ -111,7 +111,7 @@ pub enum Body {
 /// New writes of shared entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntryNews {
-    /// Entries in full.
+    /// Complete entries, with their values.
     pub entries: Vec<Entry>,
     /// The names (hashes) of entries that are too large for a packet and need a stream. A node must
     /// receive these entries before it forwards this rumor.
