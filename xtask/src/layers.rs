@@ -43,7 +43,6 @@ const CRATES: &[(&str, &[&str])] = &[
     ("dui-api", &["dui-etcd", "dui-node", "dui-client", "dui-kv"]),
     ("dui-cli", &["dui-api", "dui-node", "dui-client", "dui-sim"]),
     ("base2histogram", &[]),
-    ("display-more", &[]),
     ("xtask", &[]),
 ];
 
