@@ -54,6 +54,9 @@ pub(crate) struct Exchange {
     asked: Option<(Ask, Mono)>,
     /// Whether the last answer brought another part of the large entry.
     progress: bool,
+    /// Whether this exchange has compared all entries. If so, and if the exchange is idle, this
+    /// node lacks nothing that the peer had.
+    pub(super) covers_all: bool,
 }
 
 impl Exchange {
@@ -67,6 +70,7 @@ impl Exchange {
             part: None,
             asked: None,
             progress: false,
+            covers_all: false,
         }
     }
 

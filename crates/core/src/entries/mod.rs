@@ -57,6 +57,8 @@ pub(crate) struct Entries {
     /// Whether this node is leaving the cluster. If so, it accepts no writes, and
     /// exchanges no entries.
     leaving: bool,
+    /// Whether this node has fetched the entries that were written before its start.
+    synced: bool,
 }
 
 impl Entries {
@@ -67,6 +69,7 @@ impl Entries {
             gossip: Gossip::default(),
             sync: Sync::default(),
             leaving: false,
+            synced: false,
         }
     }
 
@@ -119,6 +122,16 @@ impl Entries {
             parted: self.state.parting.parted().iter().copied().collect(),
             unstored: self.state.pending.unstored(),
         }
+    }
+
+    /// Whether the first sync is over, or cannot go on because the memory is full.
+    pub(crate) fn is_synced(&self) -> bool {
+        self.synced || self.state.is_overfull()
+    }
+
+    /// The latest peer of which this node is known to have had all entries.
+    pub(crate) fn matched(&self) -> Option<NodeId> {
+        self.sync.matched
     }
 
     /// Fingerprint of all entries, or 0 if there are none.
@@ -250,6 +263,18 @@ impl Entries {
         self.sync.begin_with(&mut self.state, at, with);
     }
 
+    /// Fetches all entries of a member. [`Self::matched`] tells when they have arrived.
+    pub(crate) fn fetch_all(&mut self, at: Moment<'_>, from: NodeId) {
+        if !self.leaving {
+            self.sync.fetch_all(&mut self.state, at, from);
+        }
+    }
+
+    /// Ends the first sync.
+    pub(crate) fn set_synced(&mut self) {
+        self.synced = true;
+    }
+
     /// Gives a new timestamp to each entry whose timestamp is later than `bound_ms`.
     /// Called after the clock was [rewound](ClockGate::rewind).
     pub(crate) fn stamp_anew(&mut self, now: Now, bound_ms: u64) {
@@ -327,6 +352,9 @@ impl Entries {
     /// Handles the result of comparing a member's digest with the digest of this node.
     pub(crate) fn handle_digest(&mut self, at: Moment<'_>, from: NodeId, equal: bool) {
         self.state.compares(at, from, equal);
+        if equal {
+            self.sync.matched = Some(from);
+        }
     }
 
     /// Whether this node is allowed to exchange entries with node `id`.

@@ -44,6 +44,10 @@ pub(super) struct Sync {
     begun: BTreeMap<NodeId, (Mono, bool)>,
     /// The time of the last request that this node sent while its memory was full.
     asked_overfull: Option<Mono>,
+    /// When [`Self::fetch_all`] last began an exchange.
+    fetched_at: Option<Mono>,
+    /// The latest peer of which this node is known to have had all entries.
+    pub(super) matched: Option<NodeId>,
 }
 
 impl Sync {
@@ -69,6 +73,25 @@ impl Sync {
             ..section::Entries::default()
         };
         state.send_to(with, section);
+    }
+
+    /// Fetches all entries of `from` that this node lacks, and sets `matched` at the end. Does
+    /// nothing while another search runs.
+    pub(super) fn fetch_all(&mut self, state: &mut State, at: Moment<'_>, from: NodeId) {
+        let mut all = self.open.values().chain(&self.opening);
+        let busy = all.any(|one| one.searches() || one.covers_all);
+        let is_early = self
+            .fetched_at
+            .is_some_and(|last| at.now.mono < last + OPEN_AGAIN);
+        if busy || is_early {
+            return;
+        }
+        self.fetched_at = Some(at.now.mono);
+        let whole = answer::whole(state);
+        self.ask_for(state, at, from, |exchange| {
+            exchange.compare([whole]);
+            exchange.covers_all = true;
+        });
     }
 
     /// Handles the entries section of a message from a live member. The acks in the
@@ -130,11 +153,15 @@ impl Sync {
         }
         if let (Some(given), Some(stream)) = (section.given, path.stream())
             && let Some(exchange) = self.open.get_mut(&stream)
-            && let Some(span) = exchange.given(given.next)
         {
-            // This node has now received all entries in `span`. Compare `span` again to find any
-            // remaining differences.
-            exchange.compare([answer::describe(state, span)]);
+            if let Some(span) = exchange.given(given.next) {
+                // This node has now received all entries in `span`. Compare `span` again to find
+                // any remaining differences.
+                exchange.compare([answer::describe(state, span)]);
+            }
+            if exchange.is_idle() && std::mem::take(&mut exchange.covers_all) {
+                self.matched = Some(from);
+            }
         }
     }
 

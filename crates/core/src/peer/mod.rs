@@ -15,6 +15,7 @@ mod doctor;
 mod ending;
 mod events;
 mod examine;
+mod first_sync;
 mod forgetting;
 mod getters;
 mod inbox;
