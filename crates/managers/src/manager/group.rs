@@ -169,10 +169,7 @@ impl Manager {
     fn lead_or_not(&mut self, raft: &RaftStatus) {
         let term = self.leadership.as_ref().map(Leadership::term);
         if !raft.leads {
-            if let Some(term) = term {
-                self.leadership = None;
-                tracing::info!(target: "dui", event = "lead_lost", term);
-            }
+            self.leadership = None;
         } else if term != Some(raft.term) {
             self.leadership = Some(Leadership::begin(raft.term, self.now.mono));
             // A new leader does not know the status of the other managers yet. So it polls

@@ -64,13 +64,28 @@ impl Manager {
             return;
         };
         let wait = leadership.handle_done(round, worked);
-        if round == Round::Claim && leadership.is_claimed() {
-            tracing::info!(target: "dui", event = "lead_taken", term);
-        }
         if wait.is_zero() {
             self.lead();
         } else {
             self.wake_in(wait);
+        }
+    }
+
+    /// Logs when this manager begins or ceases to act as the leader. Raft keeps a leader in office
+    /// until it sees a later term. But a leader without a majority or without a log leads nothing.
+    pub(super) fn report_lead(&mut self) {
+        let has_begun = |it: &&Leadership| it.is_claimed() || self.reported.lead == Some(it.term());
+        let leadership = self.leadership.as_ref().filter(|_| !self.group.doubts);
+        let term = leadership.filter(has_begun).map(Leadership::term);
+        let before = std::mem::replace(&mut self.reported.lead, term);
+        if before == term {
+            return;
+        }
+        if let Some(term) = before {
+            tracing::info!(target: "dui", event = "lead_lost", term);
+        }
+        if let Some(term) = term {
+            tracing::info!(target: "dui", event = "lead_taken", term);
         }
     }
 

@@ -234,6 +234,7 @@ impl Manager {
             Input::Departed(ticket) => self.handle_departed(ticket),
             Input::Done(done) => self.handle_done(done),
         }
+        self.report_lead();
         // Drop the facts, because they may take much memory. The next input brings new
         // facts.
         self.facts = Facts::default();

@@ -42,6 +42,8 @@ pub(super) struct Reported {
     pub(super) news: Option<LeaderNews>,
     /// The leader news that was logged most recently.
     pub(super) logged: Option<LeaderNews>,
+    /// The term of the last line `lead_taken`, until `lead_lost` follows it.
+    pub(super) lead: Option<u64>,
 }
 
 /// This manager's unanswered requests to other managers.
