@@ -332,6 +332,20 @@ async fn a_cursor_of_another_cluster_is_refused_by_name() {
 }
 
 #[tokio::test]
+async fn a_full_store_keeps_limited_room_for_the_entries_of_nodes() {
+    let ann = TestNode::start_with("ann", &[], |options| options.shared_bytes_max = 64 << 10).await;
+    let mut accepted = [0; 2];
+    for (prefix, accepted) in ["any", "dui"].into_iter().zip(&mut accepted) {
+        for number in 100..200 {
+            let path = format!("/v1/shared/{prefix}/tags/{number}");
+            *accepted += u32::from(put(&ann, &path, vec![7; 1_000]).await.status == 201);
+        }
+    }
+    let [any, of_nodes] = accepted;
+    assert!(any > 30 && of_nodes.abs_diff(any / 4) <= 1, "{accepted:?}");
+}
+
+#[tokio::test]
 async fn memory_has_a_bound_and_deletes_go_on_beyond_it() {
     let ann = TestNode::start_with("ann", &[], |options| options.shared_bytes_max = 64 << 10).await;
     let mut refused = None;

@@ -12,14 +12,19 @@
 //! large enough to merge the two sides of a partition, even if each side has filled its tombstone
 //! budget. If a tombstone replaces a value, memory is freed, so such a tombstone is always
 //! accepted. So a lack of memory never keeps a deleted value in the store.
+//!
+//! Local writes under `dui/` may use this extra memory too. Nodes publish their tags and the
+//! fingerprints of their keys there. Otherwise a full store would prevent a rotation of the key.
 
 use std::time::Duration;
 
 use super::held::Cost;
 use crate::clock::Mono;
-use crate::entry::{Kind, WriteError};
+use crate::entry::{EntryKey, Kind, WriteError};
 use crate::types::Event;
 
+/// The prefix of the entries in which nodes publish data about themselves.
+const RESERVED_PREFIX: &str = "dui/";
 /// When a budget is full, the application gets at most one report in this interval.
 const TELL_EVERY: Duration = Duration::from_secs(60);
 
@@ -57,15 +62,26 @@ impl Budget {
     ///
     /// # Errors
     /// The error says which budget is full.
-    pub(super) fn check(&self, used: Cost, before: Cost, after: Cost) -> Result<(), WriteError> {
+    pub(super) fn check(
+        &self,
+        key: &EntryKey,
+        used: Cost,
+        before: Cost,
+        after: Cost,
+    ) -> Result<(), WriteError> {
+        let is_reserved = key.as_str().starts_with(RESERVED_PREFIX);
         let (bytes, max) = (used.values, self.values_max);
         let grows = after.values.saturating_sub(before.values);
-        if grows > 0 && bytes.saturating_add(grows) > max {
+        let limit = match is_reserved {
+            true => self.values_bound(),
+            false => max,
+        };
+        if grows > 0 && bytes.saturating_add(grows) > limit {
             return Err(WriteError::Full { bytes, max });
         }
         let (bytes, max) = (used.tombstones, self.tombstones_max);
         let grows = after.tombstones.saturating_sub(before.tombstones);
-        let fits = grows == 0 || bytes.saturating_add(grows) <= max;
+        let fits = is_reserved || grows == 0 || bytes.saturating_add(grows) <= max;
         let all_grows = after.total().saturating_sub(before.total());
         let all_fits = all_grows == 0 || used.total().saturating_add(all_grows) <= self.bound();
         if fits && all_fits {

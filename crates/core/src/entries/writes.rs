@@ -67,7 +67,7 @@ fn replaced_entry_matters(state: &State, write: &Write<'_>) -> bool {
     let used = state.store.cost() + state.pending.own();
     let fits = state
         .budget
-        .check(used, Cost::default(), Cost::to_be(write));
+        .check(write.key(), used, Cost::default(), Cost::to_be(write));
     fits.is_err() || !state.gate.has_reached(state.store.latest())
 }
 
@@ -104,7 +104,8 @@ fn check(
     let held = state.store.cost();
     let before = before.map(Cost::of).unwrap_or_default();
     let used = held + state.pending.own();
-    let fits = state.budget.check(used, before, Cost::to_be(write));
+    let after = Cost::to_be(write);
+    let fits = state.budget.check(write.key(), used, before, after);
     if let Err(WriteError::TombstonesFull { .. }) = fits
         && let Some(event) = state.budget.tell_tombstones(now.mono, held)
     {
