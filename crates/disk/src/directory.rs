@@ -67,6 +67,13 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// An error of the disk.
     fn free_bytes(&self) -> io::Result<u64>;
+    /// How many bytes of the disk the files in this directory use.
+    ///
+    /// # Errors
+    /// An error of the disk, or [`io::ErrorKind::Unsupported`] if this disk cannot tell.
+    fn used_bytes(&self) -> io::Result<u64> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 /// An open file, for writing.

@@ -349,6 +349,10 @@ impl Disk for Memory {
         Ok(())
     }
 
+    fn used_bytes(&self) -> io::Result<u64> {
+        Ok(self.used() as u64)
+    }
+
     fn free_bytes(&self) -> io::Result<u64> {
         let state = self.state();
         let free = state.room.map(|room| room.saturating_sub(state.used()));

@@ -230,6 +230,16 @@ impl Disk for Directory {
         Ok(())
     }
 
+    fn used_bytes(&self) -> io::Result<u64> {
+        // The unit of `st_blocks`, on every file system.
+        const BLOCK_BYTES: u64 = 512;
+        let sizes = fs::read_dir(&self.path)?.map(|entry| match entry?.metadata() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+            found => Ok(found?.blocks() * BLOCK_BYTES),
+        });
+        sizes.sum()
+    }
+
     fn free_bytes(&self) -> io::Result<u64> {
         #[cfg(any(test, feature = "memory"))]
         if self.full.load(std::sync::atomic::Ordering::Relaxed) {

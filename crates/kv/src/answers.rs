@@ -74,6 +74,11 @@ impl Answers {
         &self.all
     }
 
+    /// The total size of the responses.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// The response to a request that was already applied. `None` if the request is new.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ use prost::encoding::{decode_varint, encode_varint};
 /// managers must count the same number of bytes, so this number never changes.
 const OVERHEAD_BYTES: u64 = 64;
 /// An upper bound for the total encoded size of the integers in a record.
-const NUMBERS_BYTES_MAX: usize = 80;
+pub(crate) const NUMBERS_BYTES_MAX: usize = 80;
 
 /// The Protobuf tags of the fields of `KeyValue`. Each tag is `field number << 3 | wire type`.
 const KEY: u8 = 0x0a;

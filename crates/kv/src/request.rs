@@ -66,8 +66,8 @@ pub enum Change {
     /// Changes the settings.
     #[prost(message, tag = "11")]
     Configure(Settings),
-    /// Sets or clears the quota alarm. This command occurs only in logs that earlier versions of
-    /// dui wrote.
+    /// Sets or clears the quota alarm. The leader sets it when it refuses a write for lack of
+    /// space.
     #[prost(bool, tag = "12")]
     Full(bool),
     /// A change that is applied at most once, even if the client sends it again.

@@ -19,6 +19,7 @@ pub mod rpc;
 mod runtime;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+pub mod space;
 pub mod state_machine;
 pub mod store;
 mod types;

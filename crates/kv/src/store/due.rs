@@ -66,6 +66,19 @@ impl Store {
         Some(Change::Compact(CompactionRequest { revision, physical }))
     }
 
+    /// Returns the next command that frees some history at once, whatever its age. Returns `None`
+    /// if nothing more can be freed. If `compacts` is `false`, only revisions that are already
+    /// compacted are freed.
+    pub fn shrink(&self, compacts: bool) -> Option<Change> {
+        if !self.is_swept() {
+            return Some(Change::Sweep(SWEEP));
+        }
+        let helps = compacts && self.versions.old_bytes() > 0;
+        let revision = self.middle_revision().filter(|_| helps)?;
+        let physical = false;
+        Some(Change::Compact(CompactionRequest { revision, physical }))
+    }
+
     /// The time (see `Clock`) at which the leader must call [`Self::due`] again, even if nothing
     /// changes until then. At that time a lease expires, or enough revisions become old enough for
     /// a compaction.
@@ -92,8 +105,7 @@ impl Store {
     fn to_compact(&self, now_ms: u64, keep: &Keep) -> Option<i64> {
         let (now, kept) = (self.revision(), self.compacted().max(1));
         if self.versions.old_bytes() > self.quota_bytes() / HISTORY {
-            let half = now - (now - kept) / 2;
-            return (half > kept).then_some(half);
+            return self.middle_revision();
         }
         let since_ms = now_ms.checked_sub(keep.age.as_millis() as u64)?;
         let later = self.marks.partition_point(|(ms, _)| *ms <= since_ms);
@@ -106,6 +118,13 @@ impl Store {
         };
         let revision = (now - keep.revisions).min(marked);
         (revision >= kept + COMPACT_MIN).then_some(revision)
+    }
+
+    /// The revision at which a compaction removes the older half of the revisions.
+    fn middle_revision(&self) -> Option<i64> {
+        let (now, kept) = (self.revision(), self.compacted().max(1));
+        let half = now - (now - kept) / 2;
+        (half > kept).then_some(half)
     }
 
     fn next_compaction_ms(&self, keep: &Keep) -> Option<u64> {

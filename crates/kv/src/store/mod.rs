@@ -8,6 +8,7 @@
 
 mod alarms;
 mod due;
+mod sizes;
 mod snapshot;
 
 use crate::answers::Answers;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use dui_kv::Change;
 use dui_raft::group::{Group, GroupError};
+use dui_raft::space::Admission;
 use tokio::time::{Instant, sleep_until};
 
 use super::failure::Failure;
@@ -45,10 +46,13 @@ pub(crate) fn see(replica: &Arc<Replica>, seen: Seen, group: Option<Group>) {
 /// The leader's background task. The task ends when this manager no longer leads.
 async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(), GroupError> {
     confirm(&group).await?;
+    let admission = replica.admission();
+    admission.begin();
     if !replica.begin(term) {
         return Ok(());
     }
     let mut changes = replica.changes();
+    let mut was_lowered = false;
     loop {
         await_majority(&replica, &group, SILENCE_MAX).await?;
         let checked = Instant::now();
@@ -57,12 +61,13 @@ async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(),
         // Drop the snapshot from `entries_of` at once. The entries are copy-on-write, so writes are
         // slower while a snapshot exists.
         let next = replica.next(&entries_of(&group), now_ms);
-        let next_ms = match next {
-            Next::Propose(change) => {
+        was_lowered = log_quota(admission, &group, was_lowered);
+        let next_ms = match (next, admission.due(&group)) {
+            (Next::Propose(change), _) | (_, Some(change)) => {
                 carry_out(&replica, &group, change).await?;
                 continue;
             }
-            Next::Wait(next_ms) => next_ms,
+            (Next::Wait(next_ms), None) => next_ms,
         };
         let wait = |ms: u64| clock::mono() + Duration::from_millis(ms.saturating_sub(now_ms));
         let next = clock::instant_of(next_ms.map(wait));
@@ -72,6 +77,25 @@ async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(),
             _ = changes.changed() => sleep_until(next.min(checked + CHECK_EVERY)).await,
         }
     }
+}
+
+/// Logs when a disk begins or ceases to limit the quota. Returns whether a disk limits it now.
+fn log_quota(admission: &Admission, group: &Group, was_lowered: bool) -> bool {
+    let quota_bytes = entries_of(group).quota_bytes();
+    if quota_bytes >= admission.quota_bytes() {
+        if was_lowered {
+            tracing::info!(target: "dui", event = "quota_restored", quota_bytes);
+        }
+        return false;
+    }
+    if !was_lowered && let Some(manager) = admission.smallest_disk(group) {
+        tracing::warn!(
+            target: "dui", event = "quota_lowered", quota_bytes, %manager,
+            remedy = "the disk of this manager cannot hold --quota-bytes: enlarge the disk, or remove other files from it",
+        );
+        return true;
+    }
+    was_lowered
 }
 
 /// Writes a change that the leader itself has decided on. If the entries have changed in

@@ -1,7 +1,8 @@
 //! Policy: decides which changes of the consistent entries the leader makes without a client
 //! request.
 
-use dui_kv::{Change, Keep, LeaseIds, Settings, Store};
+use dui_kv::{Change, Keep, LeaseIds, Store};
+use dui_raft::space::Admission;
 
 use super::renewals::Renewals;
 
@@ -19,9 +20,10 @@ const RENEWAL_MS: u64 = 20;
 
 /// The settings that the leader uses to maintain the consistent entries. Examples are the quota and
 /// how much history to keep.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Policy {
-    settings: Settings,
+    /// Decides about the quota, and about the space for each write.
+    pub(super) admission: Admission,
     /// How much history to keep. If this is `None`, all history is kept until a client compacts it.
     keep: Option<Keep>,
 }
@@ -43,22 +45,13 @@ impl Policy {
     ///   clears it.
     /// - `compacts`: if `true`, the leader removes old history.
     pub(crate) fn new(quota_bytes: u64, is_alarm_manual: bool, compacts: bool) -> Self {
-        // In the store's settings, 0 means the default quota. So with the default quota, the leader
-        // does not have to write the quota to the log.
-        let is_default = quota_bytes == Store::default().quota_bytes();
-        let settings = Settings {
-            quota_bytes: if is_default { 0 } else { quota_bytes },
-            is_alarm_manual,
-        };
+        let admission = Admission::new(quota_bytes, is_alarm_manual, compacts);
         let keep = compacts.then(Keep::default);
-        Self { settings, keep }
+        Self { admission, keep }
     }
 
     pub(super) fn next(&self, store: &Store, now_ms: u64, renewals: &Renewals) -> Next {
         let keep = self.keep.as_ref();
-        if store.settings() != self.settings {
-            return Next::Propose(Change::Configure(self.settings));
-        }
         match store.due(now_ms, keep) {
             Some(Change::Expire(LeaseIds { ids })) => {
                 // Do not expire leases for which a renewal has arrived in time. With slow disks,
@@ -77,7 +70,9 @@ impl Policy {
         if time_ms.is_some_and(|time_ms| time_ms <= now_ms) {
             return Next::Propose(Change::KeepAlive(LeaseIds::default()));
         }
-        let look_ms = has_leases.then(|| now_ms + LOOK_EVERY_MS);
+        // No change of the entries announces that a disk has more space.
+        let is_lowered = store.quota_bytes() < self.admission.quota_bytes();
+        let look_ms = (has_leases || is_lowered).then(|| now_ms + LOOK_EVERY_MS);
         let next = [time_ms, look_ms, store.next_due_ms(keep)];
         Next::Wait(next.into_iter().flatten().min())
     }
@@ -120,14 +115,6 @@ mod tests {
         assert_eq!(next(&policy, &told, 12_500), Next::Wait(Some(13_000)));
         let expire = Change::Expire(LeaseIds { ids: vec![7] });
         assert_eq!(next(&policy, &told, 13_000), Next::Propose(expire));
-
-        let other = Policy::new(GIB, true, true);
-        let Next::Propose(configure) = next(&other, &told, 10_000) else {
-            panic!("its settings differ");
-        };
-        let configured = apply(10_000, configure);
-        assert_eq!(configured.quota_bytes(), GIB);
-        assert_eq!(next(&other, &configured, 12_500), Next::Wait(Some(13_000)));
     }
 
     #[test]

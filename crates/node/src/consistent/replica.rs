@@ -11,6 +11,7 @@ use dui_core::NodeId;
 use dui_kv::{Body, Change, Header, LeaseIds, LeaseTtl, Response, Store};
 use dui_managers::state::Command;
 use dui_raft::group::{Group, GroupError};
+use dui_raft::space::Admission;
 use dui_raft::state_machine::KvObserver;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
@@ -178,6 +179,10 @@ impl Replica {
         self.policy.next(entries, now_ms, &self.renewals)
     }
 
+    pub(super) fn admission(&self) -> &Admission {
+        &self.policy.admission
+    }
+
     // --- events ---
 
     /// Stores the current cluster and leader (`seen`). If this manager has just become the leader,
@@ -284,6 +289,8 @@ impl Replica {
             // only one disk sync, and one request to each follower.
             tokio::task::yield_now().await;
         }
+        let admitting = self.admission().admit(&group, &change, || self.now_ms());
+        let _space = admitting.await?.ok_or(dui_kv::Error::NoSpace)?;
         self.propose(&group, change).await
     }
 

@@ -4,15 +4,24 @@
 //! The Raft library can limit only the number of records, but one record can be as large as 16 MiB.
 //! The whole log is in memory, so this module also limits the log's size in bytes.
 //!
+//! On a small disk, a snapshot is due earlier: when it frees half of the log's limit (see `room`).
+//! The other half takes the records that arrive while the snapshot is written.
+//!
 //! If the disk has no space for a snapshot, the group keeps running, and the log grows. After a
 //! pause, the manager tries again to write the snapshot.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
+use tokio::sync::watch;
 // Use tokio's `Instant`, because it follows the virtual time in simulations.
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::state_machine::Raft;
+use super::room::Room;
+use crate::runtime::spawn_blocking;
+use crate::state_machine::{Agreed, Raft};
 use crate::store::Opened;
 
 /// The thresholds for a snapshot: the number of new log records, and their size in bytes. It is
@@ -31,6 +40,8 @@ const SNAPSHOT_BYTES: u64 = 16 << 20;
 /// size of the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
+/// The time between two measurements of the disk.
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 const IS_SIMULATED: bool = cfg!(feature = "simulation");
 
@@ -40,18 +51,30 @@ struct Asked {
     next: u64,
     /// The total number of bytes that had been appended to the log when the snapshot was requested.
     appended: u64,
+    /// The size of the state at that time.
+    state_bytes: u64,
 }
 
 /// Requests snapshots and purges old records from the log, until the group stops.
-pub(super) async fn run(raft: Raft, Opened { log, snapshots }: Opened) {
+pub(super) async fn run(raft: Raft, store: Opened, agreed: watch::Receiver<Agreed>) {
+    let Opened { log, snapshots } = &store;
     let mut metrics = raft.data_metrics();
     let attempts = snapshots.attempts();
     let mut asked: Option<Asked> = None;
     // The value of `log.appended_bytes()` when the last successful snapshot was requested.
     let mut appended = 0;
-    // The index after the last purged record.
-    let mut purged = 0;
+    // The size of the state at that time.
+    let mut state_bytes = snapshots.bytes();
+    // The index after the snapshot of the last purge, and whether the log exceeded its limit then.
+    let mut purged = (0, true);
+    let mut held_snapshot = true;
+    let mut measuring = pin!(sleep(MEASURE_EVERY));
     loop {
+        let room = Room::of(&raft, &store, &agreed);
+        if room.holds_snapshot() && !held_snapshot {
+            attempts.resume();
+        }
+        held_snapshot = room.holds_snapshot();
         let (applied, snapshot) = {
             let metrics = metrics.borrow_watched();
             (
@@ -60,7 +83,7 @@ pub(super) async fn run(raft: Raft, Opened { log, snapshots }: Opened) {
             )
         };
         if let Some(saved) = asked.take_if(|asked| asked.next <= snapshot) {
-            appended = saved.appended;
+            (appended, state_bytes) = (saved.appended, saved.state_bytes);
         }
         let records = applied.saturating_sub(snapshot);
         let bytes = log.appended_bytes() - appended;
@@ -68,19 +91,27 @@ pub(super) async fn run(raft: Raft, Opened { log, snapshots }: Opened) {
         // Do not request a snapshot while another one is being made, because openraft would
         // ignore the request.
         let may_ask = asked.is_none() && paused_until.is_none();
-        if may_ask && is_due(records, bytes, snapshots.bytes()) {
+        let freed = bytes + state_bytes.saturating_sub(room.state_bytes);
+        let is_tight = room.is_exceeded() || freed >= room.log_bytes_max() / 2;
+        let makes_room = is_tight && room.holds_snapshot();
+        if may_ask && records > 0 && (makes_room || is_due(records, bytes, snapshots.bytes())) {
             asked = Some(Asked {
                 next: applied,
                 appended: appended + bytes,
+                state_bytes: room.state_bytes,
             });
             if raft.trigger().snapshot().await.is_err() {
                 return;
             }
         }
-        if purged < snapshot {
-            purged = snapshot;
-            let few = log.count_within(snapshot, KEPT_BYTES).min(KEPT_RECORDS);
-            let smaller = log.count_within(snapshot, KEPT_BYTES.min(snapshots.bytes()));
+        if purged < (snapshot, room.is_exceeded()) {
+            purged = (snapshot, room.is_exceeded());
+            let kept_bytes = match room.is_exceeded() {
+                true => 0,
+                false => KEPT_BYTES.min(room.log_bytes_max() / 4),
+            };
+            let few = log.count_within(snapshot, kept_bytes).min(KEPT_RECORDS);
+            let smaller = log.count_within(snapshot, kept_bytes.min(snapshots.bytes()));
             let kept = few.max(smaller);
             let last = snapshot.saturating_sub(kept).checked_sub(1);
             if let Some(last) = last
@@ -93,6 +124,11 @@ pub(super) async fn run(raft: Raft, Opened { log, snapshots }: Opened) {
         tokio::select! {
             // Poll the branches in a fixed order, so that simulations are reproducible.
             biased;
+            () = &mut measuring, if log.has_disk() => {
+                let log = log.clone();
+                let _ = spawn_blocking(move || log.measure()).await;
+                measuring.set(sleep(MEASURE_EVERY));
+            }
             changed = metrics.changed() => {
                 if changed.is_err() {
                     return;

@@ -18,6 +18,7 @@ mod heartbeat;
 mod network;
 mod parts;
 mod probes;
+mod room;
 mod status;
 mod transport;
 
@@ -50,6 +51,7 @@ use crate::store::{self, Opened, StoreError};
 use crate::types::{RaftId, SnapshotMeta, Types, Vote};
 use network::Network;
 use parts::Parts;
+pub use room::DiskUse;
 pub use status::StatusWatch;
 pub use transport::{Lane, ResponseFuture, Transport, Unreached};
 
@@ -188,7 +190,7 @@ impl Group {
             tokio::spawn(spawn_blocking(read));
         }
         raft.run();
-        tokio::spawn(compaction::run(raft.clone(), store.clone()));
+        tokio::spawn(compaction::run(raft.clone(), store.clone(), agreed.clone()));
         Ok(Self {
             raft,
             agreed,
@@ -517,6 +519,11 @@ impl Group {
         let voted = |vote| Response::Vote(vote, self.network.election_timeout.min_ms());
         let attempts = self.store.snapshots.attempts();
         Ok(match call {
+            Request::Append(append)
+                if !append.entries.is_empty() && !self.room().takes_records(0) =>
+            {
+                Response::refused("no_room", "this manager must save a snapshot first")
+            }
             Request::Append(append) => {
                 Response::Append(heartbeat::answer(&self.raft, append).await?)
             }

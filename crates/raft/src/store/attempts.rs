@@ -64,6 +64,11 @@ impl Attempts {
         next_at.filter(|at| *at > Instant::now())
     }
 
+    /// Ends the current pause, because the cause of the failure is gone.
+    pub(crate) fn resume(&self) {
+        lock(&self.0.state).next_at = None;
+    }
+
     /// Reports that openraft requested a snapshot, but the snapshot could not be saved.
     pub(crate) fn refuse(&self) {
         self.0.refused.notify_one();

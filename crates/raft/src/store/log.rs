@@ -13,6 +13,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::{OptionalSend, RaftTypeConfig};
 
+use super::gauge::Gauge;
 use super::held::{Change, Held};
 use super::shared::Shared;
 use super::writer::Writer;
@@ -37,6 +38,7 @@ struct Owner {
     thread: Mutex<Option<JoinHandle<()>>>,
     /// The disk that stores the log. `None` for an in-memory store.
     disk: Option<Arc<dyn Disk>>,
+    gauge: Gauge,
     /// In simulations, the writer has no thread and is stored here.
     #[cfg(feature = "simulation")]
     writer: Mutex<Option<Writer>>,
@@ -56,10 +58,13 @@ impl LogStore {
         disk: Arc<dyn Disk>,
         sync: Duration,
     ) -> io::Result<Self> {
+        let gauge = Gauge::default();
+        gauge.measure(&*disk);
         let owner = Owner {
             shared: Arc::new(Shared::on_disk(held, dir, sync)),
             thread: Mutex::new(None),
             disk: Some(disk),
+            gauge,
             #[cfg(feature = "simulation")]
             writer: Mutex::new(None),
         };
@@ -93,6 +98,27 @@ impl LogStore {
     /// it.
     pub(crate) fn appended_bytes(&self) -> u64 {
         self.0.shared.look(Held::appended_bytes)
+    }
+
+    /// The total size in bytes of the records that are not purged.
+    pub(crate) fn entry_bytes(&self) -> u64 {
+        self.0.shared.look(Held::entry_bytes)
+    }
+
+    pub(crate) fn has_disk(&self) -> bool {
+        self.0.disk.is_some()
+    }
+
+    /// How many bytes of the disk the log and the snapshots can use. See [`Gauge::capacity`].
+    pub(crate) fn capacity(&self) -> u64 {
+        self.0.gauge.capacity()
+    }
+
+    /// Updates [`Self::capacity`]. This blocks while the disk hangs.
+    pub(crate) fn measure(&self) {
+        if let Some(disk) = &self.0.disk {
+            self.0.gauge.measure(&**disk);
+        }
     }
 
     /// Counts the records that fit into `bytes`. Starts with the record before the index `end`, and

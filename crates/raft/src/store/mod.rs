@@ -31,6 +31,7 @@
 mod attempts;
 mod error;
 mod file;
+mod gauge;
 mod held;
 mod log;
 mod purged;

@@ -1,0 +1,50 @@
+//! Gauge: measures how much of the disk a group can use.
+//!
+//! Free space swings with every snapshot. The sum of the free space and the group's own files, the
+//! *capacity*, changes only when other files change. So one measurement per second is enough, at
+//! any rate of writes.
+
+use std::io;
+use std::sync::Mutex;
+
+use dui_disk::Disk;
+
+use crate::lock::lock;
+
+/// A disk with less free space counts as full. Simulated disks are small, to keep trials short.
+const FREE_BYTES_MIN: u64 = match cfg!(feature = "simulation") {
+    true => 64 << 10,
+    false => 1 << 20,
+};
+
+/// The last two measurements of the capacity.
+#[derive(Debug, Default)]
+pub(super) struct Gauge(Mutex<[Option<u64>; 2]>);
+
+impl Gauge {
+    /// The capacity in bytes: 0 if the disk is full, and [`u64::MAX`] if it is unknown.
+    pub(super) fn capacity(&self) -> u64 {
+        // The space of a removed file becomes free with a delay, so one low value proves nothing.
+        let [last, before] = *lock(&self.0);
+        last.max(before).unwrap_or(u64::MAX)
+    }
+
+    /// Asks the disk, which may block. An error is ignored, because the next write reports a disk
+    /// that has failed.
+    pub(super) fn measure(&self, disk: &dyn Disk) {
+        if let Ok(capacity) = capacity_of(disk) {
+            let mut values = lock(&self.0);
+            *values = [Some(capacity), values[0]];
+        }
+    }
+}
+
+fn capacity_of(disk: &dyn Disk) -> io::Result<u64> {
+    // Files grow and vanish during the measurement. Their space must not count as both free and
+    // used.
+    let (before, free, after) = (disk.used_bytes()?, disk.free_bytes()?, disk.used_bytes()?);
+    Ok(match free < FREE_BYTES_MIN {
+        true => 0,
+        false => free.saturating_add(before.min(after)),
+    })
+}
