@@ -25,6 +25,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+  mem_limit: 8G
   restart: unless-stopped
   stop_grace_period: 10s
   # The image has an interval of 2 s, because Swarm waits for the first check.
@@ -43,6 +44,8 @@ x-manager: &manager
   # The number of managers that create the cluster. They create it when all of them run.
   DUI_EXPECT: "3"
   DUI_DATA_DIR: /data
+  # This quota needs 8 GiB of disk for each manager, and the memory limit above: see docs/sizing.md.
+  DUI_QUOTA_BYTES: 2GiB
 
 services:
   m1:

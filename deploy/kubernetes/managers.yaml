@@ -86,6 +86,9 @@ spec:
               value: "3"
             - name: DUI_DATA_DIR
               value: /data
+            # The quota, the memory limit and the volume must agree: see docs/sizing.md.
+            - name: DUI_QUOTA_BYTES
+              value: 256MiB
           ports:
             - {name: client, containerPort: 7777, protocol: TCP}
             - {name: peer, containerPort: 7781, protocol: TCP}
@@ -113,6 +116,8 @@ spec:
             requests:
               cpu: 50m
               memory: 64Mi
+            limits:
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -48,10 +48,15 @@ services:
       # The number of managers that create the cluster. They create it when all of them run.
       DUI_EXPECT: "${DUI_MANAGERS:-3}"
       DUI_DATA_DIR: /data
+      # This quota needs 8 GiB of disk, and the memory limit below: see docs/sizing.md.
+      DUI_QUOTA_BYTES: 2GiB
     volumes: ["data:/data"]
     deploy:
       mode: global
       endpoint_mode: dnsrr
+      resources:
+        limits:
+          memory: 8G
       placement:
         constraints: ["node.labels.dui.manager == true"]
       update_config: &one_by_one

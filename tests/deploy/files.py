@@ -42,6 +42,42 @@ def settings(spec):
     return {one["name"]: one.get("value") for one in spec["containers"][0]["env"]}
 
 
+def mib(size):
+    """The MiB of a size such as 1Gi, 256MiB or 8G."""
+    number, unit = re.search(r"(\d+)([MG])", size).groups()
+    return int(number) * {"M": 1, "G": 1024}[unit]
+
+
+class Sizes(unittest.TestCase):
+    """The rules of docs/sizing.md."""
+
+    def sizes(self, **values):
+        """The quota, the memory limit and the volume of the chart's managers."""
+        spec = objects(**values)["StatefulSet", "dui-manager"]["spec"]
+        manager = spec["template"]["spec"]
+        limits = manager["containers"][0]["resources"].get("limits", {})
+        volume = spec["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"]
+        return settings(manager).get("DUI_QUOTA_BYTES"), limits.get("memory"), volume
+
+    def test_every_memory_limit_and_volume_holds_its_quota(self):
+        quota, memory, volume = self.sizes()
+        self.assertGreaterEqual(mib(volume), 4 * mib(quota))
+        compose = yaml.safe_load((REPO / "deploy/docker/compose.yaml").read_text())["services"]["m1"]
+        swarm = yaml.safe_load((REPO / "deploy/swarm/stack.yml").read_text())["services"]["manager"]
+        shipped = [(quota, memory), (compose["environment"]["DUI_QUOTA_BYTES"], compose["mem_limit"]),
+                   (swarm["environment"]["DUI_QUOTA_BYTES"], swarm["deploy"]["resources"]["limits"]["memory"])]
+        for quota, memory in shipped:
+            self.assertGreaterEqual(mib(memory), 3 * mib(quota) + 768)
+
+    def test_an_upgrade_keeps_the_volume_and_the_sizes_that_a_release_has_chosen(self):
+        self.assertEqual(self.sizes(), ("256MiB", "2Gi", "1Gi"))
+        self.assertEqual(self.sizes(managers={"persistence": {"size": "20Gi"}}), (None, None, "20Gi"))
+        self.assertEqual(self.sizes(settings={"DUI_QUOTA_BYTES": "1GiB"}), ("1GiB", None, "1Gi"))
+        self.assertIsNone(self.sizes(settings={"DUI_SHARED_MEMORY": "4GiB"})[1])
+        self.assertIsNone(self.sizes(managers={"resources": {"requests": {"memory": "4Gi"}}})[1])
+        self.assertEqual(self.sizes(managers={"resources": {"limits": {"memory": "3Gi"}}})[1], "3Gi")
+
+
 class Chart(unittest.TestCase):
     def test_the_files_for_kubectl_are_what_the_chart_gives(self):
         done = subprocess.run([REPO / "xtask/chart", "--check"], capture_output=True, text=True)

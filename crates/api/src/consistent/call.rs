@@ -44,7 +44,7 @@ const REFUSED: &[(Error, Code, &str)] = &[
     (
         Error::NoSpace,
         Code::EntriesFull,
-        "the consistent entries use all of their memory: delete some, and compact their history",
+        "the consistent entries have reached their quota, or the limit of a manager's disk: delete some, and compact their history",
     ),
     (
         Error::TooLarge,

@@ -47,6 +47,14 @@ manager or worker, and `of` has the values of this role.
 {{- if not (or $managers.persistence.enabled (ge $voters (int64 $managers.replicas))) -}}
 {{- fail (printf "managers.replicas is %v, but at most %v managers vote: without a volume, the other managers would never become ready. Lower managers.replicas, set managers.persistence.enabled=true, or set settings.DUI_VOTERS_MAX=%v" $managers.replicas $voters $managers.replicas) -}}
 {{- end -}}
+{{- /*
+The default volume gets a quota and a memory limit that fit it. Other releases get neither, because
+they may already store more.
+*/ -}}
+{{- $isDefault := and (eq .role "manager") $managers.persistence.enabled (eq $managers.persistence.size "1Gi") (not $settings.DUI_QUOTA_BYTES) -}}
+{{- $resources := .of.resources | default (dict) -}}
+{{- $requests := $resources.requests | default (dict) -}}
+{{- $hasOwnMemory := or $resources.limits (not (eq (printf "%v" $requests.memory) "64Mi")) $settings.DUI_SHARED_MEMORY $settings.DUI_TOMBSTONE_MEMORY $settings.DUI_REQUEST_MEMORY -}}
 metadata:
   labels:
     {{- include "dui.labels" $root | nindent 4 }}
@@ -132,6 +140,11 @@ spec:
           value: "true"
         {{- end }}
         {{- end }}
+        {{- if $isDefault }}
+        # The quota, the memory limit and the volume must agree: see docs/sizing.md.
+        - name: DUI_QUOTA_BYTES
+          value: 256MiB
+        {{- end }}
         {{- range $name, $value := $root.Values.settings }}
         - name: {{ $name }}
           value: {{ $value | quote }}
@@ -161,6 +174,10 @@ spec:
             command: ["/dui", "leave", "--wait"]
       resources:
         {{- toYaml .of.resources | nindent 8 }}
+        {{- if and $isDefault (not $hasOwnMemory) }}
+        limits:
+          memory: 2Gi
+        {{- end }}
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
