@@ -12,8 +12,10 @@
 //! On a slow disk, the election timeouts are longer, but the heartbeat interval does not change:
 //! see `election_timeout`.
 
+mod answer;
 mod commits;
 mod compaction;
+mod config;
 mod heartbeat;
 mod network;
 mod parts;
@@ -23,7 +25,6 @@ mod status;
 mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -32,41 +33,27 @@ use dui_disk::{Directory, Missing};
 use dui_managers::election_timeout::ElectionTimeout;
 pub use dui_managers::election_timeout::{Elections, Lead, TimeoutFloor};
 use dui_managers::ids::{ClusterId, ManagerKind};
-use dui_managers::rpc;
 use dui_managers::state::{Command, Outcome, State};
 use dui_managers::status::{FullCopy, LogEnd, StoreMetrics};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, InitializeError, LinearizableReadError, RaftError};
 use openraft::raft::TransferLeaderRequest;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use openraft::{ChangeMembers, Config, LogIdOptionExt, Precondition, SnapshotPolicy};
+use openraft::{ChangeMembers, LogIdOptionExt, Precondition};
 use tokio::sync::{Mutex, watch};
 
 use crate::bugs::Bug;
 use crate::past::{Past, StoppedGroup};
-use crate::rpc::{NOT_SAVED, Request, Response};
 use crate::runtime::spawn_blocking;
-use crate::state_machine::{self, Agreed, KvObserver, Loaded, Raft, Snapshot, StateMachine};
+use crate::state_machine::{Agreed, KvObserver, Loaded, Raft, StateMachine};
 use crate::store::{self, Opened, StoreError};
-use crate::types::{RaftId, SnapshotMeta, Types, Vote};
+use crate::types::{RaftId, Types};
+use config::config;
 use network::Network;
 use parts::Parts;
 pub use room::DiskUse;
 pub use status::StatusWatch;
 pub use transport::{Lane, ResponseFuture, Transport, Unreached};
-
-/// The time between two heartbeats, in ms. It is also the timeout of a heartbeat request.
-const HEARTBEAT_MS: u64 = 300;
-/// The timeout for sending one part of a snapshot, in ms. It is long, because the receiver
-/// answers the last part only when the snapshot is on disk.
-const SNAPSHOT_MS: u64 = 10_000;
-/// The maximum number of log records in one append request. The request's size in bytes is limited
-/// separately.
-const PAYLOAD_MAX: u64 = 256;
-/// The capacity of the queue for batches of log records that are not applied yet. The queue grows
-/// until the state has been loaded. If this queue is full, openraft no longer answers other
-/// managers.
-const BATCHES_MAX: u64 = 1 << 16;
 
 /// Why an operation of a group failed.
 #[derive(Debug, thiserror::Error)]
@@ -105,9 +92,6 @@ impl GroupError {
         Self::Stopped(why.to_string())
     }
 }
-
-/// Why the group could not handle a request of another manager.
-type Unanswered = Box<dyn Error + Send + Sync>;
 
 /// This manager's instance of a Raft group. Clones are cheap.
 #[derive(Clone)]
@@ -502,86 +486,6 @@ impl Group {
         let _ = spawn_blocking(close).await;
     }
 
-    /// Answers a request. The sender `from` is another manager of the group.
-    pub async fn answer(&self, from: NodeId, call: Request) -> Response {
-        if let Err(why) = call.check(from) {
-            tracing::warn!(target: "dui", event = "call_refused", %from, reason = why);
-            return Response::refused("bad_call", why);
-        }
-        let answered = self.handle(from, call).await;
-        answered.unwrap_or_else(|why| Response::refused("log_stopped", why))
-    }
-}
-
-impl Group {
-    /// Passes a validated request to openraft, and returns the response.
-    async fn handle(&self, from: NodeId, call: Request) -> Result<Response, Unanswered> {
-        let voted = |vote| Response::Vote(vote, self.network.election_timeout.min_ms());
-        let attempts = self.store.snapshots.attempts();
-        Ok(match call {
-            Request::Append(append)
-                if !append.entries.is_empty() && !self.room().takes_records(0) =>
-            {
-                Response::refused("no_room", "this manager must save a snapshot first")
-            }
-            Request::Append(append) => {
-                Response::Append(heartbeat::answer(&self.raft, append).await?)
-            }
-            Request::Vote(vote) => voted(self.raft.vote(vote).await?),
-            Request::PreVote(vote) => voted(self.raft.pre_vote(vote).await?),
-            Request::Snapshot(vote, meta, bytes) => self.install(vote, meta, vec![bytes]).await?,
-            Request::SnapshotPart(_, _, part)
-                if part.offset == 0 && attempts.paused_until().is_some() =>
-            {
-                let why = "this manager could not save a snapshot, and tries again later";
-                Response::refused(NOT_SAVED, why)
-            }
-            Request::SnapshotPart(vote, meta, part) => {
-                match self.parts.take(from, &vote, &meta, part) {
-                    Ok(Some(snapshot)) => self.install(vote, meta, snapshot).await?,
-                    Ok(None) => Response::Other(rpc::Response::Done),
-                    Err(why) => Response::refused("bad_part", why),
-                }
-            }
-            Request::Transfer(transfer) => {
-                // The response is `Done` even if openraft declines the transfer.
-                let _ = self.raft.handle_transfer_leader(transfer).await?;
-                Response::Other(rpc::Response::Done)
-            }
-        })
-    }
-
-    /// Decodes a received snapshot, saves it to disk, and passes it to openraft.
-    async fn install(
-        &self,
-        vote: Vote,
-        meta: SnapshotMeta,
-        pieces: Vec<Vec<u8>>,
-    ) -> Result<Response, Unanswered> {
-        let snapshots = self.store.snapshots.clone();
-        let state = state_machine::receive(&meta, pieces).await?;
-        let _turn = self.installing.lock().await;
-        let is_news = state.applied > self.agreed.borrow().applied;
-        // openraft shuts down if it fails to save a snapshot. So save the snapshot here first,
-        // where a disk error is not fatal.
-        if is_news && let Err(error) = state_machine::prepare(&snapshots, &state).await {
-            state_machine::free(state).await;
-            return Ok(Response::refused(NOT_SAVED, error));
-        }
-        let snapshot = Snapshot {
-            meta,
-            snapshot: Some(state.clone()),
-        };
-        let answer = self.raft.install_full_snapshot(vote, snapshot).await;
-        // If openraft already has a newer state, it does not install the snapshot. In that case,
-        // the snapshot file that was saved above must be removed, and the received state must be
-        // freed here.
-        let index = state.index();
-        let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
-        state_machine::free(state).await;
-        Ok(Response::Snapshot(answer?))
-    }
-
     /// Changes the voters or the learners. If `retain` is set, a removed voter becomes a
     /// learner.
     ///
@@ -629,33 +533,6 @@ impl std::fmt::Debug for Group {
         f.debug_struct("Group")
             .field("cluster", &self.cluster())
             .finish_non_exhaustive()
-    }
-}
-
-fn config(election_timeout: ElectionTimeout) -> Config {
-    Config {
-        cluster_name: "dui".into(),
-        heartbeat_interval: HEARTBEAT_MS,
-        election_timeout_min: election_timeout.min_ms(),
-        election_timeout_max: election_timeout.max_ms(),
-        install_snapshot_timeout: SNAPSHOT_MS,
-        max_payload_entries: PAYLOAD_MAX,
-        state_machine_channel_size: Some(BATCHES_MAX),
-        // Turn off openraft's own snapshot policy. Instead, the module `compaction` decides when to
-        // make a snapshot. Unlike openraft, that module also limits the size of the log in bytes.
-        snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: u64::MAX,
-        enable_pre_vote: Some(true),
-        // A restarted leader must not continue in its old term. The commit index is written to disk
-        // only together with the next record. So after a restart, the leader might not know that
-        // its last record was committed, and could answer reads with stale data. A new election
-        // solves this: the elected leader appends a record, and committing that record also commits
-        // all earlier records.
-        enable_leader_restore: Some(Bug::LeaderRestore.is_made()),
-        // The pauses between attempts to reach a follower are short. So a follower gets the missing
-        // records soon after it becomes reachable again.
-        backoff: "50ms 100ms ...500ms".into(),
-        ..Config::default()
     }
 }
 

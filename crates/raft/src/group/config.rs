@@ -1,0 +1,46 @@
+//! Config: the settings of the Raft library.
+
+use dui_managers::election_timeout::ElectionTimeout;
+use openraft::{Config, SnapshotPolicy};
+
+use crate::bugs::Bug;
+
+/// The time between two heartbeats, in ms. It is also the timeout of a heartbeat request.
+const HEARTBEAT_MS: u64 = 300;
+/// The timeout for sending one part of a snapshot, in ms. It is long, because the receiver
+/// answers the last part only when the snapshot is on disk.
+const SNAPSHOT_MS: u64 = 10_000;
+/// The maximum number of log records in one append request. The request's size in bytes is limited
+/// separately.
+const PAYLOAD_MAX: u64 = 256;
+/// The capacity of the queue for batches of log records that are not applied yet. The queue grows
+/// until the state has been loaded. If this queue is full, openraft no longer answers other
+/// managers.
+const BATCHES_MAX: u64 = 1 << 16;
+
+pub(super) fn config(election_timeout: ElectionTimeout) -> Config {
+    Config {
+        cluster_name: "dui".into(),
+        heartbeat_interval: HEARTBEAT_MS,
+        election_timeout_min: election_timeout.min_ms(),
+        election_timeout_max: election_timeout.max_ms(),
+        install_snapshot_timeout: SNAPSHOT_MS,
+        max_payload_entries: PAYLOAD_MAX,
+        state_machine_channel_size: Some(BATCHES_MAX),
+        // Turn off openraft's own snapshot policy. Instead, the module `compaction` decides when to
+        // make a snapshot. Unlike openraft, that module also limits the size of the log in bytes.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        enable_pre_vote: Some(true),
+        // A restarted leader must not continue in its old term. The commit index is written to disk
+        // only together with the next record. So after a restart, the leader might not know that
+        // its last record was committed, and could answer reads with stale data. A new election
+        // solves this: the elected leader appends a record, and committing that record also commits
+        // all earlier records.
+        enable_leader_restore: Some(Bug::LeaderRestore.is_made()),
+        // The pauses between attempts to reach a follower are short. So a follower gets the missing
+        // records soon after it becomes reachable again.
+        backoff: "50ms 100ms ...500ms".into(),
+        ..Config::default()
+    }
+}
