@@ -11,6 +11,7 @@ use prost::Message;
 
 use crate::error::Error;
 use crate::keys::Keys;
+use crate::nesting::NESTING_MAX;
 use crate::request::{
     Change, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
@@ -28,6 +29,9 @@ impl Change {
     /// # Errors
     /// [`Error`], as etcd reports it.
     pub fn check(&self) -> Result<(), Error> {
+        if !self.nests_within(NESTING_MAX) {
+            return Err(Error::TooManyOperations);
+        }
         let bytes = match self {
             Change::Put(put) => {
                 put.check()?;
@@ -42,7 +46,7 @@ impl Change {
                 txn.encoded_len()
             }
             Change::Once(once) => return once.change.as_ref().map_or(Ok(()), Change::check),
-            _ => 0,
+            other => other.encoded_len(),
         };
         match bytes > REQUEST_BYTES_MAX {
             true => Err(Error::TooLarge),

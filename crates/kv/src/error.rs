@@ -18,7 +18,8 @@ pub enum Error {
     /// The request contains a lease, but also sets `ignore_lease`.
     #[error("etcdserver: lease is provided")]
     LeaseProvided,
-    /// A transaction has more than 128 operations.
+    /// A transaction has more than 128 operations, or is nested deeper than
+    /// [`NESTING_MAX`](crate::NESTING_MAX).
     #[error("etcdserver: too many operations in txn request")]
     TooManyOperations,
     /// The conditions and read operations of a transaction cover too many keys in total. Etcd does

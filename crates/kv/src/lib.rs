@@ -15,6 +15,7 @@ mod error;
 mod keys;
 mod leases;
 mod length;
+mod nesting;
 mod record;
 mod request;
 mod response;
@@ -28,6 +29,7 @@ pub use check::REQUEST_BYTES_MAX;
 pub use clock::Clock;
 pub use error::Error;
 pub use keys::Keys;
+pub use nesting::NESTING_MAX;
 pub use record::{KeyValue, Record};
 pub use request::{
     AlarmAction, AlarmMember, AlarmRequest, AlarmType, BadRequestId, Change, Command,

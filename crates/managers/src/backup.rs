@@ -21,7 +21,7 @@ use prost::encoding::{
 };
 
 use crate::ids::ClusterId;
-use crate::state::format::{BadRecord, cluster_in, clusters_out};
+use crate::state::format::{BadRecord, cluster_in, clusters_out, whole};
 use crate::state::{self, State};
 
 const MAGIC: &[u8; 8] = b"duibckup";
@@ -249,7 +249,7 @@ impl Loading {
             return Err(BadBackup::Damaged);
         }
         let unknown = |what| BadBackup::Unknown(BadRecord(what));
-        let fields = Proto::decode(fields).map_err(|_| unknown("not readable"))?;
+        let fields: Proto = whole(fields).map_err(BadBackup::Unknown)?;
         let cluster = cluster_in(&fields.cluster).map_err(BadBackup::Unknown)?;
         let name = fields.name.parse();
         let state = body.state.and_then(state::Loading::finish);

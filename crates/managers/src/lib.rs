@@ -20,4 +20,5 @@ pub mod readiness;
 pub mod rpc;
 pub mod state;
 pub mod status;
+pub mod version;
 pub mod voters;

@@ -2,20 +2,20 @@
 //! stores with these records.
 //!
 //! The encoding is Protocol Buffers. A record is one message. Some of its fields are defined here,
-//! and the fields of a [`Command`] are defined in `dui-managers`. An unknown field is skipped. But
-//! the decoder refuses a record with an unknown command. If the decoder skipped such a record,
-//! managers of different versions could have different states.
+//! and the fields of a [`Command`] are defined in `dui-managers`. The decoder refuses a record
+//! with an unknown field, at any depth. If it skipped the field, managers of different versions
+//! could have different states.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dui_core::NodeId;
 use dui_managers::ids::ManagerKind;
 use dui_managers::state::Command;
-use dui_managers::state::format::{BadRecord, id_in, ids_in, ids_out};
+use dui_managers::state::format::{BadRecord, id_in, ids_in, ids_out, version_in};
 use openraft::EntryPayload;
 use prost::Message;
 
-use crate::types::{Entry, LogId, Membership, RaftId, StoredMembership, Vote};
+use crate::types::{Entry, LogId, Membership, Proposal, RaftId, StoredMembership, Vote};
 
 /// The fields of a record. A field number is never reused for another meaning.
 pub(crate) mod proto {
@@ -51,6 +51,9 @@ pub(crate) mod proto {
         /// Set if the record intentionally has no command.
         #[prost(bool, tag = "15")]
         pub(crate) blank: bool,
+        /// The new cluster version; 0 in all other records.
+        #[prost(uint32, tag = "16")]
+        pub(crate) version: u32,
     }
 
     #[derive(Clone, PartialEq, Message)]
@@ -106,7 +109,11 @@ pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
         ..proto::Entry::default()
     };
     let command = match &entry.payload {
-        EntryPayload::Normal(command) => command.encode(),
+        EntryPayload::Normal(Proposal::Command(command)) => command.encode(),
+        EntryPayload::Normal(Proposal::Version(version)) => {
+            out.version = version.0;
+            Vec::new()
+        }
         EntryPayload::Membership(membership) => {
             out.membership = Some(membership_out(membership));
             Vec::new()
@@ -166,11 +173,16 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> Result<Entry, BadRecord> {
     let entry = proto::Entry::decode(bytes).map_err(|_| BadRecord("not readable"))?;
     let id = entry.id.as_ref().ok_or(BadRecord("an entry without id"))?;
     let membership = entry.membership.as_ref().map(membership_in).transpose()?;
-    let payload = match (membership, Command::decode(bytes)?, entry.blank) {
-        (Some(membership), None, false) => EntryPayload::Membership(membership),
-        (None, Some(command), false) => EntryPayload::Normal(command),
-        (None, None, true) => EntryPayload::Blank,
-        _ => return Err(BadRecord("a command that this dui does not know")),
+    let command = Command::decode(bytes)?;
+    if entry.encoded_len() + command.as_ref().map_or(0, Command::encoded_len) < bytes.len() {
+        return Err(BadRecord::UNKNOWN);
+    }
+    let payload = match (membership, command, version_in(entry.version)?, entry.blank) {
+        (Some(membership), None, None, false) => EntryPayload::Membership(membership),
+        (None, Some(command), None, false) => EntryPayload::Normal(Proposal::Command(command)),
+        (None, None, Some(version), false) => EntryPayload::Normal(Proposal::Version(version)),
+        (None, None, None, true) => EntryPayload::Blank,
+        _ => return Err(BadRecord::UNKNOWN),
     };
     let log_id = log_id_in(id)?;
     Ok(Entry { log_id, payload })

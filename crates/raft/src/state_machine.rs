@@ -18,7 +18,7 @@ use std::{io, iter};
 
 use dui_core::{LeaderNews, NodeId};
 use dui_managers::ids::ClusterId;
-use dui_managers::state::format::BadRecord;
+use dui_managers::state::format::{BadRecord, whole};
 use dui_managers::state::{self, Command, Outcome, State};
 use futures_util::{Stream, TryStreamExt};
 use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
@@ -30,9 +30,10 @@ use prost::Message;
 use tokio::sync::watch;
 
 use crate::codec::{log_id_in, log_id_out, proto, stored_membership_in, stored_membership_out};
+use crate::rpc::fields;
 use crate::runtime::spawn_blocking;
 use crate::store::{LogStore, Pieces, Snapshots, StoreError};
-use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
+use crate::types::{Entry, LogId, Proposal, SnapshotMeta, StoredMembership, Types};
 
 /// If a batch has more records than this, `apply` yields after the batch, so that other tasks can
 /// run.
@@ -89,7 +90,13 @@ impl Agreed {
             ..Outcome::default()
         };
         let outcome = match entry.payload {
-            EntryPayload::Normal(command) => Arc::make_mut(state).apply(&command),
+            EntryPayload::Normal(Proposal::Command(command)) => {
+                Arc::make_mut(state).apply(&command)
+            }
+            EntryPayload::Normal(Proposal::Version(version)) => {
+                Arc::make_mut(state).raise_version(version);
+                plain(state)
+            }
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
                 Arc::make_mut(state).note_voters();
@@ -122,8 +129,12 @@ enum Effect {
 impl Effect {
     fn of(entry: &Entry) -> Self {
         match &entry.payload {
-            EntryPayload::Normal(Command::Kv(command)) if command.is_renewal() => Self::Renewal,
-            EntryPayload::Normal(Command::Kv(_)) => Self::Visible,
+            EntryPayload::Normal(Proposal::Command(Command::Kv(command)))
+                if command.is_renewal() =>
+            {
+                Self::Renewal
+            }
+            EntryPayload::Normal(Proposal::Command(Command::Kv(_))) => Self::Visible,
             _ => Self::Nothing,
         }
     }
@@ -448,18 +459,22 @@ pub(crate) fn pieces(agreed: &Agreed) -> impl Iterator<Item = Vec<u8>> + Send + 
 
 /// Decodes the first piece of a snapshot, and returns its last record id and its voters.
 fn beginning_of(piece: &[u8]) -> Result<Agreed, BadRecord> {
-    let ours = ProtoAgreed::decode(piece).map_err(|_| BadRecord("not readable"))?;
-    let membership = ours.membership.as_ref().map(stored_membership_in);
-    Ok(Agreed {
-        state: Arc::default(),
-        applied: ours.applied.as_ref().map(log_id_in).transpose()?,
-        membership: membership.transpose()?.unwrap_or_default(),
-    })
+    let mut agreed = Agreed::default();
+    // The numbers are those of `ProtoAgreed`. Fields of the state may follow in the same piece.
+    for (number, bytes) in fields(piece) {
+        match number {
+            1 => agreed.applied = Some(log_id_in(&whole(bytes)?)?),
+            2 => agreed.membership = stored_membership_in(&whole(bytes)?)?,
+            _ => break,
+        }
+    }
+    Ok(agreed)
 }
 
 /// Decodes a snapshot that another manager has sent.
 pub(crate) async fn receive(meta: &SnapshotMeta, pieces: Vec<Vec<u8>>) -> io::Result<Agreed> {
     let decoded = off_the_runtime(move || {
+        beginning_of(pieces.first().map_or(&[], Vec::as_slice)).map_err(io::Error::other)?;
         let mut state = state::Loading::default();
         for piece in pieces {
             state.read(&piece).map_err(io::Error::other)?;

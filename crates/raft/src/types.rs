@@ -9,6 +9,8 @@ use std::fmt;
 use dui_core::NodeId;
 use dui_managers::ids::ManagerKind;
 use dui_managers::state::{Command, Outcome};
+use dui_managers::version::ClusterVersion;
+use openraft::EntryPayload;
 
 use crate::runtime::Runtime;
 
@@ -34,10 +36,37 @@ impl From<u64> for RaftId {
     }
 }
 
+/// What a leader proposes in a record of the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Proposal {
+    /// Changes the agreed state.
+    Command(Command),
+    /// Raises the cluster version.
+    Version(ClusterVersion),
+}
+
+impl fmt::Display for Proposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Command(command) => command.fmt(f),
+            Self::Version(version) => write!(f, "cluster version {version}"),
+        }
+    }
+}
+
+/// The first cluster version that knows this record.
+pub(crate) fn version_of(entry: &Entry) -> ClusterVersion {
+    match &entry.payload {
+        EntryPayload::Normal(Proposal::Command(command)) => command.needs().0,
+        EntryPayload::Normal(Proposal::Version(version)) => *version,
+        EntryPayload::Blank | EntryPayload::Membership(_) => ClusterVersion::FIRST,
+    }
+}
+
 openraft::declare_raft_types!(
     /// The type configuration that dui passes to openraft.
     pub Types:
-        D = Command,
+        D = Proposal,
         R = Outcome,
         NodeId = RaftId,
         Node = ManagerKind,

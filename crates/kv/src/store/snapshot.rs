@@ -45,6 +45,11 @@ pub struct Loading {
 #[error("no snapshot of consistent entries: {0}")]
 pub struct BadSnapshot(pub &'static str);
 
+impl BadSnapshot {
+    /// The bytes hold something that this version would have to skip.
+    pub const UNKNOWN: Self = Self("it holds something that this dui does not know");
+}
+
 #[derive(Clone, PartialEq, Message)]
 struct Part {
     /// Number of items in all parts before this part. The `Head` counts as one item.
@@ -205,7 +210,12 @@ impl Loading {
         // Copy the part into one `Bytes` buffer. The decoded records are then slices of
         // this buffer.
         let part = Bytes::copy_from_slice(part);
+        let length = part.len();
         let part = Part::decode(part).map_err(|_| BadSnapshot("not readable"))?;
+        // The decoder skips unknown fields, at any depth. Then the part has become shorter.
+        if part.encoded_len() < length {
+            return Err(BadSnapshot::UNKNOWN);
+        }
         if part.place != self.place || part.head.is_some() != (part.place == 0) {
             return Err(BadSnapshot("a part does not follow the one before it"));
         }

@@ -1,8 +1,8 @@
 //! Format: how commands and the agreed state are encoded.
 //!
-//! The encoding is Protocol Buffers, so that managers with different versions of dui can skip
-//! unknown fields. The crate `dui-raft` adds its own fields to the same messages, so the two crates
-//! must use different field numbers. A field number is never reused for another meaning.
+//! The encoding is Protocol Buffers, but nothing unknown is skipped: a manager that skipped a field
+//! would hold another state than its peers. The crate `dui-raft` adds its own fields to the same
+//! messages, so the two crates must use different field numbers. A number is never reused.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter;
@@ -15,6 +15,7 @@ use super::command::{Command, Gone, VIEW_CHANGES_MAX, ViewMember};
 use super::{Election, State, View};
 use crate::bootstrap::Decision;
 use crate::ids::ClusterId;
+use crate::version::ClusterVersion;
 
 /// The maximum number of members in a view that lists all members.
 const MEMBERS_MAX: usize = 65_536;
@@ -23,6 +24,36 @@ const MEMBERS_MAX: usize = 65_536;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no record of the managers' log: {0}")]
 pub struct BadRecord(pub &'static str);
+
+impl BadRecord {
+    /// The bytes hold something that this version would have to skip.
+    pub const UNKNOWN: Self = Self(dui_kv::BadSnapshot::UNKNOWN.0);
+}
+
+/// Decodes a message that dui has encoded, and skips nothing. A skipped field, at any depth, leaves
+/// the message shorter than its bytes.
+///
+/// # Errors
+/// [`BadRecord`], if this version cannot read the whole message.
+pub fn whole<M: Message + Default>(bytes: &[u8]) -> Result<M, BadRecord> {
+    let message = M::decode(bytes).map_err(|_| BadRecord("not readable"))?;
+    match message.encoded_len() < bytes.len() {
+        true => Err(BadRecord::UNKNOWN),
+        false => Ok(message),
+    }
+}
+
+/// Decodes a cluster version. 0 stands for none.
+///
+/// # Errors
+/// [`BadRecord::UNKNOWN`], if this build cannot take part in a cluster of that version.
+pub fn version_in(version: u32) -> Result<Option<ClusterVersion>, BadRecord> {
+    match ClusterVersion(version) {
+        ClusterVersion(0) => Ok(None),
+        version if version > ClusterVersion::NEWEST => Err(BadRecord::UNKNOWN),
+        version => Ok(Some(version)),
+    }
+}
 
 /// The Protocol Buffers messages.
 pub(crate) mod proto {
@@ -38,8 +69,9 @@ pub(crate) mod proto {
         pub(crate) view: Option<Change>,
         #[prost(message, optional, tag = "6")]
         pub(crate) demote: Option<Demote>,
-        #[prost(message, optional, tag = "7")]
-        pub(crate) kv: Option<dui_kv::Command>,
+        /// An encoded [`dui_kv::Command`].
+        #[prost(bytes = "vec", optional, tag = "7")]
+        pub(crate) kv: Option<Vec<u8>>,
     }
 
     #[derive(Clone, PartialEq, Message)]
@@ -130,6 +162,9 @@ pub(crate) mod proto {
         /// ever changed these entries. The module `loading` decodes the parts.
         #[prost(bytes = "vec", repeated, tag = "21")]
         pub(crate) kv: Vec<Vec<u8>>,
+        /// The cluster version; 0 until a record has named one.
+        #[prost(uint32, tag = "22")]
+        pub(crate) version: u32,
     }
 
     /// The concatenated ids, 16 bytes each.
@@ -211,9 +246,17 @@ impl Command {
                 let (manager, demoted) = (ids_out([*manager]), *demoted);
                 out.demote = Some(proto::Demote { manager, demoted });
             }
-            Command::Kv(command) => out.kv = Some(command.clone()),
+            Command::Kv(command) => out.kv = Some(command.encode_to_vec()),
         }
         out.encode_to_vec()
+    }
+
+    /// The length of [`Self::encode`].
+    pub fn encoded_len(&self) -> usize {
+        match self {
+            Command::Kv(command) => prost::encoding::message::encoded_len(7, command),
+            other => other.encode().len(),
+        }
     }
 
     /// Decodes the command in a record of the log. Returns `None` if the record has no
@@ -248,8 +291,9 @@ impl Command {
             commands.push(Command::Demote { manager, demoted });
         }
         if let Some(kv) = record.kv {
+            let kv = dui_kv::Command::read(&kv).ok_or(BadRecord("not readable"))?;
             if kv.change.is_none() {
-                return Err(BadRecord("a change of entries that this dui does not know"));
+                return Err(BadRecord::UNKNOWN);
             }
             commands.push(Command::Kv(kv));
         }
@@ -346,8 +390,11 @@ impl State {
     /// Returns the same bytes as [`Self::encode`], split into pieces. The consistent entries are
     /// encoded lazily, one piece at a time.
     pub fn pieces(&self) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
-        let has_kv = self.kv != dui_kv::Store::default();
-        let parts = has_kv.then(|| self.kv.snapshot()).into_iter().flatten();
+        let parts = self
+            .has_kv()
+            .then(|| self.kv.snapshot())
+            .into_iter()
+            .flatten();
         let parts = parts.map(|part| proto::State {
             kv: vec![part],
             ..proto::State::default()
@@ -378,13 +425,14 @@ impl State {
             }),
             origins: clusters_out(&self.origins),
             kv: Vec::new(),
+            version: self.version.map_or(0, |version| version.0),
         }
     }
 
     /// Decodes the state. The consistent entries come from `kv`, and all other
     /// fields come from `bytes`.
     pub(super) fn decode_with(kv: dui_kv::Store, bytes: &[u8]) -> Result<Self, BadRecord> {
-        let state = proto::State::decode(bytes).map_err(|_| BadRecord("not readable"))?;
+        let state: proto::State = whole(bytes)?;
         let election = state.elected.as_ref().map(|elected| {
             Ok(Election {
                 leader: id_in(&elected.leader)?,
@@ -412,6 +460,7 @@ impl State {
             demoted: demoted.into(),
             views: views.into(),
             origins: clusters_in(&state.origins)?.into(),
+            version: version_in(state.version)?,
             kv,
         })
     }

@@ -10,6 +10,9 @@ use super::format::BadRecord;
 
 /// The Protobuf field number of the consistent entries.
 const KV: u32 = 21;
+/// The field numbers up to this one belong to `dui-raft`.
+const RAFT_LAST: u32 = 2;
+
 /// The largest size of one Protobuf field, in bytes. Valid fields are much smaller. The
 /// limit prevents invalid input from using much memory.
 const FIELD_BYTES_MAX: usize = 64 << 20;
@@ -32,10 +35,11 @@ impl Loading {
     pub fn read(&mut self, piece: &[u8]) -> Result<(), BadRecord> {
         self.begun.extend_from_slice(piece);
         let mut rest = &self.begun[..];
-        while let Some((kv, length)) = first_field(rest) {
+        while let Some((number, kv, length)) = first_field(rest) {
             let (field, behind) = rest.split_at(length);
             match kv {
                 Some(part) => self.kv.read(part).map_err(|bad| BadRecord(bad.0))?,
+                None if number <= RAFT_LAST => {}
                 None => self.others.extend_from_slice(field),
             }
             rest = behind;
@@ -77,17 +81,16 @@ impl State {
 }
 
 /// Parses the first field in `bytes`. Returns `None` if the field is incomplete. Otherwise, returns
-/// a pair. The first element is the field's value if the field contains consistent entries, and
-/// `None` for all other fields. The second element is the total length of the field.
-fn first_field(bytes: &[u8]) -> Option<(Option<&[u8]>, usize)> {
+/// its number, its value if it holds consistent entries, and its total length.
+fn first_field(bytes: &[u8]) -> Option<(u32, Option<&[u8]>, usize)> {
     let mut rest = bytes;
     let (number, kind) = decode_key(&mut rest).ok()?;
     let mut value = rest;
     skip_field(kind, number, &mut rest, DecodeContext::default()).ok()?;
     let length = bytes.len() - rest.len();
     if (number, kind) != (KV, WireType::LengthDelimited) {
-        return Some((None, length));
+        return Some((number, None, length));
     }
     let part = decode_varint(&mut value).ok()?;
-    Some((value.get(..part as usize), length))
+    Some((number, value.get(..part as usize), length))
 }

@@ -16,6 +16,7 @@ use dui_core::{LEADER_NUMBER_MAX, NodeId};
 
 use crate::bootstrap::Decision;
 use crate::ids::ClusterId;
+use crate::version::ClusterVersion;
 pub use command::{Command, Gone, Outcome, VIEW_CHANGES_MAX, ViewMember};
 pub use loading::Loading;
 
@@ -81,9 +82,23 @@ pub struct State {
     origins: Arc<[ClusterId]>,
     /// The consistent entries. They have their own revisions.
     kv: dui_kv::Store,
+    /// The cluster version, if a record has named one.
+    version: Option<ClusterVersion>,
 }
 
 impl State {
+    /// The cluster version. Only a manager that knows this version can hold the state.
+    pub fn version(&self) -> ClusterVersion {
+        self.version.unwrap_or_else(|| match self.has_kv() {
+            true => ClusterVersion::ENTRIES,
+            false => ClusterVersion::FIRST,
+        })
+    }
+
+    fn has_kv(&self) -> bool {
+        self.kv != dui_kv::Store::default()
+    }
+
     /// The decision whether the cluster exists. `None` until the group has decided.
     pub fn decision(&self) -> Option<Decision> {
         self.decision
@@ -227,6 +242,11 @@ impl State {
             revision: self.revision,
             kv,
         }
+    }
+
+    /// Applies a record that raises the cluster version.
+    pub fn raise_version(&mut self, version: ClusterVersion) {
+        self.version = self.version.max(Some(version));
     }
 
     fn decide(&mut self, decision: Decision, base: u64) {

@@ -47,7 +47,7 @@ use crate::past::{Past, StoppedGroup};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{Agreed, KvObserver, Loaded, Raft, StateMachine};
 use crate::store::{self, Opened, StoreError};
-use crate::types::{RaftId, Types};
+use crate::types::{Proposal, RaftId, Types};
 use config::config;
 use network::Network;
 use parts::Parts;
@@ -324,7 +324,7 @@ impl Group {
     /// [`GroupError`]. After [`GroupError::Unknown`], the record might have been written. After any
     /// other error, nothing was written.
     pub async fn write(&self, command: Command) -> Result<Outcome, GroupError> {
-        let written = self.raft.client_write(command).await;
+        let written = self.raft.client_write(Proposal::Command(command)).await;
         Ok(written.map_err(write_error)?.data)
     }
 

@@ -232,7 +232,7 @@ fn counts(bytes: &[u8]) -> Option<()> {
 }
 
 /// The length-delimited fields of a message. The iteration stops at the first invalid field.
-fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+pub(crate) fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
     std::iter::from_fn(move || {

@@ -26,7 +26,7 @@ fn log_id(index: u64) -> LogId {
 fn record(index: u64, command: Command) -> Entry {
     Entry {
         log_id: log_id(index),
-        payload: EntryPayload::Normal(command),
+        payload: EntryPayload::Normal(Proposal::Command(command)),
     }
 }
 

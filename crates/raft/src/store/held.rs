@@ -19,7 +19,7 @@ use std::mem;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
-use dui_managers::state::format::BadRecord;
+use dui_managers::state::format::{BadRecord, whole};
 use prost::Message;
 
 use crate::codec::{decode_entry, encode_entry, log_id_in, log_id_out, proto, vote_in, vote_out};
@@ -85,12 +85,12 @@ impl Change {
         let bad = |bad: BadRecord| bad.0;
         let unreadable = "a change that is not readable";
         let log_id = || {
-            let id = proto::LogId::decode(bytes).map_err(|_| unreadable)?;
+            let id = whole::<proto::LogId>(bytes).map_err(bad)?;
             log_id_in(&id).map_err(bad)
         };
         Ok(match kind {
             1 => {
-                let vote = proto::Vote::decode(bytes).map_err(|_| unreadable)?;
+                let vote = whole::<proto::Vote>(bytes).map_err(bad)?;
                 Self::Vote(vote_in(&vote).map_err(bad)?)
             }
             2 => Self::Append(Arc::new(decode_entry(bytes).map_err(bad)?)),
@@ -103,7 +103,7 @@ impl Change {
             5 if bytes.is_empty() => Self::Committed(None),
             5 => Self::Committed(Some(log_id()?)),
             6 => Self::Begin(log_id()?),
-            _ => return Err("a change of a kind that this dui does not know"),
+            _ => return Err(BadRecord::UNKNOWN.0),
         })
     }
 }

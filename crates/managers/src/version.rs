@@ -1,0 +1,44 @@
+//! Version: what all managers of a cluster can read and apply.
+//!
+//! The cluster version is a part of the replicated [`State`](crate::state::State), and never falls.
+//! A new command, a new field of a record or snapshot, and a new rule of `apply` each need a new
+//! version. Name it in [`Command::needs`], and let `apply` choose its rule by the state's version.
+
+use std::fmt;
+
+use crate::state::Command;
+
+/// The version of a cluster, or the newest one that a build of dui can take part in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ClusterVersion(pub u32);
+
+impl ClusterVersion {
+    /// Elections and views.
+    pub const FIRST: Self = Self(1);
+    /// Consistent entries. No record names this version: the first write to them reaches it.
+    pub const ENTRIES: Self = Self(2);
+    /// Every manager announces its version, refuses what it cannot read whole, and compares its
+    /// copy with the others.
+    pub const ANNOUNCED: Self = Self(3);
+    /// The newest version that this build knows.
+    pub const NEWEST: Self = Self::ANNOUNCED;
+}
+
+impl fmt::Display for ClusterVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl Command {
+    /// The first version that knows this command, and the name of the feature that it belongs to.
+    pub fn needs(&self) -> (ClusterVersion, &'static str) {
+        match self {
+            Command::Decide { .. }
+            | Command::Elected { .. }
+            | Command::View { .. }
+            | Command::Demote { .. } => (ClusterVersion::FIRST, "elections and views"),
+            Command::Kv(_) => (ClusterVersion::ENTRIES, "consistent entries"),
+        }
+    }
+}
