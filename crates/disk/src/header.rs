@@ -90,7 +90,7 @@ impl Header {
         }
         // Check the version only after the checksum. The checksum has the same format in
         // all versions, but the other fields may differ.
-        let version = u32::from_le_bytes(array(&bytes[8..12]));
+        let version = version_of(bytes);
         if version > format.version {
             return Err(Wrong::Newer(version));
         }
@@ -101,6 +101,11 @@ impl Header {
             salt: u128::from_le_bytes(array(&bytes[32..CHECKED_BYTES])),
         })
     }
+}
+
+/// The format version in a complete header.
+pub(crate) fn version_of(header: &[u8]) -> u32 {
+    u32::from_le_bytes(array(&header[8..12]))
 }
 
 pub(crate) fn array<const N: usize>(bytes: &[u8]) -> [u8; N] {

@@ -9,7 +9,7 @@ use std::io::{self, BufReader, Read};
 
 use crate::directory::Reader;
 use crate::frame::{HEAD_BYTES, Head, body_in};
-use crate::header::{Format, HEADER_BYTES, Header, Wrong};
+use crate::header::{Format, HEADER_BYTES, Header, Wrong, version_of};
 
 /// Why the reader stopped.
 #[derive(Debug)]
@@ -36,6 +36,7 @@ impl From<Wrong> for ReadError {
 pub struct Frames {
     reader: BufReader<Reader>,
     header: Header,
+    version: u32,
     /// The offset at which the last valid frame ends.
     offset: u64,
     /// Bytes after `offset` that were already read, and do not form a valid frame.
@@ -64,6 +65,7 @@ impl Frames {
         Ok(Self {
             reader,
             header: Header::decode(&bytes, format)?,
+            version: version_of(&bytes),
             offset: HEADER_BYTES as u64,
             rest: Vec::new(),
         })
@@ -72,6 +74,11 @@ impl Frames {
     /// The header of the file.
     pub fn header(&self) -> &Header {
         &self.header
+    }
+
+    /// The format version in the header of the file.
+    pub fn version(&self) -> u32 {
+        self.version
     }
 
     /// The offset directly after the last valid frame that was read.

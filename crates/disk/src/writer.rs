@@ -14,6 +14,7 @@ use std::io;
 
 use crate::directory::{DiskFile, is_full};
 use crate::frame::frame;
+use crate::header::{Format, Header};
 
 /// A file to which frames are appended.
 #[derive(Debug)]
@@ -69,6 +70,15 @@ impl Appender {
         self.file.write_at(&bytes, self.written)?;
         self.written += bytes.len() as u64;
         Ok(())
+    }
+
+    /// Replaces the header. It is durable after [`Self::sync`]. A header lies within one sector, so
+    /// a crash leaves the old one or the new one.
+    ///
+    /// # Errors
+    /// An error of the disk.
+    pub fn write_header(&mut self, header: &Header, format: &Format) -> io::Result<()> {
+        self.file.write_at(&header.encode(format), 0)
     }
 
     /// Makes all written frames durable.

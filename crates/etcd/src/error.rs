@@ -89,6 +89,7 @@ pub(crate) fn status(failure: Failure) -> Status {
     match failure {
         Failure::Refused(error) => refused(error),
         Failure::NotLeader => Problem::NotLeader.status(),
+        _ if failure.is_unsupported() => Status::failed_precondition(failure.to_string()),
         Failure::NoLeader(_) => Problem::NoLeader.status(),
         Failure::Unknown(why) => {
             tracing::debug!(%why, "the outcome of a request is unknown");

@@ -14,7 +14,7 @@ use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::state::Command;
 use dui_managers::status::RaftStatus;
 use dui_raft::group::{Group, GroupError, Transport};
-use dui_raft::rpc::Request;
+use dui_raft::rpc::Call;
 use dui_raft::simulation::spawn;
 use dui_raft::store::{LogStore, open_on};
 use tokio::time::{sleep, timeout};
@@ -153,11 +153,10 @@ impl Process {
             self.kill();
             return None;
         }
-        let Ok(Some((CLUSTER, request))) = Request::decode(request) else {
+        let Ok(Some(call)) = Call::decode(request) else {
             panic!("a group sends nothing else");
         };
-        let answer = self.life.within(self.group.answer(from, request)).await?;
-        Some(answer.encode())
+        self.life.within(self.group.serve(from, call)).await
     }
 
     // --- commands ---

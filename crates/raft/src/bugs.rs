@@ -12,6 +12,7 @@ thread_local! {
     /// The deliberate bug that is switched on, if any. A thread-local value is enough, because a
     /// simulation runs on one thread.
     static MADE: Cell<Option<Bug>> = const { Cell::new(None) };
+    static MADE_IN_COPY: Cell<Option<CopyBug>> = const { Cell::new(None) };
 }
 
 /// A deliberate bug that a simulation can switch on.
@@ -25,6 +26,39 @@ pub enum Bug {
     LeaderRestore,
     /// A write to the Raft log is reported as durable before it is synced to disk.
     EarlyAcknowledgement,
+}
+
+/// A deliberate bug in the care for a manager's copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "simulation"), allow(unreachable_pub))]
+#[non_exhaustive]
+pub enum CopyBug {
+    /// A log that has lost its tail is opened as if a crash had cut it.
+    TrustedTail,
+    /// A manager votes before its repair is complete.
+    ForgetfulVote,
+    /// A manager keeps a copy that a majority contradicts.
+    IgnoredHash,
+    /// A manager is ready as soon as it hears a leader.
+    HastyReadiness,
+    /// A leader takes every manager for as new as itself.
+    AssumedVersion,
+}
+
+impl CopyBug {
+    /// The same as [`Bug::make`].
+    #[cfg(feature = "simulation")]
+    pub fn make(bug: Option<Self>) {
+        MADE_IN_COPY.set(bug);
+    }
+
+    pub(crate) fn is_made(self) -> bool {
+        #[cfg(feature = "simulation")]
+        let made = MADE_IN_COPY.get();
+        #[cfg(not(feature = "simulation"))]
+        let made = None;
+        made == Some(self)
+    }
 }
 
 impl Bug {

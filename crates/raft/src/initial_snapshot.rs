@@ -16,7 +16,7 @@ use dui_managers::ids::ManagerKind;
 use dui_managers::state::State;
 use openraft::storage::RaftLogStorage;
 
-use crate::state_machine::{Agreed, pieces};
+use crate::state_machine::{Agreed, save};
 use crate::store::{self, Opened, StoreError, failed_at};
 use crate::types::{LogId, Membership, RaftId, StoredMembership, Vote};
 
@@ -73,7 +73,7 @@ async fn write_to(
     };
     // Save the snapshot before the log, because the log is invalid without the snapshot.
     let snapshots = opened.snapshots.clone();
-    off_the_runtime(dir, move || snapshots.save(INDEX, pieces(&agreed)))
+    off_the_runtime(dir, move || save(&snapshots, &agreed))
         .await?
         .map_err(failed)?;
     let mut log = opened.log.clone();

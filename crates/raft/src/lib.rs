@@ -14,6 +14,7 @@ pub mod group;
 pub mod initial_snapshot;
 mod lock;
 pub mod past;
+pub mod repair;
 pub mod rpc;
 #[cfg(not(feature = "simulation"))]
 mod runtime;

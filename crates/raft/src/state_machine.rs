@@ -30,6 +30,8 @@ use prost::Message;
 use tokio::sync::watch;
 
 use crate::codec::{log_id_in, log_id_out, proto, stored_membership_in, stored_membership_out};
+use crate::group::Checks;
+use crate::repair::LogFault;
 use crate::rpc::fields;
 use crate::runtime::spawn_blocking;
 use crate::store::{LogStore, Pieces, Snapshots, StoreError};
@@ -149,7 +151,7 @@ pub(crate) type Snapshot = SnapshotOf<Types, SnapshotData>;
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
 
 /// The result of reading the state. `None` while the state is still being read.
-type Read = Option<Result<(), String>>;
+type Read = Option<Result<(), LogFault>>;
 
 /// Shows whether the state is in memory.
 #[derive(Clone)]
@@ -169,7 +171,12 @@ impl Loaded {
         }
     }
 
-    fn is_over(&self) -> bool {
+    /// Why the state could not be loaded.
+    pub(crate) fn fault(&self) -> Option<LogFault> {
+        self.0.borrow_watched().clone()?.err()
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
         self.0.borrow_watched().is_some()
     }
 }
@@ -184,6 +191,7 @@ pub struct StateMachine {
     snapshots: Snapshots,
     /// The observer of the consistent entries. `Group::observe` sets it.
     pub(crate) observer: Arc<OnceLock<Arc<dyn KvObserver>>>,
+    pub(crate) checks: Arc<Checks>,
 }
 
 /// Loads the agreed state when a manager starts. First it reads the snapshot. Then it applies the
@@ -208,18 +216,13 @@ impl Loading {
             begin();
         });
         // `send` fails only if the group has stopped. Then no task waits for the result.
-        let _ = loaded.send(Some(read.map_err(|error| error.to_string())));
+        let _ = loaded.send(Some(read.map_err(|error| LogFault::from(&error))));
     }
 
     fn read(self) -> Result<Agreed, StoreError> {
         let mut agreed = self.saved;
         if let Some(pieces) = self.pieces {
-            let damaged = |bad: BadRecord| self.snapshots.damaged(bad.0);
-            let mut state = state::Loading::default();
-            for piece in pieces {
-                state.read(&piece?).map_err(damaged)?;
-            }
-            agreed.state = Arc::new(state.finish().map_err(damaged)?);
+            agreed.state = read_state(&self.snapshots, pieces)?;
         }
         for record in self.records {
             agreed.take(Entry::clone(&record));
@@ -240,14 +243,7 @@ impl StateMachine {
         log: &LogStore,
         snapshots: Snapshots,
     ) -> Result<(Self, Option<Loading>), StoreError> {
-        let mut saved = Agreed::default();
-        let mut pieces = None;
-        if let Some(mut rest) = snapshots.load()? {
-            let first = rest.next().transpose()?.unwrap_or_default();
-            saved = beginning_of(&first).map_err(|bad| snapshots.damaged(bad.0))?;
-            let all: Pieces = Box::new(iter::once(Ok(first)).chain(rest));
-            pieces = Some(all);
-        }
+        let (saved, pieces) = open_snapshot(&snapshots)?;
         if log.purged().map(|id| id.index) > saved.applied.map(|id| id.index) {
             let what = "the snapshot is missing or old, and the log begins behind it";
             return Err(snapshots.damaged(what));
@@ -270,6 +266,7 @@ impl StateMachine {
             saved: pieces.is_some().then(|| meta_of(&saved)),
             snapshots: snapshots.clone(),
             observer: Arc::default(),
+            checks: Arc::default(),
         };
         let loading = Loading {
             saved,
@@ -327,7 +324,12 @@ impl RaftStateMachine<Types> for StateMachine {
                 let effect = Effect::of(&entry);
                 is_news |= effect == Effect::Nothing;
                 most = most.max(effect);
-                outcomes.push(agreed.take(entry));
+                if let EntryPayload::Normal(Proposal::Version(version)) = entry.payload {
+tracing::info!(target: "dui", event = "cluster_version_raised", version = version.0);
+}
+let is_blank = matches!(entry.payload, EntryPayload::Blank);
+outcomes.push(agreed.take(entry));
+if is_blank { self.checks.begin(agreed.clone()); }
             }
             is_news
         });
@@ -360,7 +362,7 @@ impl RaftStateMachine<Types> for StateMachine {
         self.loaded.wait().await?;
         let installed = snapshot.ok_or_else(no_state)?;
         let (snapshots, saved) = (self.snapshots.clone(), installed.clone());
-        off_the_runtime(move || snapshots.save(saved.index(), pieces(&saved))).await?;
+        off_the_runtime(move || save(&snapshots, &saved)).await?;
         let before = self.agreed.send_replace(installed);
         self.tell(Effect::Visible);
         free(before).await;
@@ -395,7 +397,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         let agreed = self.agreed.take().ok_or_else(no_state)?;
         let snapshots = self.snapshots.clone();
         off_the_runtime(move || {
-            let meta = match snapshots.save(agreed.index(), pieces(&agreed)) {
+            let meta = match save(&snapshots, &agreed) {
                 Ok(()) => meta_of(&agreed),
                 // Return an empty snapshot, which openraft ignores. An error would stop the group.
                 // But the group can continue, because the log still has all records.
@@ -457,6 +459,31 @@ pub(crate) fn pieces(agreed: &Agreed) -> impl Iterator<Item = Vec<u8>> + Send + 
     iter::once(ours.encode_to_vec()).chain(agreed.state.pieces())
 }
 
+/// Saves a state as the snapshot.
+pub(crate) fn save(snapshots: &Snapshots, agreed: &Agreed) -> io::Result<()> {
+    snapshots.format.raise(agreed.state.version());
+    snapshots.save(agreed.index(), pieces(agreed))
+}
+
+/// Reads the last record id and the voters of the snapshot. Also returns the pieces of its state.
+pub(crate) fn open_snapshot(snapshots: &Snapshots) -> Result<(Agreed, Option<Pieces>), StoreError> {
+    let Some(mut rest) = snapshots.load()? else {
+        return Ok((Agreed::default(), None));
+    };
+    let first = rest.next().transpose()?.unwrap_or_default();
+    let saved = beginning_of(&first).map_err(|bad| snapshots.damaged(bad.0))?;
+    Ok((saved, Some(Box::new(iter::once(Ok(first)).chain(rest)))))
+}
+
+pub(crate) fn read_state(snapshots: &Snapshots, pieces: Pieces) -> Result<Arc<State>, StoreError> {
+    let damaged = |bad: BadRecord| snapshots.damaged(bad.0);
+    let mut state = state::Loading::default();
+    for piece in pieces {
+        state.read(&piece?).map_err(damaged)?;
+    }
+    state.finish().map(Arc::new).map_err(damaged)
+}
+
 /// Decodes the first piece of a snapshot, and returns its last record id and its voters.
 fn beginning_of(piece: &[u8]) -> Result<Agreed, BadRecord> {
     let mut agreed = Agreed::default();
@@ -493,6 +520,7 @@ pub(crate) async fn receive(meta: &SnapshotMeta, pieces: Vec<Vec<u8>>) -> io::Re
 /// # Errors
 /// An error of the disk. After an error, the previous snapshot stays in use.
 pub(crate) async fn prepare(snapshots: &Snapshots, state: &Agreed) -> io::Result<()> {
+    snapshots.format.raise(state.state.version());
     let (snapshots, state) = (snapshots.clone(), state.clone());
     off_the_runtime(move || snapshots.prepare(state.index(), pieces(&state))).await
 }

@@ -151,6 +151,7 @@ pub(crate) fn refusal(status: &Status, unanswered: Code) -> Refusal {
             Code::NoLeader,
             ": GET /v1/leader says why; reads with stale=true need no leader",
         ),
+        _ if message.starts_with("cluster_version: ") => (Code::NotDone, ""),
         // dui's own error messages already tell the client what to do, so append no advice.
         tonic::Code::ResourceExhausted if message.starts_with("dui: ") => (Code::Overloaded, ""),
         tonic::Code::ResourceExhausted => (Code::Overloaded, ": try again in a moment"),

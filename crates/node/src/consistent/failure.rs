@@ -34,11 +34,23 @@ pub enum Failure {
     Unknown(String),
 }
 
+/// Begins the reason of a request that the cluster version does not allow.
+const UNSUPPORTED: &str = "cluster_version: ";
+
+impl Failure {
+    /// Whether no leader can handle the request until a manager is upgraded. Trying again does not
+    /// help.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Self::NoLeader(why) if why.starts_with(UNSUPPORTED))
+    }
+}
+
 impl From<GroupError> for Failure {
     fn from(error: GroupError) -> Self {
         match error {
             GroupError::NotLeader(_) => Self::NotLeader,
             GroupError::Unknown(_) => Self::Unknown(error.to_string()),
+            GroupError::Unsupported { .. } => Self::NoLeader(format!("{UNSUPPORTED}{error}")),
             _ => Self::NoLeader(error.to_string()),
         }
     }

@@ -11,7 +11,7 @@ use dui_core::NodeId;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_raft::group::{Group, Lane, ResponseFuture, Transport, Unreached};
 use dui_raft::past::Past;
-use dui_raft::rpc::Request;
+use dui_raft::rpc::Call;
 use tokio::time::{sleep, timeout};
 
 const CLUSTER: ClusterId = ClusterId(7);
@@ -41,8 +41,8 @@ impl Transport for TestTransport {
         let group = group.filter(|_| !network.is_cut.load(Ordering::Relaxed));
         Box::pin(async move {
             let answering = async {
-                let (_, call) = Request::decode(&call).ok()??;
-                Some(group?.answer(from, call).await.encode())
+                let call = Call::decode(&call).ok()??;
+                Some(group?.serve(from, call).await)
             };
             let answer = timeout(limit, answering).await.ok().flatten();
             answer.ok_or_else(|| Unreached("it does not answer".into()))

@@ -4,10 +4,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use dui_core::NodeId;
-use dui_managers::ids::ClusterId;
 use dui_managers::manager::Reply;
 use dui_managers::rpc::{Request, Response};
 use dui_raft::group::Group;
+use dui_raft::rpc::Call;
 use tokio::sync::oneshot;
 
 use super::state::{ManagerRequest, ManagersState, Message};
@@ -26,18 +26,15 @@ impl Service for RaftService {
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
         let managers = self.0.clone();
         Box::pin(async move {
-            match dui_raft::rpc::Request::decode(&request) {
-                Ok(Some((cluster, request))) => match group_of(&managers, cluster).await {
+            match Call::decode(&request) {
+                Ok(Some(call)) => match group_of(&managers, &call).await {
                     Some(group) => {
-                        if let dui_raft::rpc::Request::Append(_) = &request {
+                        if let Some(dui_raft::rpc::Request::Append(_)) = call.request() {
                             managers.replica.note_leader();
                         }
-                        Some(group.answer(from, request).await.encode())
+                        Some(group.serve(from, call).await)
                     }
-                    None => {
-                        let why = format!("this manager has no part in cluster {cluster}");
-                        Some(Response::refused("other_cluster", why).encode())
-                    }
+                    None => Some(call.refuse()),
                 },
                 Ok(None) => answer(&managers, from, &request).await,
                 Err(bad) => Some(Response::refused("bad_call", bad.to_string()).encode()),
@@ -67,14 +64,16 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
     Some(response.encode())
 }
 
-/// Returns the Raft group of this cluster. If the group is not running yet, asks the manager's main
-/// task to start it.
-async fn group_of(managers: &ManagersState, cluster: ClusterId) -> Option<Group> {
+/// Returns the Raft group that is called. If the Raft library calls a group that is not running
+/// yet, asks the manager's main task to start it.
+async fn group_of(managers: &ManagersState, call: &Call) -> Option<Group> {
+    let cluster = call.cluster();
     if let Some(group) = managers.group()
         && group.cluster() == cluster
     {
         return Some(group);
     }
+    call.request()?;
     let (reply, started) = oneshot::channel();
     let message = Message::Group(cluster, reply);
     managers.messages.send(message).await.ok()?;

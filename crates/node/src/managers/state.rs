@@ -12,6 +12,7 @@ use dui_managers::rpc::Request;
 use dui_managers::state::{View, ViewMember};
 use dui_managers::status::{RaftStatus, StoreMetrics};
 use dui_raft::group::Group;
+use dui_raft::repair::LogFault;
 use tokio::sync::{mpsc, oneshot};
 
 use super::view_history::ViewHistory;
@@ -105,6 +106,8 @@ pub struct GroupInfo {
 pub(crate) struct ManagersState {
     pub(super) messages: mpsc::Sender<Message>,
     pub(super) group: Mutex<Option<Group>>,
+    /// Why the group does not run, if its log is the reason.
+    pub(crate) log_fault: Mutex<Option<LogFault>>,
     pub(super) view_history: Mutex<ViewHistory>,
     pub(super) why: Mutex<String>,
     /// `true` if there is a leader according to gossip, but this manager's own Raft status
@@ -147,6 +150,7 @@ impl ManagersState {
         let managers = Self {
             messages,
             group: Mutex::default(),
+            log_fault: Mutex::default(),
             view_history: Mutex::default(),
             why: Mutex::default(),
             doubt: AtomicBool::new(false),

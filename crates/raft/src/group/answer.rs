@@ -4,25 +4,94 @@ use std::error::Error;
 
 use dui_core::NodeId;
 use dui_managers::rpc;
+use openraft::LogIdOptionExt;
+use openraft::raft::AppendEntriesRequest;
+use tokio::time::{Instant, timeout};
 
 use super::{Group, heartbeat};
-use crate::rpc::{NOT_SAVED, Request, Response};
+use crate::codec::log_id_out;
+use crate::rpc::call::{Note, Question, Reply};
+use crate::rpc::{Call, NOT_SAVED, Request, Response};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{self, Snapshot};
-use crate::types::{SnapshotMeta, Vote};
+use crate::types::{SnapshotMeta, Types, Vote};
 
 /// Why the group could not handle a request of another manager.
 type Unanswered = Box<dyn Error + Send + Sync>;
 
 impl Group {
-    /// Answers a request. The sender `from` is another manager of the group.
+    /// Answers a call of the manager `from`, and returns the encoded response.
+    pub async fn serve(&self, from: NodeId, call: Call) -> Vec<u8> {
+        let mut reply = Reply::default();
+        let response = match call.request {
+            Some(request) => self.answer_noted(from, request, call.note).await.encode(),
+            None => {
+                if call.question == Question::Barrier {
+                    let written = timeout(call.question.timeout(), self.write_barrier()).await;
+                    reply.barrier = written.ok().flatten().as_ref().map(log_id_out);
+                }
+                reply.digest = Some(self.network.checks.digest());
+                reply.version = self.version().0;
+                Vec::new()
+            }
+        };
+        reply.report = Some(self.report());
+        reply.after(response)
+    }
+
+    /// Answers a request of the Raft library alone. A manager that uses this instead of
+    /// [`Self::serve`] counts as one of cluster version 2.
     pub async fn answer(&self, from: NodeId, call: Request) -> Response {
+        self.answer_noted(from, call, Note::default()).await
+    }
+
+    async fn answer_noted(&self, from: NodeId, call: Request, note: Note) -> Response {
         if let Err(why) = call.check(from) {
             tracing::warn!(target: "dui", event = "call_refused", %from, reason = why);
             return Response::refused("bad_call", why);
         }
+        if let Request::Append(append) = &call {
+            self.hear_leader(append, note);
+        }
+        if let Some(fault) = self.condemned.get() {
+            return Response::refused("log_stopped", fault);
+        }
+        if matches!(
+            call,
+            Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_)
+        ) && self.abstains()
+        {
+            return Response::refused(
+                "log_stopped",
+                "this manager does not vote during its repair",
+            );
+        }
         let answered = self.handle(from, call).await;
         answered.unwrap_or_else(|why| Response::refused("log_stopped", why))
+    }
+
+    /// Compares this manager's log with what the leader says about it.
+    fn hear_leader(&self, append: &AppendEntriesRequest<Types>, note: Note) {
+        let (vote, last) = self.store.log.position();
+        if vote > Some(append.vote) {
+            return;
+        }
+        let last = last.max(self.agreed.borrow().applied).index();
+        if let Some(acknowledged) = note.acknowledged
+            && last < Some(acknowledged)
+            && !self.store.log.is_repairing()
+        {
+            self.condemn(format!(
+                "this manager has acknowledged record {acknowledged}, but its log ends before it"
+            ));
+        }
+        // A leader knows what is committed only when it has committed a record of its own.
+        let commit = append
+            .leader_commit
+            .filter(|id| id.leader_id == append.vote.leader_id);
+        if commit.is_some() && !note.is_alone {
+            self.note_led(Instant::now(), commit.next_index());
+        }
     }
 
     /// Passes a validated request to openraft, and returns the response.
@@ -90,6 +159,11 @@ impl Group {
         let index = state.index();
         let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
         state_machine::free(state).await;
-        Ok(Response::Snapshot(answer?))
+        let answer = answer?;
+        if answer.vote == vote {
+            // openraft answers at once if the log has these records, even if they are not synced.
+            self.store.log.sync().await?;
+        }
+        Ok(Response::Snapshot(answer))
     }
 }

@@ -32,6 +32,10 @@ pub(super) fn config(election_timeout: ElectionTimeout) -> Config {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
+        // A repaired manager comes back with an empty log. See `repair` for why that is safe.
+        allow_log_reversion: Some(true),
+        // `Group::update_campaigning` turns elections on.
+        enable_elect: false,
         // A restarted leader must not continue in its old term. The commit index is written to disk
         // only together with the next record. So after a restart, the leader might not know that
         // its last record was committed, and could answer reads with stale data. A new election

@@ -13,19 +13,24 @@
 //! see `election_timeout`.
 
 mod answer;
+mod checks;
 mod commits;
 mod compaction;
 mod config;
+mod duties;
+mod fitness;
 mod heartbeat;
 mod network;
 mod parts;
+mod peers;
 mod probes;
 mod room;
 mod status;
 mod transport;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::{self, Arc, OnceLock};
 use std::time::Duration;
 
 use dui_core::NodeId;
@@ -35,20 +40,30 @@ pub use dui_managers::election_timeout::{Elections, Lead, TimeoutFloor};
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::state::{Command, Outcome, State};
 use dui_managers::status::{FullCopy, LogEnd, StoreMetrics};
+use dui_managers::version::ClusterVersion;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, InitializeError, LinearizableReadError, RaftError};
 use openraft::raft::TransferLeaderRequest;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
+use openraft::type_config::TypeConfigExt;
 use openraft::{ChangeMembers, LogIdOptionExt, Precondition};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, SetOnce, watch};
 
 use crate::bugs::Bug;
+use crate::lock::lock;
 use crate::past::{Past, StoppedGroup};
+use crate::repair::LogFault;
+pub use crate::rpc::call::Report;
+use crate::rpc::call::{Question, Reply};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{Agreed, KvObserver, Loaded, Raft, StateMachine};
 use crate::store::{self, Opened, StoreError};
 use crate::types::{Proposal, RaftId, Types};
+pub(crate) use checks::Checks;
 use config::config;
+pub(crate) use duties::pause;
+pub use fitness::Fitness;
+use fitness::Following;
 use network::Network;
 use parts::Parts;
 pub use room::DiskUse;
@@ -85,6 +100,19 @@ pub enum GroupError {
     /// The Raft library has stopped, most likely because the disk failed.
     #[error("the managers' log is stopped: {0}")]
     Stopped(String),
+    /// A manager could not read the command. Nothing was changed.
+    #[error(
+        "{feature} need cluster version {needed}, but manager {manager} runs an older dui or does \
+         not answer: upgrade and start it"
+    )]
+    Unsupported {
+        /// What the command belongs to.
+        feature: &'static str,
+        /// The first version that has this feature.
+        needed: ClusterVersion,
+        /// The name or the id of one such manager.
+        manager: String,
+    },
 }
 
 impl GroupError {
@@ -106,6 +134,13 @@ pub struct Group {
     parts: Parts,
     /// Locked during the installation of a received snapshot.
     installing: Arc<Mutex<()>>,
+    following: Arc<sync::Mutex<Following>>,
+    /// See [`Self::holding_back`].
+    holding_back: Arc<sync::Mutex<Vec<NodeId>>>,
+    /// Set when this manager's copy has turned out to be wrong.
+    condemned: Arc<SetOnce<LogFault>>,
+    /// See [`Self::set_campaigning`].
+    campaigns: Arc<sync::Mutex<bool>>,
 }
 
 impl Group {
@@ -145,6 +180,32 @@ impl Group {
         transport: Arc<dyn Transport>,
         floor: Duration,
     ) -> Result<Self, GroupError> {
+        let group = Self::start_raft(cluster, me, store, transport, floor).await?;
+        Types::spawn(Box::pin(group.clone().do_duties()));
+        Ok(group)
+    }
+
+    /// Starts a group that, like an older binary, neither compares copies nor raises the version.
+    ///
+    /// # Errors
+    /// [`GroupError`].
+    #[cfg(feature = "simulation")]
+    pub async fn start_older(
+        cluster: ClusterId,
+        me: NodeId,
+        store: Opened,
+        transport: Arc<dyn Transport>,
+    ) -> Result<Self, GroupError> {
+        Self::start_raft(cluster, me, store, transport, Duration::ZERO).await
+    }
+
+    async fn start_raft(
+        cluster: ClusterId,
+        me: NodeId,
+        store: Opened,
+        transport: Arc<dyn Transport>,
+        floor: Duration,
+    ) -> Result<Self, GroupError> {
         let Opened { log, snapshots } = store.clone();
         let opening = spawn_blocking(move || StateMachine::open(&log, snapshots));
         let (machine, loading) = opening.await.map_err(GroupError::stopped)??;
@@ -157,25 +218,15 @@ impl Group {
             election_timeout: ElectionTimeout::of(sync).at_least(floor),
             reported: Arc::default(),
             sendings: Arc::default(),
+            me,
+            agreed: agreed.clone(),
+            peers: Arc::default(),
+            checks: machine.checks.clone(),
         };
         let (config, log) = (config(network.election_timeout), store.log.clone());
         let building = Raft::build(RaftId(me), config.into(), network.clone(), log, machine);
         let raft = building.await.map_err(GroupError::stopped)?;
-        // Load the state only after `Raft::build`. During `build`, openraft asks for the current
-        // snapshot. The result must be the snapshot that is stored on disk. If the state were
-        // already loaded, the result would be the newest state instead.
-        if let Some(loading) = loading {
-            // Turn off elections until the state is loaded. Without its state, this manager could
-            // not answer clients as a leader. The manager also does not know yet whether it was
-            // removed from the group.
-            raft.runtime_config().elect(false);
-            let raft = raft.clone();
-            let read = move || loading.run(|| raft.runtime_config().elect(true));
-            tokio::spawn(spawn_blocking(read));
-        }
-        raft.run();
-        tokio::spawn(compaction::run(raft.clone(), store.clone(), agreed.clone()));
-        Ok(Self {
+        let group = Self {
             raft,
             agreed,
             loaded,
@@ -184,7 +235,31 @@ impl Group {
             network,
             parts: Parts::default(),
             installing: Arc::default(),
-        })
+            following: Arc::new(Following::new().into()),
+            holding_back: Arc::default(),
+            condemned: Arc::default(),
+            campaigns: Arc::new(true.into()),
+        };
+        // Load the state only after `Raft::build`. During `build`, openraft asks for the current
+        // snapshot. The result must be the snapshot that is stored on disk. If the state were
+        // already loaded, the result would be the newest state instead.
+        if let Some(loading) = loading {
+            // Elections stay off until the state is loaded. Without its state, this manager could
+            // not answer clients as a leader. The manager also does not know yet whether it was
+            // removed from the group.
+            let group = group.clone();
+            let read = move || loading.run(|| group.update_campaigning());
+            tokio::spawn(spawn_blocking(read));
+        } else {
+            group.update_campaigning();
+        }
+        group.raft.run();
+        tokio::spawn(compaction::run(
+            group.raft.clone(),
+            group.store.clone(),
+            group.agreed(),
+        ));
+        Ok(group)
     }
 
     /// Waits until the state is in memory. The loaded state includes every record that this manager
@@ -256,6 +331,10 @@ impl Group {
         }
     }
 
+    fn me(&self) -> NodeId {
+        self.network.me
+    }
+
     /// The cluster of this group.
     pub fn cluster(&self) -> ClusterId {
         self.network.cluster
@@ -324,6 +403,8 @@ impl Group {
     /// [`GroupError`]. After [`GroupError::Unknown`], the record might have been written. After any
     /// other error, nothing was written.
     pub async fn write(&self, command: Command) -> Result<Outcome, GroupError> {
+        self.trusted()?;
+        self.admit(&command).await?;
         let written = self.raft.client_write(Proposal::Command(command)).await;
         Ok(written.map_err(write_error)?.data)
     }
@@ -404,7 +485,7 @@ impl Group {
     /// [`GroupError::Stopped`].
     pub async fn leader_died(&self, leader: NodeId) -> Result<(), GroupError> {
         let metrics = self.raft.metrics().borrow_watched().clone();
-        if metrics.current_leader != Some(RaftId(leader)) {
+        if metrics.current_leader != Some(RaftId(leader)) || self.abstains() {
             return Ok(());
         }
         let me = *self.raft.node_id();
@@ -417,7 +498,29 @@ impl Group {
     /// example, a manager must not start elections if it is leaving, or if it was removed from the
     /// group.
     pub fn set_campaigning(&self, campaigns: bool) {
-        self.raft.runtime_config().elect(campaigns);
+        *lock(&self.campaigns) = campaigns;
+        self.update_campaigning();
+    }
+
+    fn update_campaigning(&self) {
+        let campaigns = lock(&self.campaigns);
+        self.raft
+            .runtime_config()
+            .elect(*campaigns && !self.abstains());
+    }
+
+    /// Sends clients to another leader if this manager's copy is wrong.
+    fn trusted(&self) -> Result<(), GroupError> {
+        match self.condemned.get() {
+            Some(_) => Err(GroupError::NotLeader(None)),
+            None => Ok(()),
+        }
+    }
+
+    async fn ask(&self, to: NodeId, question: Question) -> Option<Reply> {
+        question
+            .ask(&*self.network.transport, self.cluster(), to)
+            .await
     }
 
     /// Waits until a majority has confirmed that this manager is the leader. Also waits until this
@@ -431,7 +534,7 @@ impl Group {
         }
         let policy = openraft::ReadPolicy::ReadIndex;
         match self.raft.ensure_linearizable(policy).await {
-            Ok(_) => Ok(()),
+            Ok(_) => self.trusted(),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 Err(GroupError::NotLeader(forward.leader_id.map(|id| id.0)))
             }

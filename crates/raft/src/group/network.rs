@@ -15,6 +15,7 @@ use dui_core::NodeId;
 use dui_managers::election_timeout::ElectionTimeout;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::rpc;
+use dui_managers::version::ClusterVersion;
 use futures_util::Stream;
 use openraft::AnyError;
 use openraft::base::{BoxFuture, BoxStream};
@@ -24,14 +25,18 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use tokio::sync::watch;
 
+use super::peers::Peers;
 use super::transport::{Lane, Transport};
-use super::{commits, probes};
+use super::{Checks, commits, probes};
+use crate::bugs::CopyBug;
+use crate::rpc::call::Reply;
 use crate::rpc::{NOT_SAVED, REQUEST_BYTES, Request, Response, SnapshotPart};
 use crate::runtime::spawn_blocking;
-use crate::state_machine::{Snapshot, SnapshotData, pieces};
+use crate::state_machine::{Agreed, Snapshot, SnapshotData, pieces};
 use crate::store::SYNC_BYTES;
-use crate::types::{RaftId, SnapshotMeta, Types, Vote};
+use crate::types::{RaftId, SnapshotMeta, Types, Vote, version_of};
 
 /// The shortest timeout for a request with records. It is long enough for four syncs of 300 ms
 /// each. If a sync takes longer, the election timeout exceeds this value. Such requests then use
@@ -60,6 +65,10 @@ pub(super) struct Network {
     /// Counts the attempts to send a snapshot. Each attempt uses the current count as its id, and
     /// sends this id with each part of the snapshot.
     pub(super) sendings: Arc<AtomicU64>,
+    pub(super) me: NodeId,
+    pub(super) agreed: watch::Receiver<Agreed>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) checks: Arc<Checks>,
 }
 
 /// The connection to one manager.
@@ -73,7 +82,7 @@ pub(super) struct Link {
 }
 
 impl Network {
-    fn link(&self, to: RaftId, lane: Lane) -> Link {
+    pub(super) fn link(&self, to: RaftId, lane: Lane) -> Link {
         Link {
             network: self.clone(),
             to: to.0,
@@ -120,10 +129,65 @@ impl RaftNetworkFactory<Types> for Network {
 
 impl Link {
     async fn ask(&self, call: &Request, lane: Lane, timeout: Duration) -> RpcResult<Response> {
-        let (transport, call) = (&self.network.transport, call.encode(self.network.cluster));
-        let bytes = transport.call(self.to, lane, call, timeout).await;
+        let Network {
+            transport,
+            peers,
+            cluster,
+            ..
+        } = &self.network;
+        let mut bytes = call.encode(*cluster);
+        if let Request::Append(append) = call {
+            let note = peers.note_for(self.to, append.vote).encoded();
+            bytes.reserve_exact(note.len());
+            bytes.extend(note);
+        }
+        let bytes = transport.call(self.to, lane, bytes, timeout).await;
         let bytes = bytes.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
+        peers.handle_response(self.to, Reply::of(&bytes).report);
         Response::decode(&bytes).map_err(|bad| RPCError::Network(NetworkError::new(&bad)))
+    }
+
+    /// Finds out the version of the manager. Versions 1 and 2 announce none, but they refuse a
+    /// stray part of a snapshot differently: version 1 knows no parts.
+    pub(super) async fn probe(&self) -> RpcResult<()> {
+        let stray = SnapshotPart {
+            sending: u64::MAX,
+            offset: 1,
+            last: false,
+            bytes: Vec::new(),
+        };
+        let vote = Vote::new(0, RaftId(self.network.me));
+        let call = Request::SnapshotPart(vote, SnapshotMeta::default(), stray);
+        let answer = self.ask(&call, self.lane, APPEND_TIMEOUT_MIN).await?;
+        let peers = &self.network.peers;
+        match refusal(&answer) {
+            _ if peers.newest(self.to) >= Some(ClusterVersion::ANNOUNCED) => {}
+            Some("bad_part") => peers.handle_probe(self.to, ClusterVersion::ENTRIES),
+            Some("bad_call") => peers.handle_probe(self.to, ClusterVersion::FIRST),
+            _ => return Err(unexpected(&answer)),
+        }
+        Ok(())
+    }
+
+    /// Fails unless the manager can hold records and states of this version.
+    async fn require(&self, needed: ClusterVersion) -> RpcResult<()> {
+        let knows = || {
+            self.network
+                .peers
+                .newest(self.to)
+                .unwrap_or(ClusterVersion::FIRST)
+                >= needed
+                || CopyBug::AssumedVersion.is_made()
+        };
+        if !knows() {
+            self.probe().await?;
+        }
+        match knows() {
+            true => Ok(()),
+            false => Err(unreachable(format!(
+                "it does not know cluster version {needed}"
+            ))),
+        }
     }
 
     async fn append(
@@ -131,9 +195,27 @@ impl Link {
         request: AppendEntriesRequest<Types>,
         timeout: Duration,
     ) -> RpcResult<AppendEntriesResponse<Types>> {
+        if let Some(needed) = request.entries.iter().map(version_of).max() {
+            // An older learner does not even get older records, or it might seem caught up.
+            let version = self.network.agreed.borrow().state.version();
+            self.require(needed.max(version)).await?;
+        }
+        let vote = request.vote;
+        let last = request
+            .entries
+            .last()
+            .map(|it| it.log_id)
+            .or(request.prev_log_id);
         let call = Request::Append(request);
         match self.ask(&call, self.lane, timeout).await? {
-            Response::Append(answer) => Ok(answer),
+            Response::Append(answer) => {
+                if let (AppendEntriesResponse::Success, Some(last)) = (&answer, last) {
+                    self.network
+                        .peers
+                        .handle_acknowledged(self.to, vote, last.index);
+                }
+                Ok(answer)
+            }
             other => Err(unexpected(&other)),
         }
     }
@@ -159,7 +241,8 @@ impl Link {
         &self,
         vote: Vote,
         meta: SnapshotMeta,
-        pieces: Box<dyn Iterator<Item = Vec<u8>> + Send>,
+        version: ClusterVersion,
+        mut pieces: Box<dyn Iterator<Item = Vec<u8>> + Send>,
         option: &RPCOption,
     ) -> RpcResult<SnapshotResponse<Types>> {
         // An upper bound for the encoded size of the numeric fields of a `SnapshotPart`.
@@ -170,11 +253,18 @@ impl Link {
         let sending = self.network.sendings.fetch_add(1, Ordering::Relaxed);
         let mut offset = 0;
         let mut unsent = Unsent {
-            bytes: Vec::new(),
+            bytes: pieces.next().unwrap_or_default(),
             pieces,
         };
         loop {
-            let (bytes, rest) = unsent.split(room).await?;
+            self.require(version).await?;
+            // An older manager would skip what it does not know. So a later state has at least two
+            // parts: the process that takes the last one has shown its version with the first.
+            let most = match offset == 0 && version > ClusterVersion::FIRST {
+                true => room.min(unsent.bytes.len()),
+                false => room,
+            };
+            let (bytes, rest) = unsent.split(most).await?;
             let end = offset + bytes.len() as u64;
             let call = if offset == 0 && rest.is_none() {
                 Request::Snapshot(vote, meta.clone(), bytes)
@@ -205,7 +295,7 @@ impl Link {
                     Response::Other(rpc::Response::Refused { code, .. }),
                     Some(rest),
                     Request::SnapshotPart(_, _, first),
-                ) if offset == 0 && code == "bad_call" => {
+                ) if offset == 0 && code == "bad_call" && version == ClusterVersion::FIRST => {
                     tracing::debug!(to = %self.to, "a manager of an older version: it knows no parts");
                     room = usize::MAX;
                     unsent = Unsent {
@@ -214,9 +304,7 @@ impl Link {
                     };
                 }
                 (other, _, _) => {
-                    if let Response::Other(rpc::Response::Refused { code, .. }) = &other
-                        && code == NOT_SAVED
-                    {
+                    if refusal(&other) == Some(NOT_SAVED) {
                         tokio::time::sleep(NOT_SAVED_PAUSE).await;
                     }
                     return Err(unexpected(&other));
@@ -256,7 +344,19 @@ fn unexpected(answer: &Response) -> RPCError<Types> {
         Response::Other(rpc::Response::Refused { why, .. }) => why.clone(),
         _ => "a response to another request".into(),
     };
-    RPCError::Unreachable(Unreachable::new(&AnyError::error(what)))
+    unreachable(what)
+}
+
+fn unreachable(why: impl ToString) -> RPCError<Types> {
+    RPCError::Unreachable(Unreachable::new(&AnyError::error(why)))
+}
+
+/// The error code of a response.
+fn refusal(answer: &Response) -> Option<&str> {
+    match answer {
+        Response::Other(rpc::Response::Refused { code, .. }) => Some(code),
+        _ => None,
+    }
 }
 
 impl RaftNetworkV2<Types> for Link {
@@ -316,11 +416,16 @@ impl RaftNetworkV2<Types> for Link {
             let loading = AnyError::error("the state of this manager is still being read");
             return Err(StreamingError::Unreachable(Unreachable::new(&loading)));
         };
+        if !self.network.checks.differing().is_empty() {
+            // A copy of a wrong state would make a majority for it.
+            return Err(unreachable("the state of this manager is disputed").into());
+        }
+        let version = state.state.version();
         let pieces = Box::new(pieces(&state));
         // After this `drop`, only `pieces` holds this copy of the state. So the copy is freed on
         // the thread that encodes the last piece.
         drop(state);
-        let sent = self.send_snapshot(vote, snapshot.meta, pieces, &option);
+        let sent = self.send_snapshot(vote, snapshot.meta, version, pieces, &option);
         tokio::select! {
             // Poll the branches in a fixed order, so that simulations are reproducible.
             biased;
@@ -389,6 +494,10 @@ mod tests {
             election_timeout: ElectionTimeout::of(Duration::ZERO),
             reported: Arc::default(),
             sendings: Arc::default(),
+            me: NodeId(1),
+            agreed: watch::channel(Agreed::default()).1,
+            peers: Arc::default(),
+            checks: Arc::default(),
         }
     }
 

@@ -4,7 +4,6 @@
 //! wait until a snapshot has replaced the old ones. A leader delays its clients, and a follower
 //! refuses the leader's request. The leader sends the records again.
 
-use dui_core::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
@@ -13,14 +12,17 @@ use crate::state_machine::{Agreed, Raft};
 use crate::store::Opened;
 
 /// How a manager uses its disk.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 #[non_exhaustive]
 pub struct DiskUse {
     /// The space beside the log and the snapshot. [`u64::MAX`] if there is no known limit.
+    #[prost(uint64, tag = "1")]
     pub free_bytes: u64,
     /// The size of the records in the log.
+    #[prost(uint64, tag = "2")]
     pub log_bytes: u64,
     /// The size of the latest snapshot.
+    #[prost(uint64, tag = "3")]
     pub snapshot_bytes: u64,
 }
 
@@ -34,11 +36,6 @@ pub(crate) struct Room<'a> {
 }
 
 impl Group {
-    /// The disks that this manager knows about.
-    pub fn disks(&self) -> Vec<(NodeId, DiskUse)> {
-        vec![(self.raft.node_id().0, DiskUse::of(&self.store))]
-    }
-
     pub(crate) fn room(&self) -> Room<'_> {
         Room::of(&self.raft, &self.store, &self.agreed)
     }

@@ -3,6 +3,7 @@
 //! All other requests between managers are defined in `dui-managers`. Both kinds of requests are
 //! encoded as the same protobuf message, but use different fields.
 
+pub(crate) mod call;
 mod wire;
 
 use dui_core::NodeId;
@@ -20,6 +21,7 @@ use crate::codec::{
     stored_membership_out, vote_in, vote_out,
 };
 use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
+pub use call::Call;
 
 /// The maximum number of records in one request.
 pub const ENTRIES_MAX: usize = 1_024;

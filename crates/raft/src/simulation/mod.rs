@@ -21,7 +21,7 @@ use openraft::rt::deterministic_rng::DeterministicRng;
 use openraft::{AsyncRuntime, OptionalSend};
 use tokio::task::JoinHandle;
 
-pub use crate::bugs::Bug;
+pub use crate::bugs::{Bug, CopyBug};
 
 /// The runtime of tokio, with randomness from a seed.
 type Seeded = DeterministicRng<TokioRuntime>;

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use dui_disk::{FILES_REMEDY, Format, Missing, ReadError, Wrong, is_out_of_files};
+use dui_managers::state::format::BadRecord;
 
 /// Why a group's store cannot be opened. The failed attempt has not changed the stored data.
 #[derive(Debug, thiserror::Error)]
@@ -37,11 +38,7 @@ pub enum StoreError {
     },
     /// A file is damaged. It must not be restored from a backup. A backup can lack the manager's
     /// latest vote, and then the manager could vote twice.
-    #[error(
-        "{} is damaged at byte {offset} ({what}): look at the disk, then start this node with a \
-         fresh data directory, as a new node, and forget the old one; do not restore the file \
-         from a backup, as it would forget votes", file.display()
-    )]
+    #[error("{}", damage(file, *offset, what))]
     Damaged {
         /// The file.
         file: PathBuf,
@@ -67,6 +64,14 @@ impl StoreError {
                 Self::Damaged { file, offset, what }
             }
         }
+    }
+}
+
+fn damage(file: &Path, offset: u64, what: &str) -> String {
+    let file = file.display();
+    match what == BadRecord::UNKNOWN.0 {
+        true => format!("{file} cannot be read whole ({what}): upgrade it"),
+        false => format!("{file} is damaged at byte {offset} ({what})"),
     }
 }
 

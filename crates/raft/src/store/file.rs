@@ -13,7 +13,7 @@
 //! name.
 //!
 //! When the log is closed, an extra frame is appended, so that a valid frame follows the last real
-//! frame. After a crash there is no extra frame, so damage to the last frame can go undetected.
+//! frame. After a crash there is no extra frame. Then only the [end](super::end) shows damage there.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
@@ -23,11 +23,14 @@ use dui_disk::{
     Appender, Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Wrong, frame, give_name,
     is_out_of_files, prepare,
 };
+use dui_managers::version::ClusterVersion;
+
+use super::format::StoreFormat;
 
 /// The format of a log file. In version 1, the whole log was one file of the kind [`WHOLE`].
 pub(super) const FORMAT: Format = Format {
     magic: *b"duiraft\0",
-    version: 2,
+    version: ClusterVersion::NEWEST.0,
     mismatch: "not a log of managers",
 };
 
@@ -52,9 +55,26 @@ const SYNCS_MAX: usize = 50;
 
 /// A file that is complete and synced, but still has its temporary name.
 #[derive(Debug)]
-pub(super) struct Prepared {
-    number: u64,
-    appender: Appender,
+pub(super) struct Prepared(Newest);
+
+/// The file to which frames are appended.
+#[derive(Debug)]
+pub(super) struct Newest {
+    pub(super) header: Header,
+    version: u32,
+    pub(super) appender: Appender,
+}
+
+impl Newest {
+    /// Brings the header up to the format of the store. It is durable with the next frame.
+    pub(super) fn follow(&mut self, format: &StoreFormat) -> io::Result<()> {
+        let format = format.of_file(FORMAT);
+        if self.version < format.version {
+            self.appender.write_header(&self.header, &format)?;
+            self.version = format.version;
+        }
+        Ok(())
+    }
 }
 
 impl Prepared {
@@ -62,11 +82,12 @@ impl Prepared {
     /// unchanged.
     pub(super) fn write(
         disk: &dyn Disk,
+        format: &StoreFormat,
         kind: u32,
         number: u64,
         bodies: &[Vec<u8>],
     ) -> io::Result<Self> {
-        let salt = salt();
+        let (format, salt) = (format.of_file(FORMAT), salt());
         let mut contents = vec![0; HEADER_BYTES];
         for body in bodies {
             let frame = frame(salt, contents.len() as u64, body);
@@ -79,15 +100,19 @@ impl Prepared {
             mark: end,
             salt,
         };
-        contents[..HEADER_BYTES].copy_from_slice(&header.encode(&FORMAT));
+        contents[..HEADER_BYTES].copy_from_slice(&header.encode(&format));
         let file = prepare(disk, &name_of(number), &contents)?;
         let appender = Appender::new(file, salt, end);
-        Ok(Self { number, appender })
+        Ok(Self(Newest {
+            header,
+            version: format.version,
+            appender,
+        }))
     }
 
     /// Renames the file. From now on, it is the newest file of the log.
-    pub(super) fn publish(self, disk: &dyn Disk) -> io::Result<Appender> {
-        let mut named = give_name(disk, &name_of(self.number));
+    pub(super) fn publish(self, disk: &dyn Disk) -> io::Result<Newest> {
+        let mut named = give_name(disk, &name_of(self.0.header.number));
         for _ in 0..SYNCS_MAX {
             match &named {
                 // No file descriptor is free. A rename needs no descriptor, so the rename has
@@ -100,7 +125,7 @@ impl Prepared {
                 _ => break,
             }
         }
-        named.map(|()| self.appender)
+        named.map(|()| self.0)
     }
 }
 
@@ -124,7 +149,7 @@ pub(super) fn open(disk: &dyn Disk, name: &str) -> Result<Frames, ReadError> {
 /// Passes the body of each frame to `take`. If the file ends with an incomplete frame, returns the
 /// size of this frame. Only the newest file is allowed to end with an incomplete frame.
 pub(super) fn read(
-    mut frames: Frames,
+    frames: &mut Frames,
     is_newest: bool,
     take: impl FnMut(&[u8]) -> Result<(), &'static str>,
 ) -> Result<u64, ReadError> {

@@ -114,6 +114,8 @@ pub(super) struct Held {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
+    /// After a repair: the record that the log must reach before the manager votes.
+    pub(super) barrier: Option<LogId>,
     /// All entries after the purged ones, without a gap.
     entries: VecDeque<Kept>,
     /// The total size of the entries on disk, in bytes.
@@ -131,6 +133,21 @@ pub(super) struct Kept {
 }
 
 impl Held {
+    /// The empty log with which a repair begins. It follows no leader before that of the barrier.
+    pub(super) fn behind(barrier: LogId) -> Self {
+        let leader = barrier.leader_id;
+        Self {
+            vote: Some(Vote::new_committed(leader.term, leader.node_id)),
+            barrier: Some(barrier),
+            ..Self::default()
+        }
+    }
+
+    /// Whether the log may lack records that the manager acknowledged before a repair.
+    pub(super) fn is_repairing(&self) -> bool {
+        self.last() < self.barrier
+    }
+
     pub(super) fn vote(&self) -> Option<Vote> {
         self.vote
     }

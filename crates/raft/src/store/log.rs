@@ -13,8 +13,10 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::{OptionalSend, RaftTypeConfig};
 
+use super::format::StoreFormat;
 use super::gauge::Gauge;
 use super::held::{Change, Held};
+use super::replace;
 use super::shared::Shared;
 use super::writer::Writer;
 use crate::lock::lock;
@@ -45,14 +47,17 @@ struct Owner {
 }
 
 impl LogStore {
-    pub(super) fn in_memory() -> Self {
-        Self(Arc::default())
+    pub(super) fn in_memory(held: Held) -> Self {
+        let mut owner = Owner::default();
+        owner.shared = Arc::new(Shared::in_memory(held));
+        Self(Arc::new(owner))
     }
 
     /// Creates a store on disk and starts its writer. `sync` is the duration of the last
     /// sync.
     pub(super) fn start(
         held: Held,
+        format: StoreFormat,
         writer: Writer,
         dir: &Path,
         disk: Arc<dyn Disk>,
@@ -61,7 +66,7 @@ impl LogStore {
         let gauge = Gauge::default();
         gauge.measure(&*disk);
         let owner = Owner {
-            shared: Arc::new(Shared::on_disk(held, dir, sync)),
+            shared: Arc::new(Shared::on_disk(held, format, dir, sync)),
             thread: Mutex::new(None),
             disk: Some(disk),
             gauge,
@@ -134,6 +139,30 @@ impl LogStore {
         self.0.disk.as_ref().map_or(Ok(()), |disk| disk.check())
     }
 
+    /// For how long the disk has not finished a write that it was given.
+    pub(crate) fn waited(&self) -> Duration {
+        self.0.shared.waited()
+    }
+
+    pub(crate) fn format(&self) -> &StoreFormat {
+        &self.0.shared.format
+    }
+
+    /// The vote, and the id of the last record.
+    pub(crate) fn position(&self) -> (Option<Vote>, Option<LogId>) {
+        self.0.shared.look(|held| (held.vote(), held.last()))
+    }
+
+    /// Whether the log may lack records that the manager acknowledged before a repair.
+    pub(crate) fn is_repairing(&self) -> bool {
+        self.0.shared.look(Held::is_repairing)
+    }
+
+    /// Makes every later attempt to open the store report damage.
+    pub(crate) fn condemn(&self) -> io::Result<()> {
+        self.0.disk.as_deref().map_or(Ok(()), replace::condemn)
+    }
+
     /// The metrics of the store.
     pub fn metrics(&self) -> StoreMetrics {
         self.0.shared.metrics()
@@ -145,12 +174,15 @@ impl LogStore {
         self.0.close();
     }
 
-    /// Applies the change and returns when it is durable.
-    async fn make_durable(&self, change: Change) -> io::Result<()> {
+    /// Returns when all earlier changes are durable.
+    pub(crate) async fn sync(&self) -> io::Result<()> {
+        self.make_durable(Vec::new()).await
+    }
+
+    /// Applies the changes and returns when they are durable.
+    async fn make_durable(&self, changes: Vec<Change>) -> io::Result<()> {
         let (done, is_done) = Types::oneshot();
-        self.0
-            .shared
-            .change(vec![change], IOFlushed::signal(done))?;
+        self.0.shared.change(changes, IOFlushed::signal(done))?;
         match is_done.await {
             Ok(result) => result,
             // The callback is dropped only if the writer panics.
@@ -254,7 +286,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.make_durable(Change::Vote(*vote)).await
+        self.make_durable(vec![Change::Vote(*vote)]).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
@@ -278,7 +310,7 @@ impl RaftLogStorage<Types> for LogStore {
     /// back. So the entries that replace them must not be acknowledged earlier.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let index = last_log_id.map(|id| id.index);
-        self.make_durable(Change::TruncateAfter(index)).await
+        self.make_durable(vec![Change::TruncateAfter(index)]).await
     }
 
     /// Purges the entries up to `log_id`, without waiting for the disk. After a crash, purged

@@ -8,6 +8,7 @@
 //!   log-0000000007.full   changes. The file is removed when all of its entries are purged
 //!   log-0000000008        first the vote, and then the changes after those in the file before
 //!   snapshot              the agreed state, which has at least all purged entries
+//!   end                   how long the log is, at least
 //! ```
 //!
 //! One thread writes all queued changes, and then syncs them together. No change is acknowledged
@@ -29,12 +30,15 @@
 //! this suffix at startup, the store knows that the newest file is missing.
 
 mod attempts;
+mod end;
 mod error;
 mod file;
+mod format;
 mod gauge;
 mod held;
 mod log;
 mod purged;
+mod replace;
 mod restore;
 mod shared;
 mod snapshots;
@@ -49,21 +53,27 @@ use std::sync::Arc;
 
 use dui_disk::{Directory, Disk, Missing, is_own_directory, prepare};
 use dui_managers::election_timeout::ElectionTimeout;
+use dui_managers::version::ClusterVersion;
 // Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::Instant;
 
+use crate::types::LogId;
+use end::End;
 pub use error::StoreError;
 pub(crate) use error::failed_at;
 use file::Prepared;
 use held::Held;
 pub use log::LogStore;
+pub(crate) use replace::replace;
+use replace::{BARRIER, CONDEMNED};
 use restore::Restored;
+pub(crate) use restore::remains;
 pub use snapshots::Snapshots;
 pub(crate) use snapshots::{Pieces, SNAPSHOT_BYTES_MAX, SYNC_BYTES};
 use writer::Writer;
 
 /// The store begins the next log file only after the current file exceeds this size in bytes.
-const FILE_BYTES_MIN: u64 = 1 << 20;
+pub(crate) const FILE_BYTES_MIN: u64 = 1 << 20;
 
 /// The open store of a group. Clones are handles of the same store.
 #[derive(Clone, Debug)]
@@ -116,7 +126,7 @@ pub fn open_again<Snapshot: IntoIterator<Item = Vec<u8>>>(
             // Recreate the directory of this group, but not its parent. The parent is the node's
             // data directory, and other code is responsible for it.
             directory.renew().map_err(failed_at(&dir))?;
-            let opened = write_anew(Arc::new(directory), &dir, before.held(), snapshot())?;
+            let opened = write_anew(Arc::new(directory), &dir, before, snapshot())?;
             tracing::warn!(
                 target: "dui", event = "managers_log_written_anew", dir = %dir.display(), %error,
                 reason = "this process still holds all of it",
@@ -136,7 +146,9 @@ pub fn is_in(dir: &Path) -> io::Result<bool> {
         return Ok(false);
     }
     let names = Directory::new(dir).list()?;
-    Ok(names.iter().any(|name| file::number_of(name).is_some()))
+    Ok(names
+        .iter()
+        .any(|name| file::number_of(name).is_some() || name == CONDEMNED))
 }
 
 fn make(directory: &Directory) -> io::Result<()> {
@@ -155,16 +167,28 @@ fn make(directory: &Directory) -> io::Result<()> {
 fn write_anew(
     disk: Arc<dyn Disk>,
     dir: &Path,
-    held: Held,
+    before: &LogStore,
     snapshot: impl IntoIterator<Item = Vec<u8>>,
 ) -> Result<Opened, StoreError> {
     let names = disk.list().map_err(failed_at(dir))?;
+    let held = before.held();
+    let format = before.format().clone();
+    format.raise(ClusterVersion::ENTRIES);
+    if names.iter().any(|name| name == end::NAME) {
+        disk.remove(end::NAME).map_err(failed_at(dir))?;
+    }
+    if let Some(barrier) = held.barrier.filter(|_| held.is_repairing()) {
+        replace::write_barrier(&*disk, barrier).map_err(failed_at(dir))?;
+    }
     if held.purged().is_some() {
         // Write the snapshot before the log, because only the snapshot contains the purged entries.
-        snapshots::write(&*disk, snapshot.into_iter()).map_err(failed_at(dir))?;
+        snapshots::write(&*disk, &format, snapshot.into_iter()).map_err(failed_at(dir))?;
     }
     let newest = files_in(&names).into_keys().next_back();
-    let log = Restored::in_one_file(held, newest.unwrap_or(0) + 1);
+    let log = Restored {
+        format,
+        ..Restored::in_one_file(held, newest.unwrap_or(0) + 1)
+    };
     go_on(disk, dir, &names, log, FILE_BYTES_MIN)
 }
 
@@ -181,8 +205,13 @@ pub fn remove_unfinished(disk: &dyn Disk) -> io::Result<usize> {
 /// Creates a store that is lost when the process exits. This is safe, because a node without
 /// a disk gets a new id at each start. So the same id never votes twice.
 pub fn in_memory() -> Opened {
+    in_memory_behind(None)
+}
+
+/// The same as [`in_memory`]. With a barrier, the store takes the place of a damaged one.
+pub(crate) fn in_memory_behind(barrier: Option<LogId>) -> Opened {
     Opened {
-        log: LogStore::in_memory(),
+        log: LogStore::in_memory(barrier.map(Held::behind).unwrap_or_default()),
         snapshots: Snapshots::in_memory(),
     }
 }
@@ -195,7 +224,14 @@ pub fn in_memory() -> Opened {
 pub fn open_on(disk: Arc<dyn Disk>, dir: &Path, file_bytes_min: u64) -> Result<Opened, StoreError> {
     let names = disk.list().map_err(failed_at(dir))?;
     let files = files_in(&names);
-    let log = if !files.is_empty() {
+    if names.iter().any(|name| name == CONDEMNED) {
+        return Err(StoreError::Damaged {
+            file: dir.to_owned(),
+            offset: 0,
+            what: "a comparison with the other managers has shown it",
+        });
+    }
+    let mut log = if !files.is_empty() {
         Restored::read(&*disk, dir, &files)?
     } else if names.iter().any(|name| name == snapshots::NAME) {
         // There is a snapshot but no log. The log is always created before any snapshot, so
@@ -208,6 +244,9 @@ pub fn open_on(disk: Arc<dyn Disk>, dir: &Path, file_bytes_min: u64) -> Result<O
     } else {
         Restored::in_one_file(Held::default(), 1)
     };
+    if names.iter().any(|name| name == BARRIER) {
+        log.held.barrier = Some(replace::read_barrier(&*disk, dir)?);
+    }
     go_on(disk, dir, &names, log, file_bytes_min)
 }
 
@@ -243,21 +282,24 @@ fn go_on(
         // may have been busy only for a moment, which often happens when a machine starts.
         sync = sync.min(measure()?);
     }
+    let end = End::create(&*disk);
     // Rewrite the newest file. `publish` also syncs the directory, because an earlier crash may
     // have left a rename that is not durable yet. Without this sync, a later crash could undo the
     // rename.
-    let newest = Prepared::write(&*disk, log.kind, log.number, &log.bodies);
+    let newest = Prepared::write(&*disk, &log.format, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
-    let newest = (log.number, newest.map_err(failed)?);
+    let newest = newest.map_err(failed)?;
     let needed = log.number - log.older.len() as u64..=log.number;
-    let is_useless =
-        |name: &str| file::number_of(name).is_some_and(|number| !needed.contains(&number));
+    let is_useless = |name: &str| match file::number_of(name) {
+        Some(number) => !needed.contains(&number),
+        None => name == BARRIER && !log.held.is_repairing(),
+    };
     for name in names.iter().filter(|name| is_useless(name)) {
         disk.remove(name).map_err(failed)?;
     }
 
-    let snapshots = Snapshots::on(Arc::clone(&disk), dir);
-    let writer = Writer::new(Arc::clone(&disk), log.older, newest, file_bytes_min);
-    let log = LogStore::start(log.held, writer, dir, disk, sync).map_err(failed)?;
+    let snapshots = Snapshots::on(Arc::clone(&disk), dir).in_format(log.format.clone());
+    let writer = Writer::new(Arc::clone(&disk), log.older, newest, end, file_bytes_min);
+    let log = LogStore::start(log.held, log.format, writer, dir, disk, sync).map_err(failed)?;
     Ok(Opened { log, snapshots })
 }

@@ -6,13 +6,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
+use std::sync::Arc;
 
 use dui_disk::{Disk, ReadError};
 
-use super::error::StoreError;
+use super::end::End;
+use super::error::{StoreError, failed_at};
 use super::file::{self, FORMAT, WHOLE};
+use super::format::StoreFormat;
 use super::held::{Change, Held};
 use super::writer::{Older, bodies_of};
+use crate::bugs::CopyBug;
+use crate::types::Entry;
 
 /// A log that was read from disk, and the contents of its newest file. The store rewrites the
 /// newest file before it uses the log.
@@ -23,6 +28,7 @@ pub(super) struct Restored {
     pub(super) older: VecDeque<Older>,
     pub(super) number: u64,
     pub(super) kind: u32,
+    pub(super) format: StoreFormat,
     /// The bodies of all frames in the newest file.
     pub(super) bodies: Vec<Vec<u8>>,
 }
@@ -37,6 +43,7 @@ impl Restored {
             older: VecDeque::new(),
             number,
             kind: WHOLE,
+            format: StoreFormat::default(),
         }
     }
 
@@ -72,11 +79,13 @@ impl Restored {
             older: VecDeque::new(),
             number: newest,
             kind: WHOLE,
+            format: StoreFormat::default(),
             bodies: Vec::new(),
         };
-        while let Some((number, name, kind, frames)) = files.pop() {
+        let end = End::read(disk).map_err(failed_at(dir))?;
+        while let Some((number, name, kind, mut frames)) = files.pop() {
             let is_newest = number == newest;
-            let read = file::read(frames, is_newest, |body| {
+            let read = file::read(&mut frames, is_newest, |body| {
                 if is_newest {
                     log.bodies.push(body.to_vec());
                 }
@@ -85,6 +94,11 @@ impl Restored {
                 })
             });
             let torn = read.map_err(|error| failed(name, error))?;
+            if is_newest && Some((number, frames.offset())) < end && !CopyBug::TrustedTail.is_made()
+            {
+                let what = "records that were acknowledged are missing or unreadable from there on";
+                return Err(failed(name, frames.damaged(what).into()));
+            }
             if torn > 0 {
                 tracing::warn!(
                     target: "dui", event = "managers_log_cut",
@@ -94,10 +108,36 @@ impl Restored {
             }
             if is_newest {
                 log.kind = kind;
+                log.format = StoreFormat::of(frames.version());
             } else {
                 log.older.push_back(Older::new(name.to_owned(), &log.held));
             }
         }
         Ok(log)
     }
+}
+
+/// Reads what it can of a damaged log: the records by their index, and the last index that is known
+/// to be committed. Each file is read up to its first damage, so the records can have gaps.
+pub(crate) fn remains(disk: &dyn Disk) -> std::io::Result<(BTreeMap<u64, Arc<Entry>>, u64)> {
+    let (mut records, mut committed) = (BTreeMap::new(), 0);
+    for name in super::files_in(&disk.list()?).values() {
+        let mut take = |change, _| {
+            match change {
+                Change::Append(entry) => drop(records.insert(entry.log_id.index, entry)),
+                Change::TruncateAfter(last) => {
+                    drop(records.split_off(&last.map_or(0, |last| last + 1)))
+                }
+                Change::Committed(Some(id)) => committed = id.index,
+                _ => {}
+            }
+            Ok(())
+        };
+        let read = file::open(disk, name)
+            .and_then(|mut frames| frames.each(None, |body| Change::decode_each(body, &mut take)));
+        if let Err(ReadError::Io(error)) = read {
+            return Err(error);
+        }
+    }
+    Ok((records, committed))
 }

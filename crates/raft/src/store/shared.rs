@@ -15,13 +15,15 @@ use dui_core::Histogram;
 use dui_disk::BODY_BYTES_MAX;
 use dui_managers::status::StoreMetrics;
 use openraft::storage::IOFlushed;
+use tokio::time::Instant;
 
 use super::error::remedy;
+use super::format::StoreFormat;
 use super::held::{Change, Held};
 use super::purged;
 use crate::bugs::Bug;
 use crate::lock::lock;
-use crate::types::{LogId, Types};
+use crate::types::{LogId, Types, version_of};
 
 /// The maximum size of a frame, in bytes. A frame can be larger only if a single change exceeds
 /// this size.
@@ -50,6 +52,7 @@ pub(super) struct Shared {
     place: String,
     /// Whether the store has a disk. Without a disk, each change completes at once.
     durable: bool,
+    pub(super) format: StoreFormat,
 }
 
 #[derive(Debug, Default)]
@@ -59,6 +62,8 @@ struct State {
     /// Whether the commit index has changed after it was last queued for writing. The index is
     /// written with the next frame, so a commit needs no sync of its own.
     committed_changed: bool,
+    /// Since when changes have waited without any progress of the disk.
+    waiting_since: Option<Instant>,
     closing: bool,
     failed: Option<Failure>,
     counts: Counts,
@@ -124,8 +129,14 @@ pub(super) struct Work {
 // --- the handles' side ---
 
 impl Shared {
+    pub(super) fn in_memory(held: Held) -> Self {
+        let shared = Self::default();
+        lock(&shared.state).held = held;
+        shared
+    }
+
     /// Creates the state of a store on disk. `sync` is the duration of the last sync.
-    pub(super) fn on_disk(held: Held, dir: &Path, sync: Duration) -> Self {
+    pub(super) fn on_disk(held: Held, format: StoreFormat, dir: &Path, sync: Duration) -> Self {
         let counts = Counts {
             first_sync: sync,
             ..Counts::default()
@@ -138,6 +149,7 @@ impl Shared {
             }),
             place: dir.display().to_string(),
             durable: true,
+            format,
             ..Self::default()
         }
     }
@@ -161,6 +173,13 @@ impl Shared {
         }
     }
 
+    /// For how long the disk has not finished a write that it was given.
+    pub(super) fn waited(&self) -> Duration {
+        lock(&self.state)
+            .waiting_since
+            .map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
     pub(super) fn note_committed(&self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = lock(&self.state);
         state.writable()?;
@@ -179,6 +198,7 @@ impl Shared {
     ) -> io::Result<()> {
         match self.take(changes) {
             Ok(mut state) if self.durable => {
+                state.waiting_since.get_or_insert_with(Instant::now);
                 if Bug::EarlyAcknowledgement.is_made() {
                     callback.io_completed(Ok(()));
                 } else {
@@ -222,6 +242,9 @@ impl Shared {
         let mut rest = bytes.as_slice();
         for (change, length) in changes.into_iter().zip(lengths) {
             let is_record = matches!(change, Change::Append(_));
+            if let Change::Append(entry) = &change {
+                self.format.raise(version_of(entry));
+            }
             purged::free(state.held.apply(change, length).map_err(refused)?);
             let (bytes, behind) = rest.split_at(length);
             rest = behind;
@@ -374,12 +397,19 @@ impl Shared {
     /// Updates the metrics after a frame has become durable.
     pub(super) fn note_written(&self, records: u64, bytes: u64, sync: Duration) {
         let mut state = lock(&self.state);
+        state.waiting_since = Some(Instant::now());
         let counts = &mut state.counts;
         counts.records += records;
         counts.bytes += bytes;
         counts.syncs.note(sync);
         counts.recent.truncate(RECENT_SYNCS - 1);
         counts.recent.push_front(sync);
+    }
+
+    /// Called when the writer has done all that [`Self::wait`] gave it.
+    pub(super) fn note_work_done(&self) {
+        let mut state = lock(&self.state);
+        state.waiting_since = (!state.queue.is_empty()).then(Instant::now);
     }
 
     /// Marks the store as failed. From now on, the store refuses all changes and reads.

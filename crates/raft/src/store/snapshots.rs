@@ -25,10 +25,12 @@ use dui_disk::{
     Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Reader, SPARE_BYTES, Wrong, frame,
     is_full, leave_space, unfinished,
 };
+use dui_managers::version::ClusterVersion;
 
 use super::attempts::Attempts;
 use super::error::{StoreError, remedy};
 use super::file::salt;
+use super::format::StoreFormat;
 use crate::lock::lock;
 
 pub(super) const NAME: &str = "snapshot";
@@ -36,7 +38,7 @@ pub(super) const NAME: &str = "snapshot";
 const RECEIVED: &str = "received";
 const FORMAT: Format = Format {
     magic: *b"duisnap\0",
-    version: 2,
+    version: ClusterVersion::NEWEST.0,
     mismatch: "not a snapshot of managers",
 };
 /// The beginning of a file of version 1.
@@ -77,6 +79,7 @@ pub struct Snapshots {
     /// The size of the most recently saved or loaded snapshot.
     bytes: Arc<AtomicU64>,
     attempts: Attempts,
+    pub(crate) format: StoreFormat,
 }
 
 /// A snapshot that is on the disk, but not in use yet.
@@ -95,9 +98,13 @@ enum Place {
 }
 
 impl Snapshots {
-    pub(super) fn on(disk: Arc<dyn Disk>, dir: &Path) -> Self {
+    pub(crate) fn on(disk: Arc<dyn Disk>, dir: &Path) -> Self {
         let dir = dir.to_owned();
         Self::of(Place::Disk { disk, dir })
+    }
+
+    pub(super) fn in_format(self, format: StoreFormat) -> Self {
+        Self { format, ..self }
     }
 
     pub(super) fn in_memory() -> Self {
@@ -112,6 +119,7 @@ impl Snapshots {
             is_closing: Arc::default(),
             bytes: Arc::default(),
             attempts: Attempts::default(),
+            format: StoreFormat::default(),
         }
     }
 
@@ -148,6 +156,11 @@ impl Snapshots {
     /// The size in bytes of the snapshot that this process has most recently saved or loaded.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether the store is closing. Long work on a state ends then.
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::Relaxed)
     }
 
     /// The results of the attempts to save a snapshot.
@@ -263,7 +276,7 @@ impl Snapshots {
             let is_closing = self.is_closing.load(Ordering::Relaxed);
             if is_closing { Err(closed()) } else { Ok(piece) }
         });
-        let written = write_unfinished(disk, name, pieces);
+        let written = write_unfinished(disk, &self.format, name, pieces);
         let least = bytes.max(self.bytes());
         written.map_err(|error| match is_full(&error) {
             true => with_needed_space(&error, disk, least),
@@ -322,8 +335,12 @@ pub(super) fn is_own(name: &str) -> bool {
 // --- writing ---
 
 /// Replaces the snapshot on this disk.
-pub(super) fn write(disk: &dyn Disk, pieces: impl Iterator<Item = Vec<u8>>) -> io::Result<()> {
-    write_unfinished(disk, NAME, pieces.map(Ok))?;
+pub(super) fn write(
+    disk: &dyn Disk,
+    format: &StoreFormat,
+    pieces: impl Iterator<Item = Vec<u8>>,
+) -> io::Result<()> {
+    write_unfinished(disk, format, NAME, pieces.map(Ok))?;
     publish(disk, NAME)
 }
 
@@ -336,11 +353,15 @@ fn publish(disk: &dyn Disk, name: &str) -> io::Result<()> {
 /// Writes a snapshot to a temporary file whose name is derived from `name`. Returns the file size.
 fn write_unfinished(
     disk: &dyn Disk,
+    format: &StoreFormat,
     name: &str,
     pieces: impl Iterator<Item = io::Result<Vec<u8>>>,
 ) -> io::Result<u64> {
     let name = unfinished(name);
-    let written = write_file(disk, &name, pieces);
+    let written = match format.is_first() {
+        true => write_version_1(disk, &name, pieces),
+        false => write_file(disk, &format.of_file(FORMAT), &name, pieces),
+    };
     if written.is_err() {
         // If the file cannot be removed now, it is removed at the next start.
         let _ = disk.remove(&name);
@@ -348,8 +369,24 @@ fn write_unfinished(
     written
 }
 
+fn write_version_1(
+    disk: &dyn Disk,
+    name: &str,
+    pieces: impl Iterator<Item = io::Result<Vec<u8>>>,
+) -> io::Result<u64> {
+    let body = pieces.collect::<io::Result<Vec<_>>>()?.concat();
+    let head = [VERSION_1, &[0; 4], &(body.len() as u64).to_le_bytes()].concat();
+    let check = blake3::Hasher::new().update(&head).update(&body).finalize();
+    let bytes = [&head[..], check.as_bytes(), &body].concat();
+    let mut file = disk.create(name)?;
+    file.write_at(&bytes, 0)?;
+    file.sync()?;
+    Ok(bytes.len() as u64)
+}
+
 fn write_file(
     disk: &dyn Disk,
+    format: &Format,
     name: &str,
     pieces: impl Iterator<Item = io::Result<Vec<u8>>>,
 ) -> io::Result<u64> {
@@ -375,7 +412,7 @@ fn write_file(
         mark: end,
         salt,
     };
-    file.write_at(&header.encode(&FORMAT), 0)?;
+    file.write_at(&header.encode(format), 0)?;
     file.sync()?;
     Ok(end)
 }

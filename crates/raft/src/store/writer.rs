@@ -13,9 +13,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, mem, thread};
 
-use dui_disk::{Appender, Disk, Missing, is_full, is_out_of_files};
+use dui_disk::{Disk, Missing, is_full, is_out_of_files};
 
-use super::file::{self, NEXT, Prepared};
+use super::end::End;
+use super::file::{self, NEXT, Newest, Prepared};
 use super::held::Held;
 use super::shared::{Frame, Shared};
 
@@ -40,9 +41,8 @@ pub(super) struct Writer {
     disk: Arc<dyn Disk>,
     /// The files before the current one, oldest first.
     older: VecDeque<Older>,
-    /// The sequence number of the current file.
-    number: u64,
-    file: Appender,
+    file: Newest,
+    end: End,
     /// The writer begins the next file only after the current file exceeds this size in bytes.
     file_bytes_min: u64,
     /// Normally 0. Set when the writer cannot create the next file, because no space or no file
@@ -91,14 +91,15 @@ impl Writer {
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         older: VecDeque<Older>,
-        (number, file): (u64, Appender),
+        file: Newest,
+        end: End,
         file_bytes_min: u64,
     ) -> Self {
         Self {
             disk,
             older,
-            number,
             file,
+            end,
             file_bytes_min,
             next_attempt: 0,
         }
@@ -114,9 +115,11 @@ impl Writer {
     /// has failed.
     pub(super) fn write_next(&mut self, shared: &Shared) -> bool {
         let _guard = Guard(shared);
-        let end = self.file.end();
+        let end = self.file.appender.end();
         let least = self.file_bytes_min.max(self.next_attempt);
-        let work = shared.wait(|entries| end > least && end > entries / FILES);
+        // A log of format 1 is one file. It holds no consistent entries, so it stays small.
+        let splits = !shared.format.is_first();
+        let work = shared.wait(|entries| splits && end > least && end > entries / FILES);
         let mut frames = work.frames.into_iter();
         while let Some(frame) = frames.next() {
             if let Err(failed) = self.write(&frame, shared) {
@@ -126,7 +129,7 @@ impl Writer {
             frame.complete(None);
         }
         if let Some(held) = work.next_file
-            && let Err(failed) = self.begin_next(&held)
+            && let Err(failed) = self.begin_next(&held, shared)
         {
             return give_up(shared, [], &failed);
         }
@@ -138,8 +141,10 @@ impl Writer {
             let _ = self.disk.remove(&older.name);
         }
         if work.last {
-            self.file.cut();
+            self.file.appender.cut();
+            self.end.sync();
         }
+        shared.note_work_done();
         !work.last
     }
 
@@ -149,27 +154,38 @@ impl Writer {
             return Ok(());
         }
         assert_eq!(
-            self.file.unsynced(),
+            self.file.appender.unsynced(),
             0,
             "each frame is synced before the next: otherwise a crash tears more than the last"
         );
-        if let Err(error) = self.file.make_room(file::AHEAD_BYTES) {
+        if let Err(error) = self.file.appender.make_room(file::AHEAD_BYTES) {
             return Err(("writing failed", error));
         }
-        let before = self.file.end();
-        if let Err(error) = self.file.write(&frame.body) {
+        self.file
+            .follow(&shared.format)
+            .map_err(|error| ("writing failed", error))?;
+        let before = self.file.appender.end();
+        if let Err(error) = self.file.appender.write(&frame.body) {
             // After a disk-full error, the contents of the file are still known, because the frame
             // was not written. So it is safe to truncate the file. This frees space for the node's
             // other files.
             if is_full(&error) {
-                self.file.cut();
+                self.file.appender.cut();
             }
             return Err(("writing failed", error));
         }
         let began = Instant::now();
-        self.file.sync().map_err(|error| ("a sync failed", error))?;
+        self.file
+            .appender
+            .sync()
+            .map_err(|error| ("a sync failed", error))?;
         self.check()?;
-        let bytes = self.file.end() - before;
+        // The binaries of format 1 move frames when they open the log, so a note would mislead.
+        if !shared.format.is_first() {
+            self.end
+                .note((self.file.header.number, self.file.appender.end()));
+        }
+        let bytes = self.file.appender.end() - before;
         shared.note_written(frame.records, bytes, began.elapsed());
         Ok(())
     }
@@ -199,13 +215,13 @@ impl Writer {
 
     /// Starts a new log file, which begins with `held`. If there is no space or no file descriptor
     /// for the new file, the log continues in the current file.
-    fn begin_next(&mut self, held: &Held) -> Result<(), Failed> {
+    fn begin_next(&mut self, held: &Held, shared: &Shared) -> Result<(), Failed> {
         let what = "the next file of the log cannot be made";
-        let (number, bodies) = (self.number + 1, bodies_of(held));
-        let prepared = match Prepared::write(&*self.disk, NEXT, number, &bodies) {
+        let (number, bodies) = (self.file.header.number + 1, bodies_of(held));
+        let prepared = match Prepared::write(&*self.disk, &shared.format, NEXT, number, &bodies) {
             Ok(prepared) => prepared,
             Err(error) if is_full(&error) || is_out_of_files(&error) => {
-                self.next_attempt = self.file.end() + self.file_bytes_min;
+                self.next_attempt = self.file.appender.end() + self.file_bytes_min;
                 return Ok(());
             }
             Err(error) => return Err((what, error)),
@@ -213,10 +229,10 @@ impl Writer {
         // If `publish` fails, it is unknown whether the new file was renamed. This does no
         // harm: the new file has no entries yet, so the log is the same in both cases.
         let next = prepared.publish(&*self.disk).map_err(|e| (what, e))?;
-        mem::replace(&mut self.file, next).cut();
-        let name = file::note_followed(&*self.disk, self.number);
+        mem::replace(&mut self.file, next).appender.cut();
+        let name = file::note_followed(&*self.disk, number - 1);
         self.older.push_back(Older::new(name, held));
-        (self.number, self.next_attempt) = (number, 0);
+        self.next_attempt = 0;
         Ok(())
     }
 }

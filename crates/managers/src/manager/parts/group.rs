@@ -30,6 +30,8 @@ pub(crate) struct GroupPart {
     /// Stopped groups that had no data on disk. This node no longer knows how it has voted in these
     /// groups. So it never votes in them again with the same id.
     pub(crate) unusable: BTreeSet<ClusterId>,
+    /// The group whose data is damaged, until that data is replaced.
+    pub(crate) damaged: Option<ClusterId>,
     /// The earliest time at which a group may be started again after a failure.
     pub(crate) not_before: Duration,
     /// The lower limit of the election timeout. It rises while there is no leader.

@@ -17,6 +17,7 @@
 //!   the new group starts
 //! ```
 
+mod damage;
 mod origins;
 
 use std::collections::BTreeSet;
@@ -119,7 +120,14 @@ impl Manager {
 
     fn recover_quorum(&mut self, force: bool, ticket: Ticket) -> Result<(), NotDone> {
         self.may_create()?;
-        if self.bootstrap.record().member.is_none() || self.facts.group.is_none() {
+        if self.damaged().is_some() {
+            if !force {
+                let why = "this manager's copy is damaged: run the command on another voter. If \
+                           there is none, --force (force=true) saves the part before the damage, \
+                           and gives up all later writes";
+                return Err(NotDone::new("no_copy", why));
+            }
+        } else if self.bootstrap.record().member.is_none() || self.facts.group.is_none() {
             return Err(NotDone::new("no_copy", self.why_no_copy()));
         }
         self.examine(By::Operator(ticket), force);
@@ -146,10 +154,10 @@ impl Manager {
 
     /// Creates a new cluster from all data of the group that this manager runs.
     fn continue_from_copy(&mut self, by: By, force: bool, copy: &FullCopy) -> Result<(), NotDone> {
-        let Some(group) = &self.facts.group else {
+        let runs = self.facts.group.as_ref().map(|group| group.cluster);
+        let Some(origin) = runs.or(self.damaged()) else {
             return Err(NotDone::new("no_copy", self.why_no_copy()));
         };
-        let origin = group.cluster;
         if copy.state.decision() != Some(Decision::Created) {
             let why = "this manager has no copy of the agreed state yet: run the command on \
                        another voter (\"dui managers\")";

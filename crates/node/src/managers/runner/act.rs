@@ -7,6 +7,7 @@ use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::manager::{Done, Output};
 use dui_raft::group::Group;
 use dui_raft::past::Past;
+use dui_raft::repair::LogFault;
 use tokio::sync::oneshot;
 
 use super::Runner;
@@ -24,8 +25,13 @@ impl Runner {
         begins: bool,
         floor: Duration,
     ) -> Result<(), String> {
+        self.damage.take_if(|damage| damage.cluster != cluster);
+        if let Some(damage) = &self.damage {
+            return Err(damage.why.clone());
+        }
         if begins {
-            self.make_place(cluster).await?;
+            let made = self.make_place(cluster).await;
+            made.map_err(|why| self.note_fault(cluster, LogFault::Failed(why)))?;
         }
         let (me, wire) = (self.setup.me, Arc::new(self.calls.clone()));
         let created = self.groups.created.take_if(|(of, _)| *of == cluster);
@@ -39,7 +45,7 @@ impl Runner {
             Some((_, opened)) => Group::start_on(cluster, me, opened, wire, floor).await,
             None => Group::start(cluster, me, self.place(cluster), past, wire, floor).await,
         };
-        let group = group.map_err(|error| error.to_string())?;
+        let group = group.map_err(|error| self.note_fault(cluster, LogFault::from(&error)))?;
         // The group is running again and can vote, so the copy of its data in `stopped` is
         // outdated. Do not drop the copy earlier: if the start fails, the next attempt needs the
         // copy.
@@ -77,8 +83,10 @@ impl Runner {
         };
         if let Err(error) = loaded {
             self.managers.drop_group();
-            return Err(error.to_string());
+            let fault = group.fault().unwrap_or_else(|| LogFault::from(&error));
+            return Err(self.note_fault(group.cluster(), fault));
         }
+        *lock(&self.managers.log_fault) = None;
         group.observe(self.managers.replica.clone());
         self.groups.run(group);
         Ok(())

@@ -7,6 +7,7 @@ use dui_managers::ids::ClusterId;
 use dui_managers::manager::{Input, Written};
 use dui_managers::state::State;
 use dui_raft::initial_snapshot;
+use dui_raft::repair::LogFault;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
@@ -129,11 +130,11 @@ impl Runner {
         let Some(group) = self.groups.group().cloned() else {
             return;
         };
-        let store = group.store_metrics();
+        let (cluster, store) = (group.cluster(), group.store_metrics());
         self.manager.handle_disk(self.began.elapsed(), &store);
         let looked = spawn_blocking(move || group.check_files()).await;
         if let Ok(Err(missing)) = looked {
-            let why = missing.to_string();
+            let why = self.note_fault(cluster, LogFault::Failed(missing.to_string()));
             let remedy = GONE_REMEDY;
             self.take(Input::Missing { why, remedy }).await;
         }

@@ -60,7 +60,13 @@ impl Groups {
     pub(super) fn status(&self) -> Option<RaftStatus> {
         let running = self.running.as_ref()?;
         let mut status = running.group.watch_status().status();
-        if running.ended {
+        if let Some(fault) = running
+            .group
+            .fault()
+            .filter(|_| running.ended || status.stopped.is_some())
+        {
+            status.stopped = Some(fault.to_string());
+        } else if running.ended {
             status
                 .stopped
                 .get_or_insert_with(|| "the managers' log has ended".into());
@@ -118,6 +124,11 @@ impl Groups {
             group.stop().await;
             self.last = Some(group);
         }
+    }
+
+    /// Gives up what is left of a stopped group: its state, and its open files.
+    pub(super) fn take_stopped(&mut self) -> impl Send + use<> {
+        (self.last.take(), self.stopped.take())
     }
 
     pub(super) fn run(&mut self, group: Group) {

@@ -9,6 +9,7 @@ mod act;
 mod ask;
 mod files;
 mod groups;
+mod repair;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,6 +51,7 @@ pub(crate) struct Runner {
     events: EventStream,
     loopback_lock: Option<LoopbackLock>,
     groups: Groups,
+    damage: Option<repair::Damage>,
     /// The reply channels of the requests that the manager has not answered yet.
     open: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: Ticket,
@@ -83,6 +85,7 @@ impl Runner {
             manager: Manager::new(setup.clone(), written),
             loopback_lock: is_member.then(|| LoopbackLock::new(setup.cluster.clone())),
             groups: Groups::default(),
+            damage: None,
             open: BTreeMap::new(),
             tickets: 0,
             began: now,
@@ -118,6 +121,7 @@ impl Runner {
                 Some(message) = self.messages.recv() => self.take_message(message).await,
                 agreed = self.groups.changed() => self.take_change(agreed).await,
                 event = self.events.next_event() => self.take_event(event).await,
+                Some(barrier) = repair::barrier(&mut self.damage) => self.replace_copy(barrier).await,
                 () = sleep_until(self.files_at), if durable => self.look_for_files().await,
                 () = sleep_until(at.unwrap_or_else(Instant::now)), if at.is_some() => {
                     self.take(Input::Time).await;
@@ -277,13 +281,10 @@ impl Runner {
                 return Some(Done::Started(cluster, started));
             }
             Output::Restart(floor) => return self.restart(floor).await,
-            Output::Stop => {
-                self.managers.drop_group();
-                self.groups.stop().await;
-            }
+            Output::Stop => self.stop_group().await,
             Output::Remove(cluster) => self.remove(cluster).await,
             Output::PutAside(lost) => self.put_aside(lost).await,
-            Output::ReadAll => return Some(Done::Read(self.groups.read_all().await.map(Box::new))),
+            Output::ReadAll => return Some(Done::Read(self.read_all().await.map(Box::new))),
             Output::CreateGroup(cluster, state) => {
                 return Some(Done::GroupCreated(self.create_group(cluster, *state).await));
             }

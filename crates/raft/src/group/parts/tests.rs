@@ -7,14 +7,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use dui_managers::election_timeout::ElectionTimeout;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::rpc;
+use dui_managers::version::ClusterVersion;
 use openraft::errors::RPCError;
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::SnapshotResponse;
+use tokio::sync::watch;
 
 use super::super::network::Network;
 use super::super::{Lane, ResponseFuture, Transport, Unreached};
 use super::*;
 use crate::rpc::{NOT_SAVED, REQUEST_BYTES, Request, Response};
+use crate::state_machine::Agreed;
 use crate::types::{RaftId, Types};
 
 const ANN: NodeId = NodeId(1);
@@ -107,13 +110,23 @@ async fn send(to: &Arc<Follower>, bytes: &[u8]) -> Result<(), RPCError<Types>> {
         election_timeout: ElectionTimeout::of(Duration::ZERO),
         reported: Arc::default(),
         sendings: Arc::default(),
+        me: ANN,
+        agreed: watch::channel(Agreed::default()).1,
+        peers: Arc::default(),
+        checks: Arc::default(),
     };
     let kind = ManagerKind { ephemeral: false };
     let link = network.new_snapshot_client(RaftId(BO), &kind).await;
     let pieces: Vec<Vec<u8>> = bytes.chunks(300_000).map(<[u8]>::to_vec).collect();
     let pieces = Box::new(pieces.into_iter());
     let option = RPCOption::new(PART_MAX);
-    let sent = link.send_snapshot(vote(), SnapshotMeta::default(), pieces, &option);
+    let sent = link.send_snapshot(
+        vote(),
+        SnapshotMeta::default(),
+        ClusterVersion::FIRST,
+        pieces,
+        &option,
+    );
     sent.await.map(drop)
 }
 

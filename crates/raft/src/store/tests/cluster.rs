@@ -16,7 +16,7 @@ use dui_managers::state::Command;
 
 use super::super::{FILE_BYTES_MIN, open_on};
 use crate::group::{Group, GroupError, Lane, ResponseFuture, Transport, Unreached};
-use crate::rpc::Request;
+use crate::rpc::Call;
 
 const CLUSTER: ClusterId = ClusterId(7);
 const WRITTEN_WITHIN: Duration = Duration::from_secs(20);
@@ -57,10 +57,10 @@ impl Transport for TestTransport {
             if lane != Lane::Heartbeat {
                 tokio::time::sleep(takes).await;
             }
-            let Ok(Some((CLUSTER, call))) = Request::decode(&call) else {
+            let Ok(Some(call)) = Call::decode(&call) else {
                 panic!("a group sends nothing else");
             };
-            Some(group?.answer(from, call).await.encode())
+            Some(group?.serve(from, call).await)
         };
         // A request is executed even if its caller no longer waits. A real connection behaves in
         // the same way.

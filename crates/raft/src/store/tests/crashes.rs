@@ -23,7 +23,7 @@ fn what_was_acknowledged_survives_a_crash_at_every_call_to_the_disk() {
     let calls = whole.calls();
     assert!(calls > 100, "there are enough changes: {calls}");
     assert!(
-        whole.names()[0].as_str() >= "log-0000000002",
+        super::names(&whole)[0].as_str() >= "log-0000000002",
         "files are made and removed"
     );
 
@@ -85,7 +85,11 @@ fn a_file_cut_anywhere_contains_the_first_changes_or_is_refused() {
         match open(&disk) {
             Err(StoreError::Damaged { .. }) => {
                 assert_eq!(latest, 0, "only what is sealed is missed: {length}");
-                assert_eq!(disk.names(), ["log-0000000001"], "nothing was changed");
+                assert_eq!(
+                    super::names(&disk),
+                    ["log-0000000001"],
+                    "nothing was changed"
+                );
                 refused += 1;
             }
             Err(error) => panic!("{length}: {error}"),

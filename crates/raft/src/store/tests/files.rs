@@ -6,20 +6,27 @@ use std::thread;
 use std::time::Duration;
 
 use dui_disk::memory::Memory;
-use dui_disk::{Disk, Format, HEADER_BYTES, Header};
+use dui_disk::{Disk, Format, Header};
+use dui_managers::version::ClusterVersion;
+use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
 
 use super::super::file::{FORMAT, Prepared, WHOLE, name_of};
+use super::super::format::StoreFormat;
 use super::super::held::Change;
 use super::{
-    LogStore, Model, Step, block_on, contents, encode_entry, entry, live, load, log_id, open,
-    open_with, story, take, vote,
+    Model, Step, block_on, contents, encode_entry, entry, live, load, log_id, open, open_with,
+    story, take, vote,
 };
 use crate::state_machine::StateMachine;
+use crate::types::{Entry, Proposal};
 
 #[test]
 fn other_tasks_and_the_writer_go_on_while_purged_entries_are_freed() {
-    for mut log in [open(&Memory::default()).unwrap().log, LogStore::in_memory()] {
+    for mut log in [
+        open(&Memory::default()).unwrap().log,
+        super::super::in_memory().log,
+    ] {
         block_on(async {
             let history = live(&mut log, &[Step::Append(1_000, 1_000)]).await;
             let last = history.now().last().unwrap();
@@ -49,7 +56,7 @@ fn a_file_is_removed_when_all_of_its_entries_are_purged() {
         let committed = history.now().last();
         log.save_committed(committed).await.unwrap();
         log.close();
-        let files = disk.names();
+        let files = super::names(&disk);
         assert!(files.len() > 1, "{files:?}");
         assert!(files[0].as_str() >= "log-0000000002", "{files:?}");
         for leftover in [
@@ -65,7 +72,7 @@ fn a_file_is_removed_when_all_of_its_entries_are_purged() {
         let mut log = open(&disk).unwrap().log;
         assert_eq!(&contents(&mut log).await, history.now());
         assert_eq!(log.read_committed().await.unwrap(), committed);
-        let names = disk.names();
+        let names = super::names(&disk);
         assert_eq!(names[..files.len()], files);
         assert_eq!(
             names[files.len()..],
@@ -98,7 +105,7 @@ fn entries_that_were_replaced_in_a_later_file_do_not_come_back() {
             model = model.after(&step);
         }
         log.close();
-        assert_eq!(disk.names(), [name_of(2)]);
+        assert_eq!(super::names(&disk), [name_of(2)]);
         let mut log = open(&disk).unwrap().log;
         assert_eq!(contents(&mut log).await, model);
     });
@@ -123,7 +130,7 @@ fn in_several_files() -> Memory {
 #[test]
 fn a_log_without_one_of_its_files_is_not_taken_for_a_whole_one() {
     let disk = in_several_files();
-    let files = disk.names();
+    let files = super::names(&disk);
     disk.remove(&files[1]).unwrap();
     // The log now begins after the missing file, and no snapshot has the earlier entries.
     // So the state machine must refuse to open.
@@ -136,7 +143,7 @@ fn a_log_without_one_of_its_files_is_not_taken_for_a_whole_one() {
 #[test]
 fn a_log_without_its_newest_file_is_refused_since_it_has_forgotten_votes() {
     let disk = in_several_files();
-    let newest = disk.names().pop().unwrap();
+    let newest = super::names(&disk).pop().unwrap();
     disk.remove(&newest).unwrap();
     let refused = open(&disk).unwrap_err().to_string();
     let expected = format!("raft/{newest} is damaged at byte 0 (it is missing");
@@ -166,12 +173,8 @@ fn a_log_of_version_1_is_read_and_replaced() {
         for change in changes {
             change.encode(&mut body);
         }
-        let file = Prepared::write(&disk, WHOLE, number, &[body]).unwrap();
+        let file = Prepared::write(&disk, &StoreFormat::of(1), WHOLE, number, &[body]).unwrap();
         file.publish(&disk).unwrap();
-        disk.rot(&name_of(number), |bytes| {
-            let header = Header::decode(bytes, &FORMAT).unwrap();
-            bytes[..HEADER_BYTES].copy_from_slice(&header.encode(&version_1));
-        });
     }
     let entries = entries.iter().map(|entry| {
         let id = entry.log_id;
@@ -185,9 +188,29 @@ fn a_log_of_version_1_is_read_and_replaced() {
     for _ in 0..2 {
         let mut log = open(&disk).unwrap().log;
         assert_eq!(block_on(contents(&mut log)), expected);
-        assert_eq!(disk.names(), [name_of(5)]);
+        assert_eq!(super::names(&disk), [name_of(5)]);
     }
-    Header::decode(&disk.contents(&name_of(5)), &version_1).unwrap_err();
+    // The old binary can open the log until it has a record of a later version.
+    Header::decode(&disk.contents(&name_of(5)), &version_1).unwrap();
+    block_on(async {
+        let mut log = open(&disk).unwrap().log;
+        let payload = EntryPayload::Normal(Proposal::Version(ClusterVersion::ANNOUNCED));
+        let raise = Entry {
+            log_id: log_id(3, 9),
+            payload,
+        };
+        super::append(&mut log, vec![raise])
+            .await
+            .unwrap()
+            .await
+            .unwrap()
+            .unwrap();
+        let left = disk.after_crash(|_| 0).contents(&name_of(5));
+        assert_eq!(
+            Header::decode(&left, &version_1),
+            Err(dui_disk::Wrong::Newer(3))
+        );
+    });
 }
 
 #[test]
@@ -248,5 +271,5 @@ fn a_store_that_closes_does_not_wait_until_a_snapshot_is_saved() {
     begun.recv().unwrap();
     snapshots.close();
     saving.join().unwrap().unwrap_err();
-    assert_eq!(disk.names(), ["log-0000000001"]);
+    assert_eq!(super::names(&disk), ["log-0000000001"]);
 }

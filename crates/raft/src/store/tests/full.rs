@@ -62,7 +62,7 @@ fn if_the_disk_has_no_room_for_a_new_file_the_old_one_grows() {
             log.save_vote(&vote(term)).await.unwrap();
         }
         log.close();
-        let names = disk.names();
+        let names = super::names(&disk);
         assert_eq!(names.len(), 1, "{names:?}");
         assert!(names[0].as_str() > "log-0000000001", "{names:?}");
         let mut log = open(&disk).unwrap().log;
@@ -77,7 +77,7 @@ fn a_log_that_cannot_be_opened_on_a_full_disk_stays_as_it_is() {
     disk.room(Some(disk.used()));
     let error = open(&disk).unwrap_err();
     assert!(matches!(error, StoreError::Io { .. }), "{error}");
-    assert_eq!(disk.names(), ["log-0000000001"]);
+    assert_eq!(super::names(&disk), ["log-0000000001"]);
     assert_eq!(disk.contents("log-0000000001"), before);
     disk.room(None);
     let mut log = open(&disk).unwrap().log;
@@ -108,7 +108,7 @@ fn a_process_that_can_open_no_more_files_goes_on_with_the_log_that_it_has_open()
             for term in 100..200 {
                 log.save_vote(&vote(term)).await.unwrap();
             }
-            assert!(disk.names()[0].as_str() >= "log-0000000002");
+            assert!(super::names(&disk)[0].as_str() >= "log-0000000002");
             let disk = disk.after_crash(|_| 0);
             let mut log = open(&disk).unwrap().log;
             assert_eq!(contents(&mut log).await.vote, Some(vote(199)));

@@ -186,6 +186,13 @@ fn open(disk: &Memory) -> Result<Opened, StoreError> {
     open_with(disk, FILE_BYTES_MIN)
 }
 
+/// The names of all files but the note of the log's end.
+fn names(disk: &Memory) -> Vec<String> {
+    let mut names = disk.names();
+    names.retain(|name| name != super::end::NAME);
+    names
+}
+
 fn open_with(disk: &Memory, file_bytes_min: u64) -> Result<Opened, StoreError> {
     open_on(Arc::new(disk.clone()), Path::new("raft"), file_bytes_min)
 }

@@ -128,10 +128,10 @@ fn a_prepared_snapshot_needs_no_more_space_and_is_removed_if_nobody_uses_it() {
     snapshots.drop_prepared(8);
     assert!(disk.names().contains(&"received.new".into()));
     snapshots.drop_prepared(9);
-    assert_eq!(disk.names(), ["log-0000000001", "snapshot"]);
+    assert_eq!(super::names(&disk), ["log-0000000001", "snapshot"]);
     snapshots.close();
     snapshots.prepare(10, [b"late".to_vec()]).unwrap_err();
-    assert_eq!(disk.names(), ["log-0000000001", "snapshot"]);
+    assert_eq!(super::names(&disk), ["log-0000000001", "snapshot"]);
 }
 
 #[test]

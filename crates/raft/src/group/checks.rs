@@ -1,0 +1,241 @@
+//! Checks: the managers compare their copies of the state.
+//!
+//! Each manager hashes its state as it is after a blank record, and asks the voters for their hash
+//! at the same record. A leader writes a blank record when it is elected, when a manager starts,
+//! and periodically. Blank records are as old as the log, so older managers pass over them.
+//!
+//! A manager gives up its copy only if a majority of the voters agrees on another hash.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use dui_core::NodeId;
+use dui_managers::version::ClusterVersion;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+use super::duties::{pause, until};
+use super::{Fitness, Group};
+use crate::bugs::CopyBug;
+use crate::lock::lock;
+use crate::rpc::call::{Digest, Question};
+use crate::runtime::spawn_blocking;
+use crate::state_machine::Agreed;
+use crate::types::{LogId, RaftId};
+
+/// The shortest time between two periodic checks.
+const EVERY: Duration = Duration::from_secs(60);
+
+/// A large state is checked less often: on average, a manager hashes at most this much a second.
+const BYTES_PER_S: u64 = 4 << 20;
+
+/// After this many unanswered questions, a comparison goes on without that voter.
+const SILENCES_MAX: u32 = 3;
+
+/// The checks of one manager.
+#[derive(Debug, Default)]
+pub(crate) struct Checks {
+    progress: Mutex<Progress>,
+    begun: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The index of the last blank record that was applied.
+    begun: u64,
+    /// The state after it, until it is hashed.
+    unhashed: Option<Agreed>,
+    digest: Digest,
+    /// The voters with another hash, if no majority has decided.
+    differing: Vec<NodeId>,
+}
+
+impl Checks {
+    /// Takes the state after a blank record. A check that still waits is dropped.
+    pub(crate) fn begin(&self, agreed: Agreed) {
+        let mut progress = lock(&self.progress);
+        (progress.begun, progress.unhashed) = (agreed.index(), Some(agreed));
+        self.begun.notify_one();
+    }
+
+    pub(super) fn digest(&self) -> Digest {
+        lock(&self.progress).digest.clone()
+    }
+
+    pub(super) fn differing(&self) -> Vec<NodeId> {
+        lock(&self.progress).differing.clone()
+    }
+
+    fn begun(&self) -> u64 {
+        lock(&self.progress).begun
+    }
+}
+
+/// The hash that a majority of each set of voters has.
+fn majority<'a>(
+    configs: &[BTreeSet<RaftId>],
+    hashes: &'a BTreeMap<NodeId, Vec<u8>>,
+) -> Option<&'a Vec<u8>> {
+    hashes.values().find(|hash| {
+        let has_it = |id: &&RaftId| hashes.get(&id.0) == Some(hash);
+        configs
+            .iter()
+            .all(|voters| voters.iter().filter(has_it).count() > voters.len() / 2)
+    })
+}
+
+impl Group {
+    /// The voters whose copies differ from this manager's, while no majority says which is right.
+    pub fn disputed_by(&self) -> Vec<NodeId> {
+        self.network.checks.differing()
+    }
+
+    /// Commits a blank record. Returns its id if this manager has led all the while.
+    pub(super) async fn write_barrier(&self) -> Option<LogId> {
+        let id = self.raft.write_blank().await.ok()?.log_id;
+        let (vote, _) = self.store.log.position();
+        (vote?.leader_id == id.leader_id).then_some(id)
+    }
+
+    /// Only a leader runs this.
+    pub(super) async fn check_periodically(&self) {
+        loop {
+            sleep(self.check_interval()).await;
+            if !self.others().is_empty() {
+                self.write_barrier().await;
+            }
+        }
+    }
+
+    fn check_interval(&self) -> Duration {
+        let bytes = self.agreed.borrow().state.kv().bytes();
+        EVERY.max(Duration::from_secs(bytes / BYTES_PER_S))
+    }
+
+    /// Returns when this manager has compared its copy at a record that is later than its start.
+    pub(super) async fn check_at_start(&self) {
+        let (checks, began) = (&self.network.checks, Instant::now());
+        loop {
+            until(|| self.fitness() == Fitness::Loading).await;
+            let barrier = match self.raft.current_leader().await {
+                // The election has written one.
+                Some(leader) if leader.0 == self.me() => {
+                    self.confirm().await.ok().map(|()| checks.begun())
+                }
+                Some(leader) => match self.ask(leader.0, Question::Barrier).await {
+                    // An older leader compares nothing.
+                    Some(reply) if reply.report.is_none() => return,
+                    reply => reply.and_then(|it| it.barrier()).map(|id| id.index),
+                },
+                None => None,
+            };
+            if let Some(index) = barrier {
+                until(|| self.records() > index).await;
+                // If the record came within a snapshot, there is nothing to compare at it.
+                if checks.begun() >= index {
+                    return until(|| checks.digest().compared >= index).await;
+                }
+            }
+            pause(began).await;
+        }
+    }
+
+    /// Compares the state after each blank record.
+    pub(super) async fn check(&self) {
+        let checks = &self.network.checks;
+        loop {
+            let unhashed = lock(&checks.progress).unhashed.take();
+            match unhashed {
+                Some(agreed) => drop(self.compare(agreed).await),
+                None => checks.begun.notified().await,
+            }
+        }
+    }
+
+    /// Returns `None` if the comparison is cut short.
+    async fn compare(&self, agreed: Agreed) -> Option<()> {
+        let (me, index, checks) = (self.me(), agreed.index(), &self.network.checks);
+        let (version, membership) = (
+            agreed.state.version(),
+            agreed.membership.membership().clone(),
+        );
+        let own = match membership.nodes().count() {
+            0 | 1 => Vec::new(),
+            _ => self.hash(agreed).await?,
+        };
+        {
+            let digest = &mut lock(&checks.progress).digest;
+            (digest.index, digest.hash) = (index, own.clone());
+        }
+
+        let configs = membership.get_joint_config();
+        let mut hashes = BTreeMap::from([(me, own.clone())]);
+        let others = membership.voter_ids().filter(|id| id.0 != me);
+        let mut answers: FuturesUnordered<_> = others.map(|id| self.hash_of(id.0, index)).collect();
+        while majority(configs, &hashes).is_none()
+            && let Some(answer) = answers.next().await
+        {
+            hashes.extend(answer);
+        }
+
+        let differing = hashes.iter().filter(|(_, hash)| **hash != own);
+        let differing: Vec<NodeId> = differing.map(|(id, _)| *id).collect();
+        let mut progress = lock(&checks.progress);
+        match majority(configs, &hashes) {
+            Some(hash) if *hash != own && !CopyBug::IgnoredHash.is_made() => self.condemn(format!(
+                "after record {index}, this manager's copy differs from that of a majority"
+            )),
+            Some(_) => (progress.digest.sound, progress.differing) = (index, Vec::new()),
+            None if progress.begun > index => return None,
+            None if !differing.is_empty() => progress.differing = differing,
+            // Older managers have no hash. It must do that none contradicts.
+            None if version < ClusterVersion::ANNOUNCED => {
+                (progress.digest.sound, progress.differing) = (index, Vec::new())
+            }
+            None => {}
+        }
+        progress.digest.compared = index;
+        Some(())
+    }
+
+    /// Hashes the bytes of a snapshot, so these may change only with the cluster version.
+    async fn hash(&self, agreed: Agreed) -> Option<Vec<u8>> {
+        let snapshots = self.store.snapshots.clone();
+        let hashing = spawn_blocking(move || {
+            let mut hasher = blake3::Hasher::new();
+            for piece in agreed.state.pieces() {
+                if snapshots.is_closing() {
+                    return None;
+                }
+                hasher.update(&piece);
+            }
+            Some(hasher.finalize().as_bytes().to_vec())
+        });
+        hashing.await.ok()?
+    }
+
+    /// Waits for the hash of another manager at this record.
+    async fn hash_of(&self, id: NodeId, index: u64) -> Option<(NodeId, Vec<u8>)> {
+        let (began, mut silences) = (Instant::now(), 0);
+        let limit = self.check_interval() / 10;
+        while silences < SILENCES_MAX
+            && began.elapsed() < limit
+            && self.network.checks.begun() == index
+        {
+            match self.ask(id, Question::Digest).await {
+                None => silences += 1,
+                Some(reply) => {
+                    let digest = reply.digest?;
+                    if digest.index >= index {
+                        return (digest.index == index).then_some((id, digest.hash));
+                    }
+                }
+            }
+            pause(began).await;
+        }
+        None
+    }
+}

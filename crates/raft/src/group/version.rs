@@ -1,0 +1,121 @@
+//! Version: the leader writes only what all managers can read, and raises the cluster version when
+//! all of them know a later one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use dui_core::NodeId;
+use dui_managers::state::Command;
+use dui_managers::version::ClusterVersion;
+use futures_util::future::join_all;
+use tokio::time::{sleep, timeout};
+
+use super::{Group, GroupError, Lane};
+use crate::bugs::CopyBug;
+use crate::lock::lock;
+use crate::rpc::call::Question;
+use crate::types::{Proposal, RaftId};
+
+/// The pause between two attempts to raise the version.
+const AGAIN: Duration = Duration::from_secs(1);
+
+impl Group {
+    /// The cluster version, as far as this manager has applied the log.
+    pub fn version(&self) -> ClusterVersion {
+        self.agreed.borrow().state.version()
+    }
+
+    /// On the leader: the managers that keep the version from rising, because they run an older
+    /// binary or do not answer.
+    pub fn holding_back(&self) -> Vec<NodeId> {
+        lock(&self.holding_back).clone()
+    }
+
+    /// Refuses a command that a voter or learner could not read.
+    pub(super) async fn admit(&self, command: &Command) -> Result<(), GroupError> {
+        let (needed, feature) = command.needs();
+        if needed <= self.version() || !self.raft.is_leader() || CopyBug::AssumedVersion.is_made() {
+            return Ok(());
+        }
+        // Managers of version 2 know no record that raises the version. So they are asked, and the
+        // command itself raises it.
+        let lacks = async |id| {
+            let answered = self
+                .network
+                .link(RaftId(id), Lane::Bulk)
+                .probe()
+                .await
+                .is_ok();
+            let is_old = self.network.peers.newest(id).is_some_and(|it| it < needed);
+            // In the middle of an upgrade from version 1, a silent manager may well run it.
+            (is_old || !answered && self.store.log.format().is_first()).then_some(id)
+        };
+        let lacking = join_all(self.others().into_iter().map(lacks)).await;
+        let Some(id) = lacking.into_iter().flatten().next() else {
+            return Ok(());
+        };
+        let name = self
+            .agreed
+            .borrow()
+            .state
+            .members()
+            .get(&id)
+            .map(|it| it.name.clone());
+        Err(GroupError::Unsupported {
+            feature,
+            needed,
+            manager: name.unwrap_or_else(|| id.to_string()),
+        })
+    }
+
+    /// Raises the version as far as this build knows. Only a leader runs this.
+    pub(super) async fn raise_version(&self) {
+        while self.version() < ClusterVersion::NEWEST {
+            // The managers are known only when the records of earlier leaders are applied.
+            if self.confirm().await.is_ok() && self.all_know(ClusterVersion::NEWEST).await {
+                let raising = self
+                    .raft
+                    .client_write(Proposal::Version(ClusterVersion::NEWEST));
+                // The loop sees whether it has worked.
+                let _ = timeout(AGAIN, raising).await;
+            }
+            sleep(AGAIN).await;
+        }
+    }
+
+    /// Asks all managers now: one that answered a moment ago may be returning to its old binary.
+    async fn all_know(&self, version: ClusterVersion) -> bool {
+        let lacks = async |id| {
+            let report = self
+                .ask(id, Question::Digest)
+                .await
+                .and_then(|it| it.report);
+            report.is_none_or(|it| it.newest < version.0).then_some(id)
+        };
+        let asked = self.other_managers();
+        let lacking = join_all(asked.iter().copied().map(lacks)).await;
+        let lacking: Vec<NodeId> = lacking.into_iter().flatten().collect();
+        let all_know = lacking.is_empty() && self.other_managers().is_subset(&asked);
+        *lock(&self.holding_back) = lacking;
+        all_know || CopyBug::AssumedVersion.is_made()
+    }
+
+    /// The other voters and learners.
+    pub(super) fn others(&self) -> BTreeSet<NodeId> {
+        let all = self.raft.voter_ids().chain(self.raft.learner_ids());
+        all.map(|id| id.0).filter(|id| *id != self.me()).collect()
+    }
+
+    /// The same, with the managers that stand by. They must be able to take a voter's place.
+    fn other_managers(&self) -> BTreeSet<NodeId> {
+        let mut all = self.others();
+        let agreed = self.agreed.borrow();
+        let members = agreed.state.members().values();
+        all.extend(
+            members
+                .filter(|it| it.manager && it.id != self.me())
+                .map(|it| it.id),
+        );
+        all
+    }
+}

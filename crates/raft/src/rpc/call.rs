@@ -1,0 +1,204 @@
+//! Call: what managers of cluster version 3 add to the requests and responses of Raft.
+//!
+//! These are further fields of the same messages. An older manager skips a [`Note`] and a
+//! [`Report`], and refuses a [`Question`] with `bad_call`.
+
+use std::time::Duration;
+
+use dui_core::NodeId;
+use dui_managers::ids::ClusterId;
+use dui_managers::state::format::{BadRecord, cluster_in, clusters_out};
+use dui_managers::version::ClusterVersion;
+use prost::{Enumeration, Message};
+
+use super::{Request, Response};
+use crate::codec::{log_id_in, proto};
+use crate::group::{DiskUse, Lane, Transport};
+use crate::types::LogId;
+
+/// Any request that a group answers. See [`Group::serve`](crate::group::Group::serve).
+#[derive(Debug)]
+pub struct Call {
+    cluster: ClusterId,
+    /// `None` if the call is a question.
+    pub(crate) request: Option<Request>,
+    pub(crate) note: Note,
+    pub(crate) question: Question,
+}
+
+impl Call {
+    /// Decodes a call. Returns `None` if the request is not for a group.
+    ///
+    /// # Errors
+    /// [`BadRecord`], if this version cannot read the request.
+    pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BadRecord> {
+        let request = Request::decode(bytes)?.map(|(_, request)| request);
+        let added = Added::decode(bytes).map_err(|_| BadRecord("not readable"))?;
+        if request.is_none() && added.question() == Question::None {
+            return Ok(None);
+        }
+        Ok(Some(Self {
+            cluster: cluster_in(&added.cluster)?,
+            request,
+            note: added.note.unwrap_or_default(),
+            question: added.question(),
+        }))
+    }
+
+    /// The cluster whose group is called.
+    pub fn cluster(&self) -> ClusterId {
+        self.cluster
+    }
+
+    /// The request of the Raft library. A call without one is no reason to start a group.
+    pub fn request(&self) -> Option<&Request> {
+        self.request.as_ref()
+    }
+
+    /// The response of a manager that does not run the group.
+    pub fn refuse(&self) -> Vec<u8> {
+        let why = format!("this manager has no part in cluster {}", self.cluster);
+        let report = Report {
+            newest: ClusterVersion::NEWEST.0,
+            ..Report::default()
+        };
+        Reply {
+            report: Some(report),
+            ..Reply::default()
+        }
+        .after(Response::refused("other_cluster", why).encode())
+    }
+}
+
+/// The further fields of a request.
+#[derive(Clone, PartialEq, Message)]
+struct Added {
+    #[prost(bytes = "vec", tag = "1")]
+    cluster: Vec<u8>,
+    #[prost(message, optional, tag = "40")]
+    note: Option<Note>,
+    #[prost(enumeration = "Question", tag = "41")]
+    question: i32,
+}
+
+/// What a leader says with each append request.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Note {
+    /// The highest index that the receiver has acknowledged to this leader.
+    #[prost(uint64, optional, tag = "1")]
+    pub(crate) acknowledged: Option<u64>,
+    /// Whether no majority answers the leader. Another leader may then have later records.
+    #[prost(bool, tag = "2")]
+    pub(crate) is_alone: bool,
+}
+
+impl Note {
+    pub(crate) fn encoded(self) -> Vec<u8> {
+        Added {
+            note: Some(self),
+            ..Added::default()
+        }
+        .encode_to_vec()
+    }
+}
+
+/// A request that the Raft library has no part in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub(crate) enum Question {
+    None = 0,
+    /// Asks for the manager's latest [`Digest`].
+    Digest = 1,
+    /// Asks the leader to commit a blank record.
+    Barrier = 2,
+}
+
+impl Question {
+    pub(crate) const fn timeout(self) -> Duration {
+        Duration::from_secs(match self {
+            Self::Barrier => 5,
+            _ => 1,
+        })
+    }
+
+    /// Returns `None` if the manager does not answer. The reply of an older manager is empty.
+    pub(crate) async fn ask(
+        self,
+        transport: &dyn Transport,
+        cluster: ClusterId,
+        to: NodeId,
+    ) -> Option<Reply> {
+        let call = Added {
+            cluster: clusters_out(&[cluster]),
+            note: None,
+            question: self.into(),
+        };
+        let bytes = transport
+            .call(to, Lane::Bulk, call.encode_to_vec(), self.timeout())
+            .await;
+        Some(Reply::of(&bytes.ok()?))
+    }
+}
+
+/// The further fields of a response.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Reply {
+    #[prost(message, optional, tag = "40")]
+    pub(crate) report: Option<Report>,
+    #[prost(message, optional, tag = "41")]
+    pub(crate) digest: Option<Digest>,
+    #[prost(message, optional, tag = "42")]
+    pub(crate) barrier: Option<proto::LogId>,
+    /// The cluster version, in the reply to a question.
+    #[prost(uint32, tag = "43")]
+    pub(crate) version: u32,
+}
+
+impl Reply {
+    pub(crate) fn of(response: &[u8]) -> Self {
+        Self::decode(response).unwrap_or_default()
+    }
+
+    pub(crate) fn after(&self, mut response: Vec<u8>) -> Vec<u8> {
+        response.extend(self.encode_to_vec());
+        response
+    }
+
+    pub(crate) fn barrier(&self) -> Option<LogId> {
+        log_id_in(self.barrier.as_ref()?).ok()
+    }
+}
+
+/// What a manager says about itself with each response.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Report {
+    /// The newest cluster version that its binary knows.
+    #[prost(uint32, tag = "1")]
+    pub newest: u32,
+    /// Whether it is [fit](crate::group::Fitness::Fit).
+    #[prost(bool, tag = "2")]
+    pub is_fit: bool,
+    /// Whether its [disk hangs](crate::group::Fitness::DiskHangs).
+    #[prost(bool, tag = "3")]
+    pub disk_hangs: bool,
+    /// `None` if it does not run the group.
+    #[prost(message, optional, tag = "4")]
+    pub disk: Option<DiskUse>,
+}
+
+/// How far a manager has come with the comparison of copies. The numbers are log indexes.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Digest {
+    /// The last blank record after which it has hashed its state.
+    #[prost(uint64, tag = "1")]
+    pub(crate) index: u64,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) hash: Vec<u8>,
+    /// The last blank record at which it has finished a comparison.
+    #[prost(uint64, tag = "3")]
+    pub(crate) compared: u64,
+    /// The last one at which its copy was found sound.
+    #[prost(uint64, tag = "4")]
+    pub(crate) sound: u64,
+}

@@ -1,0 +1,69 @@
+//! End: a second file that says how long the log is, at least.
+//!
+//! A log that has lost its tail looks like a log after a crash. So the writer notes the end of the
+//! log here after each sync, before it acknowledges anything. The note itself is synced only when
+//! the store closes. It is exact after a stop or a killed process. After a power failure it may be
+//! old or unreadable, but it never claims more than was durable.
+//!
+//! ```text
+//!   number of the newest file 8 · offset in it 8 · check 8
+//! ```
+
+use std::io::{self, Read};
+
+use dui_disk::{Disk, DiskFile};
+
+pub(super) const NAME: &str = "end";
+
+/// A place in the log: the number of a file, and an offset in it.
+pub(super) type Place = (u64, u64);
+
+/// The open note. The log works without it, so errors are left for the log's own writes to report.
+#[derive(Debug)]
+pub(super) struct End(Option<Box<dyn DiskFile>>);
+
+impl End {
+    /// The place up to which the log was durable, if that is known.
+    pub(super) fn read(disk: &dyn Disk) -> io::Result<Option<Place>> {
+        let mut words = [[0; 8]; 3];
+        match disk
+            .read(NAME)
+            .and_then(|mut file| file.read_exact(words.as_flattened_mut()))
+        {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof
+                ) =>
+            {
+                return Ok(None);
+            }
+            read => read?,
+        }
+        let place = (u64::from_le_bytes(words[0]), u64::from_le_bytes(words[1]));
+        Ok((encode(place) == words).then_some(place))
+    }
+
+    pub(super) fn create(disk: &dyn Disk) -> Self {
+        Self(disk.create(NAME).ok())
+    }
+
+    pub(super) fn note(&mut self, place: Place) {
+        if let Some(file) = &mut self.0 {
+            let _ = file.write_at(encode(place).as_flattened(), 0);
+        }
+    }
+
+    pub(super) fn sync(&mut self) {
+        if let Some(file) = &mut self.0 {
+            let _ = file.sync();
+        }
+    }
+}
+
+fn encode((number, offset): Place) -> [[u8; 8]; 3] {
+    let mut words = [number.to_le_bytes(), offset.to_le_bytes(), [0; 8]];
+    let check = blake3::hash(words.as_flattened());
+    words[2].copy_from_slice(&check.as_bytes()[..8]);
+    words
+}
