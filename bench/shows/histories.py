@@ -21,6 +21,7 @@ import lab
 import net
 
 CLIENT_PORT = 7777
+CLIENTS_EACH = 2
 # The mean time between two operations of a client.
 PAUSE_S = 0.01
 # The longest time to wait for an answer. The node itself waits 5 s for a leader.
@@ -264,6 +265,40 @@ class Lessee(InHost):
     def wrong(self):
         """All entries that existed for too short or too long a time."""
         return [f"{least:.1f} to {most:.1f} s" for least, most in self.lives if most < LEASE_S or least > LEASE_S_MAX]
+
+
+class Recording:
+    """Clients on all hosts, from now on."""
+
+    def __init__(self, town, name, stale):
+        self.town, self.keys, self.files, self.clients = town, Keys(name), [], []
+        for host in town.hosts:
+            for number in range(CLIENTS_EACH):
+                kind = (EtcdClient, OurClient)[number % 2]
+                self.files.append(town.show.dir / f"{name}-{host.number}-{number}.history")
+                self.clients.append(kind(host, self.keys, self.files[-1], stale))
+        for client in self.clients:
+            client.start()
+
+    @property
+    def count(self):
+        return sum(client.count for client in self.clients)
+
+    def end(self, program):
+        """Ends the clients, reads all keys once more, and checks everything."""
+        if not all(client.is_alive() for client in self.clients):
+            raise lab.FellShort("a client has ended by a mistake of its own: see stderr")
+        end(self.clients)
+        self.files.append(self.town.show.dir / f"{self.keys.prefix}-last.history")
+        last_reads(self.town.cluster.live[0], self.keys, self.files[-1])
+        return check(program, self.files)
+
+
+def end(threads):
+    for thread in threads:
+        thread.stop = True
+    for thread in threads:
+        thread.join()
 
 
 def first(entries, coded=False):
