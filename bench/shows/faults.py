@@ -28,21 +28,31 @@ NEW_MOUNTS = 0x20000
 END_S = 30
 
 
+def tmpfs(place):
+    net.sh("mount", "-t", "tmpfs", "-o", f"size={DISK},mode=700", "disk", place)
+
+
+def ext4(place):
+    """Mounts a file system that can be frozen. Its image is a file next to `place`."""
+    lab.need("mkfs.ext4", "apt-get install e2fsprogs")
+    image = place.with_suffix(".ext4")
+    net.sh("mkfs.ext4", "-q", "-b", 4096, "-m", 0, image, DISK)
+    net.sh("mount", "-o", "loop,discard", image, place)
+    place.chmod(0o700)
+
+
 @contextlib.contextmanager
-def disks(show, hosts):
+def disks(show, hosts, mount=tmpfs):
     """Creates a small disk in memory for each host. Other processes cannot see these disks."""
     if ctypes.CDLL(None, use_errno=True).unshare(NEW_MOUNTS) != 0:
         raise lab.CannotRun(f"no mount namespace ({os.strerror(ctypes.get_errno())}): run the show as root")
     net.sh("mount", "--make-rprivate", "/")
-    places = [disk(show, host) for host in hosts]
-    try:
-        for place in places:
+    with contextlib.ExitStack() as mounted:
+        for place in (disk(show, host) for host in hosts):
             place.mkdir(mode=0o700)
-            net.sh("mount", "-t", "tmpfs", "-o", f"size={DISK},mode=700", "disk", place)
+            mount(place)
+            mounted.callback(net.sh, "umount", "--lazy", place)
         yield
-    finally:
-        for place in places:
-            net.sh("umount", "--lazy", place)
 
 
 def disk(show, host):
@@ -50,35 +60,22 @@ def disk(show, host):
     return show.dir / f"data-{host.number}"
 
 
-class Town:
-    """Five managers and a worker. Each has its own host with one of the `disks`.
+class Managers:
+    """Nodes with data directories, each on its own host. The first `count` nodes are managers."""
 
-    The wall clock of the last manager can jump.
-    """
-
-    def __init__(self, show, hosts, chance):
-        lab.need("strace", "apt-get install strace")
-        self.show, self.hosts, self.chance = show, hosts, chance
+    def __init__(self, show, hosts, chance, count, **options):
+        self.show, self.hosts, self.chance, self.count = show, hosts, chance, count
         self.exits, self.begun = [], time.monotonic()
-        # The released binary cannot load the library that changes the clock. So
-        # the last manager uses this build.
-        self.test_build = lab.test_binary()
-        self.clock = show.dir / "clock"
-        self.set_clock("+0")
-        self.cluster = net.HostCluster(show, self.hosts, key=show.key_file(), data=True, wrap=self._with_clock)
-        for host in self.hosts:
-            self.start(host)
-        self.cluster.wait_all_see_all(60)
-        self.cluster.wait("there is a leader", self.cluster.leader, 60)
+        self.cluster = net.HostCluster(show, hosts, key=show.key_file(), data=True, **options)
 
     def start(self, host):
         """Starts the node of a host."""
-        is_manager = host.number <= MANAGERS
-        flags = ["--expect", MANAGERS] if is_manager else []
+        is_manager = host.number <= self.count
+        flags = ["--expect", self.count] if is_manager else []
         return self.cluster.start("--client-port", PORT, *flags, host=host, role="manager" if is_manager else "worker")
 
     def managers(self):
-        return [node for node in self.cluster.live if node.slot <= MANAGERS]
+        return [node for node in self.cluster.live if node.slot <= self.count]
 
     def victim(self):
         """A random manager. It is the leader in half of the cases, if a manager knows one."""
@@ -117,6 +114,26 @@ class Town:
                 self.cluster.gone(node)
                 self.start(node.host)
 
+
+class Town(Managers):
+    """Five managers and a worker. Each has its own host with one of the `disks`.
+
+    The wall clock of the last manager can jump.
+    """
+
+    def __init__(self, show, hosts, chance):
+        lab.need("strace", "apt-get install strace")
+        super().__init__(show, hosts, chance, MANAGERS, wrap=self._with_clock)
+        # The released binary cannot load the library that changes the clock. So
+        # the last manager uses this build.
+        self.test_build = lab.test_binary()
+        self.clock = show.dir / "clock"
+        self.set_clock("+0")
+        for host in self.hosts:
+            self.start(host)
+        self.cluster.wait_all_see_all(60)
+        self.cluster.wait("there is a leader", self.cluster.leader, 60)
+
     def set_clock(self, offset):
         """Sets the wall clock of the last manager."""
         # Replace the whole file, because the node can read it at any time.
@@ -128,11 +145,16 @@ class Town:
         """The command that starts a node."""
         if f"h{MANAGERS:02}" not in argv:
             return argv
-        library = next(iter(glob.glob("/usr/lib/*/faketime/libfaketime.so.1")), None)
-        if not library:
-            raise lab.CannotRun("libfaketime is missing: apt-get install faketime")
-        return ["/usr/bin/env", f"LD_PRELOAD={library}", f"FAKETIME_TIMESTAMP_FILE={self.clock}",
+        return ["/usr/bin/env", f"LD_PRELOAD={faketime()}", f"FAKETIME_TIMESTAMP_FILE={self.clock}",
                 "FAKETIME_CACHE_DURATION=1", "FAKETIME_DONT_FAKE_MONOTONIC=1", self.test_build, *argv[1:]]
+
+
+def faketime():
+    """The library that changes the wall clock of a process."""
+    library = next(iter(glob.glob("/usr/lib/*/faketime/libfaketime.so.1")), None)
+    if not library:
+        raise lab.CannotRun("libfaketime is missing: apt-get install faketime")
+    return library
 
 
 def name_of(node):

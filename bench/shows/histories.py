@@ -115,9 +115,9 @@ class Client(InHost):
     any manager may answer reads.
     """
 
-    def __init__(self, host, keys, path, stale):
+    def __init__(self, host, keys, path, stale, pause_s):
         super().__init__(host)
-        self.keys, self.stale = keys, stale
+        self.keys, self.stale, self.pause_s = keys, stale, pause_s
         self.chance = random.Random(path.name)
         self.count = 0
         self._file = open(path, "w", encoding="utf-8")
@@ -129,7 +129,7 @@ class Client(InHost):
             super().run()
 
     def turn(self):
-        time.sleep(self.chance.uniform(0, 2 * PAUSE_S))
+        time.sleep(self.chance.uniform(0, 2 * self.pause_s))
         slot = self.chance.randrange(SLOTS)
         key, dice = self.keys.key(slot), self.chance.random()
         known, old = self._known.get(slot, (None, None))
@@ -270,13 +270,13 @@ class Lessee(InHost):
 class Recording:
     """Clients on all hosts, from now on."""
 
-    def __init__(self, town, name, stale):
+    def __init__(self, town, name, stale, pause_s=PAUSE_S):
         self.town, self.keys, self.files, self.clients = town, Keys(name), [], []
         for host in town.hosts:
             for number in range(CLIENTS_EACH):
                 kind = (EtcdClient, OurClient)[number % 2]
                 self.files.append(town.show.dir / f"{name}-{host.number}-{number}.history")
-                self.clients.append(kind(host, self.keys, self.files[-1], stale))
+                self.clients.append(kind(host, self.keys, self.files[-1], stale, pause_s))
         for client in self.clients:
             client.start()
 

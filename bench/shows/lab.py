@@ -246,17 +246,22 @@ def old_binary(show, before):
         if not os.access(named, os.X_OK):
             raise CannotRun(f"DUI_OLD={named} is no executable")
         return named
+    return build_commit(show.say, before)
+
+
+def build_commit(say, before, *flags):
+    """Builds a commit once below the target directory, with these flags of cargo. Returns its binary."""
     tree = target().resolve() / f"before-{before}"
     binary = tree / "target" / "debug" / "dui"
     if not binary.exists():
         need("git", "apt-get install git")
         need("cargo", "install Rust from https://rustup.rs")
-        show.say(f"     building {before} in {tree}")
+        say(f"     building {before} in {tree}")
         if not tree.exists():
             # Forced: git still knows a tree that was removed with the target directory.
             subprocess.run(["git", "worktree", "add", "--force", "--quiet", "--detach", tree, before],
                            cwd=REPO, check=True)
-        subprocess.run(["cargo", "build", "--quiet", "--locked", "-p", "dui-cli"], cwd=tree, check=True,
+        subprocess.run(["cargo", "build", "--quiet", "--locked", "-p", "dui-cli", *flags], cwd=tree, check=True,
                        env=os.environ | {"CARGO_TARGET_DIR": str(tree / "target")})
     return str(binary)
 
