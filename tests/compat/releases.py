@@ -1,0 +1,38 @@
+"""Releases: the commits whose clusters, data directories and backups must keep working."""
+
+import os
+import pathlib
+import typing
+
+import lab
+
+from tests.robustness import snapshots
+
+FIXTURES = pathlib.Path(__file__).with_name("fixtures")
+# Some commits optimise their dev profile, which makes the build several times longer.
+QUICK = ("profile.dev.debug=false", "profile.dev.opt-level=0", 'profile.dev.package."*".opt-level=0')
+
+
+class Release(typing.NamedTuple):
+    commit: str
+    cluster_version: int
+
+    @property
+    def has_consistent_entries(self):
+        return self.cluster_version >= 2
+
+    @property
+    def batch(self):
+        """The quickest way to a snapshot that this release understands."""
+        return snapshots.large_records if self.has_consistent_entries else snapshots.many_records
+
+    def binary(self, say):
+        """Builds this release once, unless the directory in `DUI_RELEASES` has it as `dui-COMMIT`."""
+        if directory := os.environ.get("DUI_RELEASES"):
+            path = pathlib.Path(directory).resolve() / f"dui-{self.commit}"
+            if path.exists():
+                return str(path)
+        return lab.build_commit(say, self.commit, *(f"--config={setting}" for setting in QUICK))
+
+
+RELEASES = [Release("4ec9aad4", 1), Release("8f292eb4", 2)]

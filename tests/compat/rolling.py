@@ -1,0 +1,152 @@
+"""Rolling: three managers and a worker are upgraded from a release, one at a time and under load.
+
+Each build leads, and sends a snapshot to the other one. A manager returns to the release before the cluster
+version rises. After the rise, the release refuses the files, and gets no copy.
+"""
+
+import hashlib
+import shutil
+
+import histories
+import lab
+
+from tests.compat import contents
+from tests.robustness import clients, damage, snapshots
+from tests.robustness.fleet import eventually, name, require
+from tests.robustness.load import Load
+
+RAISED = "cluster_version_raised"
+
+
+class Rolling:
+    def __init__(self, fleet, release, old, new):
+        self.fleet, self.show, self.release, self.old, self.new = fleet, fleet.show, release, old, new
+        self.answers, self.views, self.ids, self.token = {}, [], None, 0
+
+    def play(self):
+        fleet, (first, second, third, worker) = self.fleet, self.fleet.hosts
+        writers = [clients.Writer(host, "shared") for host in fleet.hosts]
+        for writer in writers:
+            writer.start()
+        load = Load(fleet) if self.release.has_consistent_entries else None
+        self.compare("the release runs alone")
+
+        self.catch_up_by_snapshot(first, self.new, leader=third)
+        self.compare("the release has sent a snapshot to this build")
+        fleet.restart(second, self.new)
+        self.catch_up_by_snapshot(third, self.old, leader=first)
+        self.compare("this build has sent a snapshot to the release")
+        fleet.restart(first, self.old)
+        fleet.crash(second)
+        fleet.start(second, self.old)
+        self.compare("two managers have returned to the release, one after kill -9")
+
+        fleet.restart(first, self.new)
+        fleet.restart(second, self.new)
+        require(not raised(fleet), "the cluster version rose while a manager ran the release")
+        fleet.restart(third, self.new)
+        eventually("the cluster version rises", lambda: raised(fleet))
+        self.compare("the cluster version has risen, and the worker still runs the release")
+        fleet.restart(worker, self.new)
+        load = load or Load(fleet)
+        self.release_refuses_files(third)
+        self.catch_up_by_snapshot(second, self.new, leader=first, batch=snapshots.large_records)
+        self.compare("all nodes run this build")
+
+        load.judge(self.show)
+        self.judge_shared(writers)
+        self.release_gets_no_copy(third)
+
+    def catch_up_by_snapshot(self, host, program, leader, batch=None):
+        fleet = self.fleet
+        fleet.lead(leader)
+        fleet.stop(host)
+        before = snapshots.identity(fleet.directory(host))
+        snapshots.outrun(fleet, batch or self.release.batch)
+        fleet.start(host, program)
+        eventually(f"{name(host)} has a new snapshot", lambda: snapshots.identity(fleet.directory(host)) != before)
+        fleet.wait_whole()
+
+    def compare(self, what):
+        """Each manager leads in turn, and must answer as before. Then more data is written for the next time."""
+        fleet, wrong = self.fleet, []
+        fleet.wait_whole()
+        for host in fleet.voters:
+            fleet.lead(host)
+            leader, views = fleet.get(host, "/v1/leader"), fleet.get(host, "/v1/views")["views"]
+            ids = [leader["cluster_id"], *(fleet.node(one).id for one in fleet.hosts)]
+            wrong += contents.differences(self.ids or ids, ids, "ids")
+            wrong += contents.differences(self.views, views[: len(self.views)], "views")
+            wrong += [f"token {leader['revision']} follows {self.token}"] * (leader["revision"] < self.token)
+            wrong += contents.differences(self.answers, contents.read(fleet, host, self.answers), name(host))
+            # A repair would hide that the upgrade has changed a copy.
+            wrong += [f"{name(host)} logs {line}" for line in fleet.events(host, "copy_damaged")]
+            self.ids, self.views, self.token = ids, views, leader["revision"]
+        self.show.must(
+            not wrong, f"{what}: each manager gives the same {len(self.answers)} answers" + lab.listed(wrong)
+        )
+        for paths in contents.write(fleet, self.release, f"part-{len(self.answers)}").values():
+            self.answers |= contents.read(fleet, fleet.leader(), paths)
+
+    def judge_shared(self, writers):
+        histories.end(writers)
+
+        def are_equal():
+            copies = [self.fleet.entries(host, "shared", clients.PREFIX) for host in self.fleet.hosts]
+            return all(copy == copies[0] for copy in copies) and copies[0]
+
+        entries = eventually("all nodes have the same shared entries", are_equal)
+        lost = [key for writer in writers for key in writer.lost(entries)]
+        self.show.must(not lost, f"all nodes have {len(entries):,} shared entries; {len(lost)} lost" + lab.listed(lost))
+
+    def release_refuses_files(self, host):
+        fleet = self.fleet
+        fleet.stop(host)
+        before = raft_files(fleet.directory(host))
+        node = fleet.launch(host, self.old)
+        eventually(
+            f"the release refuses the files ({node.log})",
+            lambda: node.process.wait(0) == 78 or fleet.events(host, "group_not_started"),
+        )
+        fleet.crash(host)
+        self.show.must(raft_files(fleet.directory(host)) == before, "the release refuses the files, and changes none")
+        fleet.start(host, self.new)
+        fleet.wait_whole()
+
+    def release_gets_no_copy(self, host):
+        """The release joins with an empty directory, while the cluster wants a third voter."""
+        fleet, gone, secret = self.fleet, self.fleet.node(host), b"only for managers of this build"
+        fleet.stop(host)
+        fleet.operate(f"/v1/members/{gone.id}/forget?force=true", gone)
+        shutil.rmtree(fleet.directory(host))
+        node = fleet.start(host, self.old)
+
+        def row():
+            rows = fleet.get(fleet.leader(), "/v1/managers")["managers"]
+            return next((row for row in rows if row["id"] == node.id), None)
+
+        eventually("the leader knows the new manager", row)
+        fleet.put(fleet.leader(), "secret", secret)
+        # Nothing must happen, so there is no condition to wait for. Another manager would vote within seconds.
+        lab.pause(15)
+        said = row()
+        fleet.stop(host)
+        directory = fleet.directory(host)
+        has_copy = damage.snapshot(directory) or any(secret in path.read_bytes() for path in damage.logs(directory))
+        self.show.must(
+            said["part"] in ("standby", "learner") and not said["matched"] and not has_copy,
+            f"a new manager of the release gets nothing: it is a {said['part']}, with record {said['matched']}",
+        )
+        fleet.start(host, self.new)
+        self.ids = None
+        self.compare("that manager is upgraded, and votes")
+
+
+def raised(fleet):
+    """Whether any node has ever logged that the cluster version rose."""
+    fleet.cluster.read()
+    return any(node.events(RAISED) for node in fleet.cluster.all)
+
+
+def raft_files(directory):
+    return {path: hashlib.sha256(path.read_bytes()).digest() for path in directory.glob("raft/*/*") if path.is_file()}

@@ -1,0 +1,79 @@
+"""Stories: this build opens the data directories of the releases, and restores their backups.
+
+python3 -m tests.compat.stories [-k WORD]
+"""
+
+import json
+import unittest
+
+import net
+
+from tests.compat import contents
+from tests.compat.releases import FIXTURES, RELEASES
+from tests.robustness import snapshots
+from tests.robustness.story import Story
+
+NAMES = sorted({release.commit for release in RELEASES} | {path.name for path in FIXTURES.iterdir()})
+
+
+class Fixtures(Story):
+    def test_each_data_directory_opens_whole(self):
+        for name in NAMES:
+            with self.subTest(name):
+                self.open(FIXTURES / name)
+
+    def test_each_backup_is_restored_whole(self):
+        for name in NAMES:
+            with self.subTest(name):
+                self.restore(FIXTURES / name)
+
+    def open(self, fixture):
+        old, fleet = json.loads((fixture / "answers.json").read_text()), self.fleet(1)
+        (host,) = fleet.hosts
+        fleet.directory(host).mkdir()
+        net.sh("tar", "--extract", "--file", fixture / "data.tar.xz", "--directory", fleet.directory(host))
+        fleet.begin()
+        self.continues(fleet, host, old)
+        self.assertEqual(fleet.put(host, "new", b"1"), old["revision"] + 1)
+        # The data must also survive in the files that this build writes.
+        snapshots.force(fleet)
+        fleet.restart(host)
+        self.continues(fleet, host, old)
+        self.leases_own_their_entries(fleet, host, old)
+
+    def restore(self, fixture):
+        old, fleet = json.loads((fixture / "answers.json").read_text()), self.fleet(3)
+        first, *others = fleet.hosts
+        fleet.start(first)
+        fleet.succeed(first, "restore", fixture / "backup")
+        for host in others:
+            fleet.start(host)
+        fleet.wait_whole()
+        for host in fleet.hosts:
+            fleet.lead(host)
+            self.answers(fleet, host, old["consistent"])
+        self.assertGreater(fleet.get(first, "/v1/leader")["revision"], old["leader"]["revision"] + 2**40)
+        self.assertGreater(fleet.put(first, "new", b"1"), old["revision"])
+        self.leases_own_their_entries(fleet, first, old)
+
+    def continues(self, fleet, host, old):
+        self.answers(fleet, host, old["shared"] | old["consistent"] | old["history"])
+        leader, views = fleet.get(fleet.leader(), "/v1/leader"), fleet.get(host, "/v1/views")["views"]
+        self.assertEqual((leader["id"], leader["cluster_id"]), (old["leader"]["id"], old["leader"]["cluster_id"]))
+        self.assertGreaterEqual(leader["revision"], old["leader"]["revision"])
+        self.assertEqual(contents.differences(old["views"], views[: len(old["views"])]), [])
+        self.assertEqual(fleet.events(host, "copy_damaged") + fleet.events(host, "managers_log_cut"), [])
+
+    def answers(self, fleet, host, expected):
+        self.assertEqual(contents.differences(expected, contents.read(fleet, host, expected)), [])
+
+    def leases_own_their_entries(self, fleet, host, old):
+        entries = [entry for answer in old["consistent"].values() for entry in answer.get("entries", [])]
+        for entry in (entry for entry in entries if entry["lease"]):
+            self.assertEqual(fleet.node(host).put(f"/v1/leases/{entry['lease']}", b"")["ttl_ms"], 30 * 86_400_000)
+            contents.delete(fleet.node(host), f"/v1/leases/{entry['lease']}")
+            self.assertNotIn(entry["key"], fleet.entries(host, "consistent"))
+
+
+if __name__ == "__main__":
+    unittest.main()

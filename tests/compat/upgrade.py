@@ -1,0 +1,52 @@
+"""Upgrade: clusters of each release are upgraded to this build, and lose nothing.
+
+`DUI_BIN` selects the binary to upgrade to. The releases are built once, below the target directory.
+"""
+
+import argparse
+
+import lab
+import net
+
+from tests.compat import early_writes
+from tests.compat.releases import RELEASES
+from tests.compat.rolling import Rolling
+from tests.robustness.fleet import Fleet, binary
+
+WAYS = ["rolling", "early-writes"]
+
+
+def main(show, options):
+    # A build can need the network, so it comes before the first namespace.
+    olds = {release: release.binary(show.say) for release in RELEASES if release.commit in options.releases}
+    new, top = binary(), show.dir
+    for release, old in olds.items():
+        for way in options.ways:
+            show.say(f"     from {release.commit}, {way}:")
+            show.binary, show.dir = old, top / f"{release.commit}-{way}"
+            show.dir.mkdir()
+            try:
+                upgrade(show, way, release, old, new)
+            finally:
+                show.end_processes()
+                show.dir = top
+
+
+def upgrade(show, way, release, old, new):
+    lab.enter_namespace()
+    fleet = Fleet(show, net.hosts(show, 4 if way == "rolling" else 3))
+    fleet.begin()
+    if way == "rolling":
+        Rolling(fleet, release, old, new).play()
+    else:
+        early_writes.play(fleet, release, new)
+
+
+if __name__ == "__main__":
+    commits = [release.commit for release in RELEASES]
+    parser = argparse.ArgumentParser(prog="python3 -m tests.compat.upgrade", description=__doc__)
+    parser.add_argument("--releases", nargs="+", choices=commits, default=commits)
+    parser.add_argument("--ways", nargs="+", choices=WAYS, default=WAYS)
+    chosen = parser.parse_args()
+    limits = ["after an upgrade under load, everything is equal; until the version rises, a manager can go back"]
+    lab.run("compat", lambda show: main(show, chosen), limits, namespace=False)

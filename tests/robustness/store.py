@@ -1,0 +1,78 @@
+"""Store: three managers and a worker keep what they acknowledged, under one fault after another.
+
+Clients on each host write, read and watch. One holds a lock, and others try to take it. The faults come in
+random order. Each comes at least once, even if that takes longer than --minutes. `DUI_BIN` selects the binary.
+"""
+
+import argparse
+import itertools
+import random
+import time
+
+import faults
+import histories
+import lab
+import net
+
+from tests.robustness import trials
+from tests.robustness.fleet import Fleet, binary, require
+from tests.robustness.load import Load
+from tests.robustness.stalls import Stalls
+
+
+def main(show, options):
+    show.binary = binary()
+    lab.enter_namespace()
+    hosts = net.hosts(show, 4)
+    with faults.disks(show, hosts[:3], faults.ext4):
+        fleet = Fleet(show, hosts, seed=options.seed)
+        fleet.begin()
+        load = Load(fleet)
+        play(show, fleet, load, options)
+        load.judge(show)
+
+
+def play(show, fleet, load, options):
+    """After each fault, the cluster must become whole again by itself."""
+    stalls, before, count = Stalls(fleet, load), identities(fleet), 0
+    stalls.start()
+    for fault in schedule(options):
+        show.say(f"     {time.strftime('%T', time.gmtime())} {fault}")
+        trials.ALL[fault](trials.Trials(fleet, load, stalls))
+        fleet.wait_whole()
+        load.wait_all_write()
+        load.check()
+        stalls.check()
+        require(identities(fleet) == before, f"the ids were {before}, and are {identities(fleet)}")
+        count += 1
+    histories.end([stalls])
+    minutes = (time.monotonic() - fleet.begun) / 60
+    show.say(
+        f"     {count} faults in {minutes:.1f} minutes without an operator; {len(stalls.examined)} stalls explained"
+    )
+
+
+def schedule(options):
+    chance, end = random.Random(options.seed), time.monotonic() + 60 * options.minutes
+    for round_number in itertools.count():
+        for fault in chance.sample(options.faults, len(options.faults)):
+            if round_number and time.monotonic() > end:
+                return
+            yield fault
+
+
+def identities(fleet):
+    return [fleet.get(fleet.leader(), "/v1/leader")["cluster_id"], *(fleet.node(host).id for host in fleet.hosts)]
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(prog="python3 -m tests.robustness.store", description=__doc__)
+    parser.add_argument("--minutes", type=float, default=20)
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="decides the order of the faults")
+    parser.add_argument("--faults", nargs="+", choices=trials.ALL, default=list(trials.ALL))
+    chosen = parser.parse_args()
+    limits = [
+        f"{len(chosen.faults)} of {len(trials.ALL)} kinds of fault, --minutes {chosen.minutes:g} --seed {chosen.seed}",
+        "linearizable, nothing acknowledged is lost, no operator; after 10 s without a write, the cause is named",
+    ]
+    lab.run("store", lambda show: main(show, chosen), limits, namespace=False)

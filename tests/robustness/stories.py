@@ -1,0 +1,142 @@
+"""Stories: real managers with a bad copy, or with a request that could damage their log.
+
+python3 -m tests.robustness.stories [-k WORD]
+"""
+
+import shutil
+import unittest
+
+from tests.robustness import damage, nested, repair, snapshots
+from tests.robustness.story import Story
+
+PUTS = {f"put/{number:03}": f"value {number}" for number in range(1, 101)}
+CUT_AT = b"put/021"
+
+
+class Puts(Story):
+    def running(self, managers):
+        fleet = self.fleet(managers)
+        fleet.begin()
+        return fleet
+
+    def put_all(self, fleet):
+        """Returns the last revision."""
+        leader = fleet.leader()
+        return max(fleet.put(leader, key, value) for key, value in PUTS.items())
+
+    def values(self, fleet, host):
+        return {key: entry["value"] for key, entry in fleet.entries(host, "consistent", "put/").items()}
+
+    def leads_with_all_puts(self, fleet, host):
+        fleet.wait_whole()
+        fleet.lead(host)
+        self.assertEqual(self.values(fleet, host), PUTS)
+
+
+class HealthyMajority(Puts):
+    def setUp(self):
+        self.three = self.running(3)
+        self.victim, self.other = self.three.followers()
+        self.directory = self.three.directory(self.victim)
+
+    def put_and_end(self, end):
+        self.put_all(self.three)
+        self.three.wait_whole()
+        end(self.victim)
+
+    def is_a_full_voter_again(self):
+        repair.stop_next(self.three, self.victim, self.other)
+        self.leads_with_all_puts(self.three, self.victim)
+
+    def test_a_log_that_is_cut_after_a_clean_stop_is_repaired(self):
+        self.put_and_end(self.three.stop)
+        repair.start_damaged(self.three, self.victim, damage.cut_log_at(self.directory, CUT_AT))
+        self.is_a_full_voter_again()
+
+    def test_a_log_that_is_cut_after_a_crash_is_repaired(self):
+        self.put_and_end(self.three.crash)
+        damage.cut_log_at(self.directory, CUT_AT)
+        repair.start_outdated(self.three, self.victim)
+        self.is_a_full_voter_again()
+
+    def test_a_flipped_bit_in_the_log_is_repaired(self):
+        self.put_and_end(self.three.stop)
+        repair.start_damaged(self.three, self.victim, damage.flip_in_log(self.directory, self.three.chance))
+        self.is_a_full_voter_again()
+
+    def test_a_flipped_bit_in_the_snapshot_is_repaired(self):
+        snapshots.force(self.three)
+        self.put_and_end(self.three.stop)
+        repair.start_damaged(self.three, self.victim, damage.flip_in_snapshot(self.directory, self.three.chance))
+        self.is_a_full_voter_again()
+
+    def test_an_older_copy_of_the_data_directory_is_repaired(self):
+        self.three.stop(self.victim)
+        copy = shutil.copytree(self.directory, self.three.show.dir / "copy")
+        self.three.start(self.victim)
+        self.put_and_end(self.three.stop)
+        damage.put_back(copy, self.directory)
+        repair.start_outdated(self.three, self.victim)
+        self.is_a_full_voter_again()
+
+    def test_a_value_that_differs_in_memory_is_repaired(self):
+        self.put_all(self.three)
+        repair.diverge(self.three, self.victim, is_elected=True)
+        self.leads_with_all_puts(self.three, self.victim)
+
+
+class NoHealthyMajority(Puts):
+    def test_a_manager_does_not_vote_on_a_history_that_it_has_forgotten(self):
+        fleet = self.running(3)
+        whole, (forgetful, behind) = fleet.leader(), fleet.followers()
+        fleet.stop(behind)
+        self.put_all(fleet)
+        fleet.crash(whole)
+        fleet.stop(forgetful)
+        file = damage.cut_log_at(fleet.directory(forgetful), CUT_AT)
+        content = file.read_bytes()
+        fleet.start(forgetful)
+        fleet.start(behind)
+        # The read waits for a leader. If these two elect one, it answers 404.
+        self.assertEqual(fleet.node(behind).answer("GET", "/v1/consistent/put/100")[0], 503)
+        self.assertEqual(fleet.readiness(forgetful)[0], 503)
+        self.assertEqual(file.read_bytes(), content)
+        fleet.start(whole)
+        self.leads_with_all_puts(fleet, forgetful)
+
+    def test_a_single_manager_reports_a_cut_log_and_recover_saves_the_readable_part(self):
+        fleet = self.running(1)
+        (host,) = fleet.hosts
+        revision, token = self.put_all(fleet), fleet.get(host, "/v1/leader")["revision"]
+        fleet.stop(host)
+        content = damage.cut_log_at(fleet.directory(host), CUT_AT).read_bytes()
+        node = fleet.start(host)
+        self.assertEqual(node.answer("PUT", "/v1/consistent/early", b"1")[0], 503)
+        fleet.wait_event(host, "copy_damaged")
+        self.assertEqual(fleet.readiness(host)[0], 503)
+        fleet.succeed(host, "recover", "--quorum", "--force", "--yes")
+        fleet.wait_ready(host)
+        self.assertEqual(self.values(fleet, host), dict(list(PUTS.items())[:20]))
+        self.assertGreater(fleet.put(host, "later", b"1"), revision)
+        self.assertGreater(fleet.get(host, "/v1/leader")["revision"], token)
+        self.assertTrue(damage.is_kept(content, fleet.directory(host)))
+
+
+class NestedTransactions(Puts):
+    def test_too_many_levels_are_refused_and_the_most_levels_survive_a_restart(self):
+        for managers in (1, 3):
+            with self.subTest(managers=managers):
+                fleet = self.running(managers)
+                for host in fleet.hosts:
+                    nested.require_refusal(host)
+                    self.assertEqual(nested.send(host, nested.LEVELS_MAX, "deep"), (nested.OK, ""))
+                self.put_all(fleet)
+                for host in fleet.hosts:
+                    fleet.restart(host)
+                    self.leads_with_all_puts(fleet, host)
+                    self.assertEqual(fleet.entries(host, "consistent").keys() - PUTS.keys(), {"deep"})
+                    self.assertEqual(fleet.events(host, "copy_damaged"), [])
+
+
+if __name__ == "__main__":
+    unittest.main()
