@@ -128,7 +128,7 @@ async fn swap(world: &World, process: &Process, key: &'static str) -> bool {
 
 // --- requests and responses ---
 
-fn put(key: &str, value: u64) -> PutRequest {
+pub(crate) fn put(key: &str, value: u64) -> PutRequest {
     PutRequest {
         key: key.into(),
         value: value.to_string().into(),

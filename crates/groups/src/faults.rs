@@ -9,6 +9,7 @@ use dui_raft::simulation::spawn;
 use tokio::time::{Instant, timeout};
 
 use crate::process::Process;
+use crate::theme::Theme;
 use crate::world::{MANAGERS, Trouble, World};
 
 /// The duration of the phase in which faults happen.
@@ -100,7 +101,11 @@ async fn change_voters(world: Arc<World>) {
     let Some(leader) = world.leader() else {
         return;
     };
-    let (first, count) = (world.below(5), 1 + world.below(5));
+    let (first, count) = match world.theme {
+        Theme::Damage => (world.below(5), 3 + world.below(3)),
+        Theme::Upgrade => (0, 3 + world.below(3)),
+        _ => (world.below(5), 1 + world.below(5)),
+    };
     let voters = (first..first + count).map(|place| MANAGERS[place as usize % MANAGERS.len()]);
     let voters: BTreeSet<NodeId> = voters.collect();
     let names: Vec<u128> = voters.iter().map(|id| id.0).collect();

@@ -5,16 +5,20 @@
 //! trial. Exit code 1 means that a rule was broken. Exit code 2 means that the arguments are wrong.
 
 mod client;
+mod damage;
 mod faults;
 mod lessee;
 mod life;
 mod process;
 mod record;
+mod rolling;
 mod supervisor;
 #[cfg(test)]
 mod tests;
+mod theme;
 mod time;
 mod trial;
+mod upgrade;
 mod wire;
 mod world;
 

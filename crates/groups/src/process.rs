@@ -13,7 +13,9 @@ use dui_kv::{Change, LeaseIds, Response, Store};
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::state::Command;
 use dui_managers::status::RaftStatus;
+use dui_managers::version::ClusterVersion;
 use dui_raft::group::{Group, GroupError, Transport};
+use dui_raft::repair::LogFault;
 use dui_raft::rpc::Call;
 use dui_raft::simulation::spawn;
 use dui_raft::store::{LogStore, open_on};
@@ -21,8 +23,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::life::Life;
 use crate::time::AgreedTime;
+use crate::upgrade;
+use crate::world::World;
 
-const CLUSTER: ClusterId = ClusterId(7);
+pub(crate) const CLUSTER: ClusterId = ClusterId(7);
 pub(crate) const KIND: ManagerKind = ManagerKind { ephemeral: false };
 /// The size limit for one file of a manager's log, in bytes. The limit is small, so that
 /// each log has several files.
@@ -48,6 +52,10 @@ pub(crate) struct Process {
     pub(crate) id: NodeId,
     pub(crate) group: Group,
     pub(crate) disk: Memory,
+    /// The newest cluster version that its binary knows.
+    pub(crate) binary: ClusterVersion,
+    /// The highest revision that a client had seen when it started.
+    pub(crate) owed: i64,
     life: Arc<Life>,
     time: Arc<AgreedTime>,
 }
@@ -56,22 +64,33 @@ impl Process {
     /// Starts the manager with the data on its disk. `sync_time` returns how
     /// long the next sync takes.
     pub(crate) async fn start(
+        world: &World,
         id: NodeId,
         disk: Memory,
         life: Arc<Life>,
         transport: Arc<dyn Transport>,
         sync_time: impl Fn() -> Duration + Send + 'static,
-    ) -> Result<Self, GroupError> {
-        let opened = open_on(Arc::new(disk.clone()), Path::new("raft"), FILE_BYTES)?;
+    ) -> Result<Self, LogFault> {
+        let (binary, owed) = (world.binary(id), world.record().revision());
+        let opened = open_on(Arc::new(disk.clone()), Path::new("raft"), FILE_BYTES)
+            .map_err(|error| LogFault::from(&error))?;
         spawn(write(opened.log.clone(), life.clone(), sync_time));
-        let group = Group::start_on(CLUSTER, id, opened, transport, Duration::ZERO).await?;
-        group.loaded().await?;
+        let group = match binary == ClusterVersion::NEWEST {
+            true => Group::start_on(CLUSTER, id, opened, transport, Duration::ZERO).await,
+            false => Group::start_older(CLUSTER, id, opened, transport).await,
+        };
+        let group = group.map_err(|error| LogFault::from(&error))?;
+        if let Err(error) = group.loaded().await {
+            return Err(group.fault().unwrap_or_else(|| LogFault::from(&error)));
+        }
         let time = Arc::new(AgreedTime::new());
         group.observe(time.clone());
         Ok(Self {
             id,
             group,
             disk,
+            binary,
+            owed,
             life,
             time,
         })
@@ -94,6 +113,10 @@ impl Process {
         self.group.agreed().borrow().state.kv().clone()
     }
 
+    pub(crate) fn revision(&self) -> i64 {
+        self.group.agreed().borrow().state.kv().revision()
+    }
+
     /// Waits until the group stops by itself. Returns the reason.
     pub(crate) async fn stopped(&self) -> String {
         let mut watch = self.group.watch_status();
@@ -112,6 +135,9 @@ impl Process {
     }
 
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Failure> {
+        if self.binary < ClusterVersion::ENTRIES {
+            return Err(Failure::Undone);
+        }
         let command = dui_kv::Command {
             now_ms: self.time.now_ms(),
             change: Some(change),
@@ -156,6 +182,12 @@ impl Process {
         let Ok(Some(call)) = Call::decode(request) else {
             panic!("a group sends nothing else");
         };
+        if self.binary < ClusterVersion::NEWEST {
+            return self
+                .life
+                .within(upgrade::answer(self, from, &call, request))
+                .await;
+        }
         self.life.within(self.group.serve(from, call)).await
     }
 

@@ -60,6 +60,11 @@ impl Record {
         self.histories.values().map(Vec::len).sum()
     }
 
+    /// The highest revision that any client has seen.
+    pub(crate) fn revision(&self) -> i64 {
+        self.revision
+    }
+
     /// Everything that has happened, in order.
     pub(crate) fn story(&self) -> &[String] {
         &self.story

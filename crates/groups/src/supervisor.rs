@@ -4,10 +4,14 @@ use std::sync::Arc;
 
 use dui_core::NodeId;
 use dui_disk::memory::Memory;
+use dui_raft::group::Fitness;
+use dui_raft::repair::LogFault;
 use dui_raft::simulation::spawn;
 
+use crate::damage;
 use crate::life::Life;
 use crate::process::Process;
+use crate::theme::Theme;
 use crate::wire::Wire;
 use crate::world::World;
 
@@ -22,6 +26,16 @@ const ONE_FAILS_OF: u64 = 4;
 /// It includes the operations during the start of the process.
 const CALLS: u64 = 300;
 
+/// A repair makes about this many calls to the disk.
+const REPAIR_CALLS: u64 = 25;
+
+/// How a process has ended.
+enum End {
+    NotStarted,
+    Died,
+    Damaged(String),
+}
+
 /// Runs the manager until the end of the simulation.
 pub(crate) async fn supervise(world: Arc<World>, id: NodeId) {
     let mut disk = Memory::default();
@@ -29,15 +43,52 @@ pub(crate) async fn supervise(world: Arc<World>, id: NodeId) {
         if world.is_troubled() && world.below(ONE_FAILS_OF) == 0 {
             disk.crash_after(Some(world.below(CALLS) as usize));
         }
-        run(&world, id, &disk).await;
-        disk = world.after_crash(&disk);
+        let ended = run(&world, id, &disk).await;
+        let earlier = world.trouble().earlier.take();
+        disk = match ended {
+            End::Died if takes_damage(&world, id) => {
+                let left = damage::after_kill(&disk);
+                damage::strike(&world, id, &left);
+                left
+            }
+            End::Damaged(why) => {
+                let left = damage::after_kill(&disk);
+                if world.is_troubled() && world.below(ONE_FAILS_OF) == 0 {
+                    left.crash_after(Some(world.below(REPAIR_CALLS) as usize));
+                }
+                damage::repair(&world, id, &left, &why).await;
+                world.after_crash(&left)
+            }
+            End::Died | End::NotStarted => earlier.unwrap_or_else(|| world.after_crash(&disk)),
+        };
+        while world.trouble().stopped.contains(&id) {
+            world.wait(SOON_MS).await;
+        }
         let is_soon = world.below(2) == 0;
         world.wait(if is_soon { SOON_MS } else { LATER_MS }).await;
     }
 }
 
+/// Decides whether the files of this manager are damaged now. All other copies must be whole.
+fn takes_damage(world: &World, id: NodeId) -> bool {
+    let mut damaged = world.damaged();
+    let is_whole = |other| {
+        world
+            .process(other)
+            .is_some_and(|it| it.group.fitness() == Fitness::Fit)
+    };
+    let takes = world.theme == Theme::Damage
+        && world.is_troubled()
+        && damaged.is_none_or(|last| last == id || is_whole(last))
+        && world.below(2) == 0;
+    if takes {
+        *damaged = Some(id);
+    }
+    takes
+}
+
 /// Starts a process, and waits until it dies.
-async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) {
+async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) -> End {
     let life = Arc::<Life>::default();
     let wire = Wire {
         from: id,
@@ -54,19 +105,33 @@ async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) {
             world.record().complain("processes", what);
         }
     };
-    let starting = Process::start(id, disk.clone(), life.clone(), Arc::new(wire), sync_time);
+    let starting = Process::start(
+        world,
+        id,
+        disk.clone(),
+        life.clone(),
+        Arc::new(wire),
+        sync_time,
+    );
     let process = match starting.await {
         Ok(process) => Arc::new(process),
-        Err(error) => return complain(format!("does not start: {error}")),
+        Err(LogFault::Damaged(why)) => return End::Damaged(why),
+        Err(error) => {
+            complain(format!("does not start: {error}"));
+            return End::NotStarted;
+        }
     };
     world.tell(&format!("{} runs", id.0));
     world.add(process.clone());
     spawn(process.clone().lead(world.renews_leases));
-    if let Some(why) = life.within(process.stopped()).await {
+    let stopped = life.within(process.stopped()).await;
+    let fault = process.group.fault();
+    if let Some(why) = stopped.filter(|_| fault.is_none()) {
         complain(format!("stops by itself: {why}"));
-        process.kill();
     }
+    process.kill();
     world.tell(&format!("{} is gone", id.0));
     world.remove(id);
     spawn(async move { process.group.stop().await });
+    fault.map_or(End::Died, |fault| End::Damaged(fault.to_string()))
 }

@@ -77,3 +77,28 @@ fn a_write_that_is_acknowledged_before_the_sync_is_found() {
 fn a_lease_that_starts_anew_at_each_leader_is_found() {
     is_found("lease-restart", &["leases"]);
 }
+
+#[test]
+fn a_lost_tail_that_passes_for_a_crash_is_found() {
+    is_found("trusted-tail", &["registers", "revisions"]);
+}
+
+#[test]
+fn a_vote_during_a_repair_is_found() {
+    is_found("forgetful-vote", &["registers", "revisions"]);
+}
+
+#[test]
+fn a_wrong_copy_that_stays_is_found() {
+    is_found("ignored-hash", &["repairs"]);
+}
+
+#[test]
+fn a_voter_that_is_ready_too_soon_is_found() {
+    is_found("hasty-readiness", &["readiness"]);
+}
+
+#[test]
+fn a_version_that_rises_too_soon_is_found() {
+    is_found("assumed-version", &["versions"]);
+}

@@ -10,27 +10,30 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_kv::Store;
-use dui_raft::simulation::{Bug, seeded, spawn};
+use dui_managers::version::ClusterVersion;
+use dui_raft::group::Fitness;
+use dui_raft::simulation::{Bug, CopyBug, seeded, spawn};
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{self, KEYS, Wish};
 use crate::faults::{self, CHANGE_MAX};
-use crate::lessee;
 use crate::process::{KIND, Process};
 use crate::record::Broken;
 use crate::supervisor::supervise;
+use crate::theme::Theme;
 use crate::world::{MANAGERS, World};
+use crate::{lessee, rolling, upgrade};
 
 /// These managers create the group.
-const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+pub(crate) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const CLIENTS: usize = 4;
 const LESSEES: i64 = 2;
 /// The number of lease ids that are reserved for each client that takes leases (*lessee*).
 const LEASES_EACH: i64 = 1_000;
 /// The longest time that a trial waits for a condition, such as the election of a leader.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(90);
 /// The time between two checks while a trial waits for a condition.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
@@ -39,21 +42,28 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 pub(crate) enum Mistake {
     /// A mistake in the crate `dui-raft`.
     Group(&'static str, Bug),
+    /// A mistake of that crate in the care for a copy.
+    Copy(&'static str, CopyBug),
     /// Each new leader renews all leases.
     LeaseRestart,
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 4] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("leader-restore", Bug::LeaderRestore),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::LeaseRestart,
+        Self::Copy("trusted-tail", CopyBug::TrustedTail),
+        Self::Copy("forgetful-vote", CopyBug::ForgetfulVote),
+        Self::Copy("ignored-hash", CopyBug::IgnoredHash),
+        Self::Copy("hasty-readiness", CopyBug::HastyReadiness),
+        Self::Copy("assumed-version", CopyBug::AssumedVersion),
     ];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Group(name, _) => name,
+            Self::Group(name, _) | Self::Copy(name, _) => name,
             Self::LeaseRestart => "lease-restart",
         }
     }
@@ -76,6 +86,10 @@ pub(crate) fn play(seed: u64, mistake: Option<Mistake>) -> Played {
         Some(Mistake::Group(_, bug)) => Some(bug),
         _ => None,
     });
+    CopyBug::make(match mistake {
+        Some(Mistake::Copy(_, bug)) => Some(bug),
+        _ => None,
+    });
     let renews_leases = mistake == Some(Mistake::LeaseRestart);
     let mut runtime = Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build();
@@ -85,7 +99,12 @@ pub(crate) fn play(seed: u64, mistake: Option<Mistake>) -> Played {
         let world = Arc::new(World::new(seed, renews_leases));
         if let Err(broken) = run(&world).await {
             for process in world.processes() {
-                world.tell(&format!("{} has {:?}", process.id.0, process.status()));
+                world.tell(&format!(
+                    "{} is {:?}: {:?}",
+                    process.id.0,
+                    process.group.fitness(),
+                    process.status()
+                ));
             }
             world.record().complain(broken.rule, broken.what);
         }
@@ -100,13 +119,23 @@ pub(crate) fn play(seed: u64, mistake: Option<Mistake>) -> Played {
 }
 
 async fn run(world: &Arc<World>) -> Result<(), Broken> {
+    if world.theme == Theme::Upgrade {
+        upgrade::prepare(world);
+    }
     for id in MANAGERS {
         spawn(supervise(world.clone(), id));
     }
     found(world).await?;
-    let clients = start_clients(world);
-    world.begin_trouble();
-    faults::happen(world).await;
+    let mut clients = start_clients(world);
+    if world.theme == Theme::Upgrade {
+        clients.push(spawn(upgrade::happen(world.clone())));
+    }
+    if world.theme == Theme::Rolling {
+        rolling::happen(world).await?;
+    } else {
+        world.begin_trouble();
+        faults::happen(world).await;
+    }
     world.tell("everything works again");
     world.end_trouble();
     until("a leader serves reads", async || recover(world).await).await?;
@@ -114,6 +143,9 @@ async fn run(world: &Arc<World>) -> Result<(), Broken> {
     for client in clients {
         let ended = client.await;
         ended.map_err(|panic| broken("clients", panic.to_string()))?;
+    }
+    if world.theme == Theme::Rolling {
+        rolling::corrupt(world).await?;
     }
     for key in KEYS {
         let read = async || client::fulfil(world, key, Wish::Read).await;
@@ -151,7 +183,7 @@ fn start_clients(world: &Arc<World>) -> Vec<JoinHandle<()>> {
 // --- after the faults ---
 
 /// Waits until a condition holds.
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Result<(), Broken> {
+pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Result<(), Broken> {
     let holding = async {
         while !holds().await {
             sleep(LOOK_EVERY).await;
@@ -161,7 +193,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Result<(), B
     held.map_err(|_| broken("recovery", format!("never: {what}")))
 }
 
-fn broken(rule: &'static str, what: String) -> Broken {
+pub(crate) fn broken(rule: &'static str, what: String) -> Broken {
     Broken { rule, what }
 }
 
@@ -190,14 +222,20 @@ async fn has_no_lease(world: &World) -> bool {
     store.is_some_and(|store| store.leases().next().is_none())
 }
 
-/// Whether all voters have applied the last record of the leader.
+/// Whether all voters are fit, at the newest version, and have applied the last record of the leader.
 fn is_settled(world: &World) -> bool {
     let Some(leader) = world.leader() else {
         return false;
     };
     let status = leader.status();
     let mut voters = status.voters.iter().map(|id| world.process(*id));
-    voters.all(|voter| voter.is_some_and(|voter| voter.status().applied == status.last))
+    voters.all(|voter| {
+        voter.is_some_and(|voter| {
+            voter.status().applied == status.last
+                && voter.group.fitness() == Fitness::Fit
+                && voter.group.version() == ClusterVersion::NEWEST
+        })
+    })
 }
 
 /// Checks that two managers have the same entries if they have applied the same log records.

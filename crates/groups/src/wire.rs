@@ -10,7 +10,9 @@ use dui_raft::simulation::spawn;
 use tokio::time::timeout;
 
 use crate::life::Life;
+use crate::theme::Theme;
 use crate::world::World;
+use crate::{rolling, upgrade};
 
 /// The longest normal delay of a heartbeat, in ms. Heartbeats are deliberately faster than requests
 /// with records. So in some trials, a majority acknowledges a leader's heartbeat before it
@@ -54,7 +56,13 @@ impl Wire {
         if world.repeats() {
             spawn(repeat(world.clone(), self.from, to, request.clone()));
         }
-        let answer = world.process(to)?.answer(self.from, &request).await?;
+        let process = world.process(to)?;
+        let answer = process.answer(self.from, &request).await?;
+        match world.theme {
+            // An older leader writes no record for a manager that starts.
+            Theme::Upgrade => upgrade::judge(&world, &process),
+            _ => rolling::judge(&world, &process),
+        }
         world.travel(to, self.from, usual_ms).await;
         Some(answer)
     }

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_disk::memory::Memory;
+use dui_managers::version::ClusterVersion;
 use dui_sim::Dice;
 use tokio::time::sleep;
 
 use crate::process::Process;
 use crate::record::Record;
+use crate::theme::Theme;
 
 /// All managers.
 pub(crate) const MANAGERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
@@ -36,12 +38,21 @@ pub(crate) struct Trouble {
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
     /// The disks of these managers are slow.
     pub(crate) slow: BTreeSet<NodeId>,
+    /// The disks of these managers finish no write.
+    pub(crate) hung: BTreeSet<NodeId>,
+    /// These managers are not started again.
+    pub(crate) stopped: BTreeSet<NodeId>,
+    /// The next manager that dies gets this disk in the place of its own.
+    pub(crate) earlier: Option<Memory>,
 }
 
 /// Everything that the managers and clients of a trial share.
 pub(crate) struct World {
     /// Whether each new leader renews all leases. This is a deliberate mistake.
     pub(crate) renews_leases: bool,
+    pub(crate) theme: Theme,
+    damaged: Mutex<Option<NodeId>>,
+    binaries: Mutex<BTreeMap<NodeId, ClusterVersion>>,
     dice: Mutex<Dice>,
     running: Mutex<BTreeMap<NodeId, Arc<Process>>>,
     trouble: Mutex<Trouble>,
@@ -56,6 +67,9 @@ impl World {
     pub(crate) fn new(seed: u64, renews_leases: bool) -> Self {
         Self {
             renews_leases,
+            theme: Theme::of(seed),
+            damaged: Mutex::default(),
+            binaries: Mutex::default(),
             dice: Mutex::new(Dice::new(seed)),
             running: Mutex::default(),
             trouble: Mutex::default(),
@@ -96,6 +110,23 @@ impl World {
         lock(&self.running).values().cloned().collect()
     }
 
+    /// The manager whose copy was damaged last.
+    pub(crate) fn damaged(&self) -> MutexGuard<'_, Option<NodeId>> {
+        lock(&self.damaged)
+    }
+
+    /// The versions of the installed binaries. A manager that is not listed has the newest.
+    pub(crate) fn binaries(&self) -> MutexGuard<'_, BTreeMap<NodeId, ClusterVersion>> {
+        lock(&self.binaries)
+    }
+
+    pub(crate) fn binary(&self, id: NodeId) -> ClusterVersion {
+        self.binaries()
+            .get(&id)
+            .copied()
+            .unwrap_or(ClusterVersion::NEWEST)
+    }
+
     /// A random running manager.
     pub(crate) fn any(&self) -> Option<Arc<Process>> {
         let all = self.processes();
@@ -119,6 +150,9 @@ impl World {
 
     /// A random duration for the next sync of this manager.
     pub(crate) fn sync_time(&self, id: NodeId) -> Duration {
+        if self.trouble().hung.contains(&id) {
+            return Duration::from_secs(3_600);
+        }
         let is_slow = lock(&self.trouble).slow.contains(&id);
         let most_ms = if is_slow { SLOW_SYNC_MS } else { SYNC_MS };
         Duration::from_millis(1 + self.below(most_ms))

@@ -25,6 +25,8 @@ mod parts;
 mod peers;
 mod probes;
 mod room;
+#[cfg(feature = "simulation")]
+mod simulated;
 mod status;
 mod transport;
 mod version;
@@ -183,20 +185,6 @@ impl Group {
         let group = Self::start_raft(cluster, me, store, transport, floor).await?;
         Types::spawn(Box::pin(group.clone().do_duties()));
         Ok(group)
-    }
-
-    /// Starts a group that, like an older binary, neither compares copies nor raises the version.
-    ///
-    /// # Errors
-    /// [`GroupError`].
-    #[cfg(feature = "simulation")]
-    pub async fn start_older(
-        cluster: ClusterId,
-        me: NodeId,
-        store: Opened,
-        transport: Arc<dyn Transport>,
-    ) -> Result<Self, GroupError> {
-        Self::start_raft(cluster, me, store, transport, Duration::ZERO).await
     }
 
     async fn start_raft(

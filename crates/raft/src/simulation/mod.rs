@@ -15,6 +15,7 @@ use std::time::Duration;
 
 // This import path of `TokioRuntime` is deprecated. The file `runtime.rs` explains why it is still
 // used.
+use dui_managers::version::ClusterVersion;
 #[allow(deprecated)]
 use openraft::impls::TokioRuntime;
 use openraft::rt::deterministic_rng::DeterministicRng;
@@ -22,6 +23,8 @@ use openraft::{AsyncRuntime, OptionalSend};
 use tokio::task::JoinHandle;
 
 pub use crate::bugs::{Bug, CopyBug};
+use crate::rpc::{Call, Request};
+use crate::types;
 
 /// The runtime of tokio, with randomness from a seed.
 type Seeded = DeterministicRng<TokioRuntime>;
@@ -111,5 +114,19 @@ impl AsyncRuntime for Runtime {
         F: Future<Output = T>,
     {
         self.0.block_on(future)
+    }
+}
+
+/// The first cluster version that can read this call.
+pub fn version_of(call: &Call) -> ClusterVersion {
+    match call.request() {
+        None => ClusterVersion::ANNOUNCED,
+        Some(Request::SnapshotPart(..)) => ClusterVersion::ENTRIES,
+        Some(Request::Append(append)) => append
+            .entries
+            .iter()
+            .map(types::version_of)
+            .fold(ClusterVersion::FIRST, Ord::max),
+        Some(_) => ClusterVersion::FIRST,
     }
 }

@@ -1,0 +1,116 @@
+//! Rolling: takes out one voter after the other, and trusts nothing but their fitness.
+//!
+//! The rule: if a restarted voter is fit, the next one may be stopped.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dui_core::NodeId;
+use dui_kv::Change;
+use dui_managers::state::Command;
+use dui_raft::group::Fitness;
+use tokio::time::Instant;
+
+use crate::client::{self, KEYS};
+use crate::damage;
+use crate::process::Process;
+use crate::record::Broken;
+use crate::trial::{FOUNDERS, broken, until};
+use crate::world::World;
+
+/// The longest time without a write after a voter is taken out. It allows for noticing a disk that
+/// hangs, and for two elections.
+const GAP_MAX: Duration = Duration::from_secs(8);
+
+/// A fit manager has every write that a client saw before the manager's start.
+pub(crate) fn judge(world: &World, process: &Process) {
+    let (has, owed) = (process.revision(), process.owed);
+    if has < owed && process.group.fitness() == Fitness::Fit {
+        let what = format!(
+            "{} is fit at revision {has}, and started at {owed}",
+            process.id.0
+        );
+        world.record().complain("readiness", what);
+    }
+}
+
+pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
+    until("all are fit", async || {
+        FOUNDERS.iter().all(|id| fit(world, *id).is_some())
+    })
+    .await?;
+    for id in FOUNDERS {
+        let process = world
+            .process(id)
+            .ok_or_else(|| broken("processes", format!("{} is gone", id.0)))?;
+        let (how, earlier) = (world.below(4), damage::after_kill(&process.disk));
+        if how == 0 {
+            world.tell(&format!("the disk of {} hangs", id.0));
+            world.trouble().hung.insert(id);
+            write(world).await?;
+        } else if how == 1 && !process.leads() {
+            write(world).await?;
+            world.tell(&format!("{} gets an earlier copy of its disk", id.0));
+            *world.damaged() = Some(id);
+            world.trouble().earlier = Some(earlier);
+        }
+        world.trouble().stopped.insert(id);
+        process.kill();
+        write(world).await?;
+        world.trouble().stopped.clear();
+        world.trouble().hung.clear();
+        until("the voter is fit", async || fit(world, id).is_some()).await?;
+    }
+    Ok(())
+}
+
+/// Changes a value in the memory of one voter, and waits until it has a new copy. No client reads
+/// meanwhile: until the next check, the voter may serve that value.
+pub(crate) async fn corrupt(world: &World) -> Result<(), Broken> {
+    let [id, other] = [0; 2].map(|_| FOUNDERS[world.below(3) as usize]);
+    let (Some(process), Some(leader)) = (world.process(id), world.leader()) else {
+        return Err(broken("processes", "a voter or the leader is gone".into()));
+    };
+    world.tell(&format!("the memory of {} changes", id.0));
+    *world.damaged() = Some(id);
+    let change = Some(Change::Put(client::put(KEYS[0], u64::MAX)));
+    let command = Command::Kv(dui_kv::Command { now_ms: 0, change });
+    // If the leader stays, the periodic check must find it.
+    let done = process
+        .group
+        .corrupt(command)
+        .await
+        .and(leader.group.hand_over(other).await);
+    done.map_err(|error| broken("processes", error.to_string()))?;
+    let is_new = async || fit(world, id).is_some_and(|now| !Arc::ptr_eq(&now, &process));
+    until("the wrong copy is replaced", is_new)
+        .await
+        .map_err(|never| broken("repairs", never.what))
+}
+
+fn fit(world: &World, id: NodeId) -> Option<Arc<Process>> {
+    world
+        .process(id)
+        .filter(|process| process.group.fitness() == Fitness::Fit)
+}
+
+/// Waits until a write succeeds on a leader whose disk works.
+async fn write(world: &World) -> Result<(), Broken> {
+    let began = Instant::now();
+    let is_written = async || {
+        let Some(leader) = world.leader() else {
+            return false;
+        };
+        let hangs = world.trouble().hung.contains(&leader.id);
+        !hangs
+            && leader
+                .write(Change::Put(client::put("rolling", 0)))
+                .await
+                .is_ok()
+    };
+    until("a write succeeds", is_written).await?;
+    match began.elapsed() {
+        gap if gap > GAP_MAX => Err(broken("readiness", format!("no write for {gap:?}"))),
+        _ => Ok(()),
+    }
+}

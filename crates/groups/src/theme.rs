@@ -1,0 +1,29 @@
+//! Theme: which faults a trial plays beside crashes, partitions and changes of the voters.
+//!
+//! Not all faults go together. For example, nothing can repair the only voter.
+
+/// The faults of a trial.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Theme {
+    /// No further faults, and any number of voters.
+    Plain,
+    /// Files are damaged, of one manager at a time. See `damage`.
+    Damage,
+    /// The managers begin with an older binary. See `upgrade`.
+    Upgrade,
+    /// No random faults, but one voter after the other is taken out. See `rolling`.
+    Rolling,
+}
+
+impl Theme {
+    pub(crate) fn of(seed: u64) -> Self {
+        const TURNS: &[Theme] = &[
+            Theme::Plain,
+            Theme::Damage,
+            Theme::Upgrade,
+            Theme::Damage,
+            Theme::Rolling,
+        ];
+        TURNS[seed as usize % TURNS.len()]
+    }
+}
