@@ -20,6 +20,10 @@ pub(crate) enum Bug {
     TrustsNews,
     /// A manager always waits for an operator if its cluster has lost its majority.
     NeverContinuesAlone,
+    /// A leader that is leaving reports no cluster, so a new manager cannot join and replace it.
+    LeaverHidesCluster,
+    /// A manager without a cluster waits for its next routine check when it meets a voter.
+    JoinsLate,
 }
 
 /// The deliberate mistake that a test has switched on, if any. Outside of tests, there is

@@ -26,7 +26,7 @@ impl Manager {
             }
             Request::Status => {
                 let group = self.facts.own_group(self.group.written);
-                let (observed, departing) = (&self.facts.observed, self.leaving.departing);
+                let (observed, departing) = (&self.facts.observed, self.hides_cluster());
                 let status = self
                     .join
                     .status(&self.bootstrap, group, observed, departing);

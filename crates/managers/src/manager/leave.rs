@@ -1,8 +1,22 @@
 //! Leave: a manager hands over its duties before its process exits.
 
 use super::{Manager, Output, Reply, Ticket};
+use crate::bugs::Bug;
 
 impl Manager {
+    /// Whether this manager reports no cluster to others, so that no leader makes it a voter.
+    ///
+    /// A leader that is leaving still reports its cluster. Ann is the only voter, and Bo has just
+    /// started. Ann waits until Bo has joined, and Bo joins only when a voter names the cluster. If
+    /// Ann did not name it, each would wait for the other, and the data would end with Ann.
+    pub(super) fn hides_cluster(&self) -> bool {
+        let seeks_successor = self.leadership.is_some()
+            && self.leaving.prepares
+            && !self.leaving.given_up
+            && !self.join.bugs.has(Bug::LeaverHidesCluster);
+        self.leaving.departing && !seeks_successor
+    }
+
     /// Hands over leadership. If this manager will get a new id at its next start, it also gives up
     /// its vote.
     pub(super) fn depart(&mut self, ticket: Option<Ticket>) {
@@ -31,6 +45,7 @@ impl Manager {
     /// request to leave. If `ticket` is `None`, an operator or a recovery has reset this manager,
     /// and the manager stops its Raft group.
     pub(super) fn handle_departed(&mut self, ticket: Option<Ticket>) {
+        self.leaving.prepares = false;
         match ticket {
             Some(ticket) => self.push(Output::Reply(ticket, Reply::Departed)),
             None => self.drop_group(),

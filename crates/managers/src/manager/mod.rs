@@ -28,6 +28,7 @@ use std::time::Duration;
 use dui_core::{ClusterName, Event, ForgetReason, Member, MemberState, NodeId, Now, Role};
 
 use crate::bootstrap::{Bootstrap, Record};
+use crate::bugs::Bug;
 use crate::ids::ClusterId;
 use crate::join::{self, Join, is_manager_here};
 use crate::leadership::Leadership;
@@ -280,6 +281,12 @@ impl Manager {
         };
         if concerns_managers {
             self.asked.polling.note_change(now.mono);
+            // The news of a leader can arrive before the leader is in the member list. Join at
+            // once, because a leader that is leaving waits for less than one routine check.
+            let seeks = self.setup.manager && self.stage() == Stage::Idle;
+            if seeks && !self.join.bugs.has(Bug::JoinsLate) {
+                self.wake_in(Duration::ZERO);
+            }
         }
         self.note_change();
     }

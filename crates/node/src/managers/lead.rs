@@ -254,11 +254,17 @@ impl Departure {
     pub(crate) async fn go(mut self, ticket: Option<Ticket>, sender: mpsc::Sender<Message>) {
         let by = Instant::now() + DEPART_MAX;
         let going = async {
-            if self.group.watch_status().status().leads {
+            let before = self.group.watch_status().status();
+            if before.leads {
                 if self.ephemeral {
                     // Wait until another manager has replaced this manager as a voter. Otherwise,
                     // the next leader might be the only voter.
                     let _ = timeout(PREPARE_MAX, &mut self.prepared).await;
+                    // The new voter may have appeared only during this wait.
+                    let voters = self.group.watch_status().status().voters;
+                    self.others.extend(voters.difference(&before.voters));
+                    self.others.sort_unstable();
+                    self.others.dedup();
                 }
                 self.hand_over(by).await?;
             }

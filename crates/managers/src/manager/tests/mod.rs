@@ -42,6 +42,21 @@ fn managers_with_unlike_disks_create_one_cluster_or_say_why_not_and_elect_a_lead
 }
 
 #[test]
+fn a_cluster_outlives_its_only_voter_however_soon_that_one_leaves() {
+    let wrongs = |bug: Option<Bug>| {
+        let towns = (0..1_000).map(move |seed| Town::on_loopback(seed, bug.map(Mistake::Rule)));
+        towns.filter_map(|town| town.lose_the_first().err())
+    };
+    if let Some(wrong) = wrongs(None).next() {
+        panic!("{wrong}");
+    }
+    for bug in [Bug::LeaverHidesCluster, Bug::JoinsLate] {
+        let found = wrongs(Some(bug)).any(|wrong| wrong.contains("the cluster has ended"));
+        assert!(found, "{bug:?} shows in no life of a town");
+    }
+}
+
+#[test]
 fn the_town_finds_each_rule_that_is_taken_out() {
     type Begin = fn(u64, Option<Mistake>) -> Town;
     let (loopback, unlike): (Begin, Begin) = (Town::on_loopback, Town::of_unlike);

@@ -18,6 +18,7 @@
 //! leader.
 
 mod checks;
+mod departures;
 mod disks;
 mod groups;
 mod outputs;
@@ -82,6 +83,10 @@ pub(super) struct Town {
     random: u64,
     now: Duration,
     calm: bool,
+    /// Whether no process crashes, although messages are late.
+    spared: bool,
+    /// The managers that are leaving, and when each one stops waiting for a replacement.
+    departures: BTreeMap<NodeId, Duration>,
     loopback: bool,
     /// Whether some managers have no disk, and some have a slow one.
     unlike: bool,
@@ -180,6 +185,8 @@ impl Town {
             random: seed,
             now: Duration::ZERO,
             calm: false,
+            spared: false,
+            departures: BTreeMap::new(),
             loopback,
             unlike: false,
             mistake,
@@ -299,6 +306,9 @@ impl Town {
 
     /// Crashes a process. This can happen at any moment, even between two outputs.
     fn crash(&mut self, id: NodeId) {
+        if self.spared {
+            return;
+        }
         if self.unlike && is_ephemeral(id) {
             // If only some managers have a disk, never crash a manager that has no disk. Its votes
             // would be lost, and the cluster could not continue without an operator.
@@ -315,6 +325,9 @@ impl Town {
         let Some(id) = self.somebody() else {
             return;
         };
+        if self.chance(2) == 0 {
+            return self.depart(id);
+        }
         if let Some(cluster) = self.runs_what(id)
             && self.works(cluster)
         {
@@ -330,15 +343,19 @@ impl Town {
                 group.voters.insert(successor);
                 self.give(successor, Input::Wanted(cluster));
             }
-            let group = self.groups.get_mut(&cluster).unwrap();
-            if group.voters.len() > 1 {
-                group.voters.remove(&id);
-                group.state.note_voters();
-                let leader = group.leader.unwrap_or(id);
-                self.spread(cluster, leader);
-            }
+            self.give_up_vote(cluster, id);
         }
         self.end(id, MemberState::Left, false);
+    }
+
+    fn give_up_vote(&mut self, cluster: ClusterId, id: NodeId) {
+        let group = self.groups.get_mut(&cluster).unwrap();
+        if group.voters.len() > 1 {
+            group.voters.remove(&id);
+            group.state.note_voters();
+            let leader = group.leader.unwrap_or(id);
+            self.spread(cluster, leader);
+        }
     }
 
     fn end(&mut self, id: NodeId, how: MemberState, keeps_disk: bool) {
@@ -374,6 +391,9 @@ impl Town {
         self.tell("nothing more happens".into());
         self.calm = true;
         self.cuts.clear();
+        while !self.departures.is_empty() {
+            self.moment();
+        }
         while self.gone.values().any(|(_, disk)| disk.is_some()) || self.nodes.len() < 3 {
             self.start();
         }
@@ -383,6 +403,7 @@ impl Town {
 
     fn moment(&mut self) {
         self.now += TICK;
+        self.finish_departures();
         for id in self.ids() {
             self.see(id);
             self.chat(id);

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 
-use super::super::super::{Done, Input, Lock, Output, Reply};
+use super::super::super::{Done, Input, Lock, Output, Reply, Stage};
+use super::departures::PREPARE_MAX;
 use super::disks::is_ephemeral;
 use super::{Envelope, Mail, Mistake, Town};
 use crate::election_timeout::ElectionTimeout;
@@ -135,6 +136,14 @@ impl Town {
                     self.later(asker, Input::Status(id, status));
                 }
             }
+            Output::Depart { .. } => {
+                if node.manager.stage() == Stage::Leading {
+                    self.departures.insert(id, self.now + PREPARE_MAX);
+                }
+            }
+            Output::Prepared => {
+                self.departures.insert(id, self.now);
+            }
             // Only an operator or a forged message causes these outputs.
             Output::AskWitnesses(..)
             | Output::AskLeaders(_)
@@ -143,8 +152,6 @@ impl Town {
             | Output::DenyLeader(_)
             | Output::Operate(..)
             | Output::BackUp(..)
-            | Output::Depart { .. }
-            | Output::Prepared
             | Output::MarkReset => self.complain("nobody has asked for that"),
         }
         None
