@@ -15,7 +15,6 @@ import fcntl
 import os
 import random
 import signal
-import subprocess
 import sys
 import time
 
@@ -28,14 +27,19 @@ WORK_S = 0.05
 
 def main(store, kind):
     token, locker = int(os.environ["DUI_TOKEN_REVISION"]), os.getppid()
+    if kind == "dui":
+        # The parent is the guard of `dui lock`.
+        with open(f"/proc/{locker}/stat", encoding="ascii") as stat:
+            locker = int(stat.read().rpartition(")")[2].split()[1])
     holder = f"{kind}-{os.getpid()}-{time.monotonic_ns()}"
     write(store, holder, token)
     dice = random.random()
     if dice < 2 * MISHAPS:
         is_killed = dice < MISHAPS
         if not is_killed:
-            # Another process must send SIGCONT, because this process may be killed before.
-            subprocess.Popen(["sh", "-c", f"sleep {PAST_S + 1}; kill -CONT {locker}"], start_new_session=True)
+            # The show sends SIGCONT, because this process and its children may be killed before.
+            with open(os.path.join(os.path.dirname(store), "paused"), "a", encoding="ascii") as paused:
+                paused.write(f"{locker} {PAST_S + 1}\n")
         os.kill(locker, signal.SIGKILL if is_killed else signal.SIGSTOP)
         time.sleep(PAST_S)
         write(store, holder, token)

@@ -5,10 +5,8 @@
 //! background processes continue. If `dui` is killed, the command is killed too. But the child
 //! processes of the command then continue.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fmt;
-use std::fs;
 use std::future::pending;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -16,7 +14,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
-use nix::unistd::{Pid, getpgid, getsid, read};
+use nix::unistd::{Pid, read};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStderr, ChildStdin, Command};
 use tokio::time::{sleep, timeout};
@@ -186,32 +184,17 @@ fn keep_last(last: &mut Vec<u8>, part: &[u8]) {
 }
 
 /// The processes of a running command. They are killed when this value is dropped.
-pub(crate) struct Group {
+struct Group {
     leader: Option<Pid>,
-    /// The key of the lock under which the command runs. All processes of the command have this key
-    /// in their environment.
-    lock: Option<String>,
 }
 
 impl Group {
     /// Returns the process group of a command. The command must be the leader of a new process
     /// group.
-    pub(crate) fn of(child: &Child) -> Self {
+    fn of(child: &Child) -> Self {
         let leader = child.id().and_then(|id| i32::try_from(id).ok());
-        Self::led_by(leader.map(Pid::from_raw))
-    }
-
-    /// The process group with this leader. If `leader` is `None`, the group has no processes.
-    pub(crate) fn led_by(leader: Option<Pid>) -> Self {
-        Self { leader, lock: None }
-    }
-
-    /// Makes this `Group` include all processes that run under the lock `key`, even if they are in
-    /// another process group. For example, the program `timeout` creates its own group. A process
-    /// runs under the lock if its variable `DUI_LOCK` is set to `key`.
-    pub(crate) fn with_lock(mut self, key: &str) -> Self {
-        self.lock = Some(key.into());
-        self
+        let leader = leader.map(Pid::from_raw);
+        Self { leader }
     }
 
     /// Forgets the processes, so that `drop` does not kill them. Called after the command exits.
@@ -227,21 +210,10 @@ impl Group {
         self.release();
     }
 
-    /// Configures `command` to join this `Group` when it starts.
-    pub(crate) fn add(&self, command: &mut Command) {
-        if let Some(group) = self.leader {
-            command.process_group(group.as_raw());
+    fn signal(&self, signal: Signal) {
+        if let Some(leader) = self.leader {
+            send(signal, leader);
         }
-    }
-
-    pub(crate) fn signal(&self, signal: Signal) {
-        let Some(leader) = self.leader else {
-            return;
-        };
-        send(signal, leader);
-        let mut others = self.lock.as_deref().map(groups_of).unwrap_or_default();
-        others.remove(&leader);
-        others.into_iter().for_each(|group| send(signal, group));
     }
 }
 
@@ -251,26 +223,6 @@ fn send(signal: Signal, group: Pid) {
     // Also send SIGCONT, because a suspended process handles SIGTERM only after it is resumed. For
     // example, the kernel suspends a background process that reads from the terminal.
     let _ = killpg(group, Signal::SIGCONT);
-}
-
-/// The process groups of all processes that run under the lock `key`. The search covers only the
-/// processes in the same Unix session as `dui`.
-fn groups_of(key: &str) -> BTreeSet<Pid> {
-    let variable = format!("{LOCK}={key}").into_bytes();
-    let session = getsid(None);
-    let runs_for_lock = |process: &Pid| {
-        // Reading this file fails if the process belongs to another user. Such processes are
-        // skipped.
-        let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
-        let mut variables = environment.split(|byte| *byte == 0);
-        variables.any(|one| one == variable)
-    };
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let processes = processes.map(Pid::from_raw);
-    let processes = processes.filter(|process| getsid(Some(*process)) == session);
-    let processes = processes.filter(runs_for_lock);
-    processes.filter_map(|it| getpgid(Some(it)).ok()).collect()
 }
 
 impl Drop for Group {

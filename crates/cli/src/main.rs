@@ -16,6 +16,7 @@ mod bar;
 mod bench;
 mod completion;
 mod context;
+mod descendants;
 mod doctor;
 mod exec;
 mod failure;

@@ -3,26 +3,21 @@
 //! The lock is attached to a lease. If no node answers, the lease cannot be renewed, and the lock
 //! is lost when the lease expires. When only a third of the lease's TTL remains, the command gets
 //! SIGTERM. Just before the lease expires, the command gets SIGKILL. So the command exits before
-//! another process gets the lock. If this process cannot send these signals, the guard process
-//! (module `guard`) kills the command.
+//! another process gets the lock. The [guard](crate::guard) sends these signals, and kills the
+//! command by itself if this process no longer runs.
 
 use std::env;
 use std::ffi::OsString;
 use std::future::pending;
-use std::io::{self, IsTerminal, stdin};
-use std::os::unix::process::ExitStatusExt;
-use std::process::{ExitStatus, Stdio};
+use std::io;
 use std::time::Duration;
 
 use dui_client::Lock;
-use nix::sys::signal::Signal;
-use tokio::process::Child;
 use tokio::time::sleep;
 
-use crate::exec::{GRACE, Group, LOCK};
+use crate::exec::{GRACE, LOCK};
 use crate::failure::Failure;
-use crate::guard;
-use crate::parent;
+use crate::guard::Guard;
 use crate::signals::Signals;
 
 /// A divisor of the lock's TTL. The command gets SIGTERM when the lock's remaining time falls to
@@ -58,27 +53,7 @@ impl Task<'_> {
     /// Runs the command, and returns its exit code. If a signal killed the command,
     /// returns the code that a shell would return: 128 plus the signal number.
     pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<u8, Failure> {
-        let mut child = self.start(lock).map_err(failed)?;
-        // `group` is the process group of the command, including all background processes. Dropping
-        // `group` kills these processes. They must not outlive the command, because the lock is
-        // released when the command exits.
-        let group = Group::of(&child).with_lock(lock.key());
-        tokio::select! {
-            // Poll the branches in order, so that `guard::keep` starts its helper process first.
-            biased;
-            error = guard::keep(&group, lock, self.ttl / GUARD) => Err(failed(error)),
-            ended = self.watch(&mut child, &group, lock, signals) => ended,
-        }
-    }
-
-    /// Waits until the command ends. If the lock is about to expire, stops the command.
-    async fn watch(
-        &self,
-        child: &mut Child,
-        group: &Group,
-        lock: &Lock,
-        signals: &mut Signals,
-    ) -> Result<u8, Failure> {
+        let mut guard = Guard::start(self.command, lock, self.ttl / GUARD).map_err(failed)?;
         let late = async {
             match self.time_max {
                 Some(time) => {
@@ -94,11 +69,11 @@ impl Task<'_> {
             // return the command's exit code.
             biased;
             () = lock.nearly_lost(self.ttl / TERM) => Why::Lost,
-            ended = child.wait() => return Ok(code(ended.map_err(failed)?)),
+            ended = guard.wait() => return ended.map_err(failed),
             () = signals.leave() => Why::Stopped,
             why = late => why,
         };
-        group.signal(Signal::SIGTERM);
+        guard.terminate();
         let killed = async {
             match why {
                 Why::Late(_) => sleep(GRACE).await,
@@ -108,14 +83,13 @@ impl Task<'_> {
             }
         };
         tokio::select! {
-            ended = child.wait() => if why == Why::Stopped {
-                return Ok(code(ended.map_err(failed)?));
+            ended = guard.wait() => if why == Why::Stopped {
+                return ended.map_err(failed);
             },
             () = killed => {}
             () = lock.nearly_lost(self.ttl / KILL) => {}
         }
-        group.signal(Signal::SIGKILL);
-        child.wait().await.map_err(failed)?;
+        guard.kill().await.map_err(failed)?;
         let name = lock.name();
         Err(Failure::failed(match why {
             Why::Late(time) => {
@@ -126,19 +100,6 @@ impl Task<'_> {
                  another client may have it now"
             ),
         }))
-    }
-
-    fn start(&self, lock: &Lock) -> io::Result<Child> {
-        let mut command = parent::child(self.command);
-        command
-            .env("DUI_TOKEN_REVISION", lock.token().to_string())
-            .env(LOCK, lock.key());
-        if stdin().is_terminal() {
-            // The command runs in a background process group, which cannot read from the terminal.
-            // So give the command an empty stdin.
-            command.stdin(Stdio::null());
-        }
-        command.process_group(0).spawn()
     }
 }
 
@@ -156,23 +117,6 @@ pub(crate) fn of_environment() -> Result<(String, u64), Failure> {
     })
 }
 
-fn failed(error: io::Error) -> Failure {
+pub(crate) fn failed(error: io::Error) -> Failure {
     Failure::failed(format!("cannot run the command: {error}"))
-}
-
-fn code(status: ExitStatus) -> u8 {
-    let signal = 128 + status.signal().unwrap_or_default();
-    // The cast loses nothing, because an exit code has only one byte.
-    status.code().unwrap_or(signal) as u8
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_signal_has_the_exit_code_that_shells_give() {
-        assert_eq!(code(ExitStatus::from_raw(3 << 8)), 3);
-        assert_eq!(code(ExitStatus::from_raw(15)), 143);
-    }
 }

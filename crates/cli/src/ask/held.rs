@@ -14,7 +14,7 @@ use crate::guard;
 use crate::parent::become_command;
 use crate::screen::Screen;
 use crate::signals::{Children, Signals};
-use crate::tenure::Task;
+use crate::tenure::{Task, failed};
 use crate::text::Text;
 
 /// The timeout for releasing a lock. If no node answers, the lock is released when its
@@ -30,8 +30,8 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     if let Some(parent) = args.parent {
         return Err(become_command(parent, args.files, &hold.command));
     }
-    if let Some(ends_ms) = args.guard {
-        return Err(guard::stand(&name, ends_ms));
+    if let Some(pipe) = args.guard {
+        return guard::stand(pipe, &hold.command).map_err(failed);
     }
     check_command(&hold)?;
     let mut signals = Signals::install(Children::Own)?;

@@ -245,6 +245,61 @@ fn nothing_of_a_command_runs_on_if_its_process_is_killed_or_stopped() {
 }
 
 #[test]
+fn no_step_escapes_by_its_environment_its_session_or_the_end_of_its_parent() {
+    let cluster = Cluster::new("escapes");
+    let ann = start(&cluster, "ann");
+    let ways = ["env -i timeout 60", "setsid", "env -i setsid --fork"];
+    for (name, signal) in [
+        ("killed", Signal::SIGKILL),
+        ("paused", Signal::SIGSTOP),
+        ("stopped", Signal::SIGTERM),
+        ("guard", Signal::SIGKILL),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut script = format!("cd {}; echo $PPID >guard;", directory.path().display());
+        for way in ways {
+            script += &format!("{way} sh -c 'trap \"\" TERM; echo $$; exec sleep 60' >'{way}' &");
+        }
+        script += "wait";
+        let arguments = ["lock", name, "--ttl", "3s", "--", "sh", "-c", &script];
+        let running = Running::start(&ann.field("client"), &arguments);
+        let steps = ways.map(|way| pid(&directory.path().join(way)));
+        if name == "guard" {
+            let guard = pid(&directory.path().join("guard")).parse().unwrap();
+            kill(Pid::from_raw(guard), signal).unwrap();
+        } else {
+            running.signal(signal);
+        }
+        for (way, step) in ways.iter().zip(steps) {
+            eventually(&format!("{name}: {way} is gone"), || is_gone(&step));
+        }
+    }
+}
+
+#[test]
+fn a_command_that_ends_by_itself_leaves_only_its_daemons() {
+    let cluster = Cluster::new("daemons");
+    let ann = start(&cluster, "ann");
+    let directory = tempfile::tempdir().unwrap();
+    let script = "exec 2>&-; read word; step='echo $$; exec sleep 60'
+        env -i timeout 60 sh -c \"$step\" >step & setsid sh -c \"$step\" >daemon &
+        until test -s step -a -s daemon; do sleep 0.01; done; echo $word";
+    let input = directory.path().join("input");
+    std::fs::write(&input, "hello\n").unwrap();
+    let mut lock = command(
+        &ann.field("client"),
+        &["lock", "job", "--", "sh", "-c", script],
+    );
+    lock.current_dir(&directory)
+        .stdin(std::fs::File::open(input).unwrap());
+    assert_eq!(stdout(&lock.output().unwrap()), "hello\n");
+    let [step, daemon] = ["step", "daemon"].map(|name| pid(&directory.path().join(name)));
+    assert_eq!(is_gone(&daemon), None);
+    kill(Pid::from_raw(daemon.parse().unwrap()), Signal::SIGKILL).unwrap();
+    assert_eq!(is_gone(&step), Some(()));
+}
+
+#[test]
 fn a_command_that_takes_too_long_is_stopped_and_its_lock_is_free() {
     let cluster = Cluster::new("slow-lock");
     let ann = start(&cluster, "ann");
