@@ -115,6 +115,7 @@ const (
 	CodeNotParted          Code = "not_parted"
 	CodeNotAManager        Code = "not_a_manager"
 	CodeNotAVoter          Code = "not_a_voter"
+	CodeServesNoAPI        Code = "serves_no_api"
 	CodeNoQuorum           Code = "no_quorum"
 	CodeHasQuorum          Code = "has_quorum"
 	CodeHasCluster         Code = "has_cluster"

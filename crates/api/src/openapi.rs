@@ -197,7 +197,7 @@ pub(crate) struct Operated;
 
 impl IntoResponses for Operated {
     fn responses() -> BTreeMap<String, RefOr<Response>> {
-        let conflict = "`not_a_manager`, `not_a_voter`, `no_quorum`, `busy`; `ambiguous_name`, with the matching ids";
+        let conflict = "`not_a_manager`, `not_a_voter`, `serves_no_api`, `no_quorum`, `busy`; `ambiguous_name`, with the matching ids";
         let unavailable = "`no_leader`, `no_answer`, `not_leader`, `not_done`, `not_moved`, `other_cluster`, `log_stopped`, `overloaded`, `tokens_not_read`, `stalled`, `stopped`; see Retry-After";
         [
             ("400", "`bad_parameter`, `bad_request`"),

@@ -142,6 +142,7 @@ impl From<NotDone> for Refusal {
         let of_managers = [
             Code::NotAManager,
             Code::NotAVoter,
+            Code::ServesNoApi,
             Code::NoQuorum,
             Code::BadBackup,
             Code::HasQuorum,

@@ -125,6 +125,7 @@ codes! {
     NotParted = "not_parted", 409, "There is nothing to recover";
     NotAManager = "not_a_manager", 409, "The node is not a live manager";
     NotAVoter = "not_a_voter", 409, "The manager does not vote";
+    ServesNoApi = "serves_no_api", 409, "The manager serves no API";
     NoQuorum = "no_quorum", 409, "The remaining managers would have no quorum";
     HasQuorum = "has_quorum", 409, "The cluster has a quorum";
     HasCluster = "has_cluster", 409, "The manager belongs to a cluster";

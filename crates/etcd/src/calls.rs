@@ -16,17 +16,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dui_node::consistent::Place;
+use dui_node::core::NodeId;
 use futures_util::StreamExt;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
 
 use crate::codec::{Requests, Responses};
-use crate::error::{Problem, status as failed};
+use crate::error::{Problem, is_unreached, status as failed, unreached};
 use crate::lease::KEEP_ALIVE;
 use crate::lock::rounds::WAIT;
 use crate::methods::{Access, Answer, Handler, Method, Needs};
 use crate::once;
 use crate::service::{Etcd, TIME_MAX};
+use crate::tunnels::Kind;
 
 /// The longest wait before a request is sent again. The wait ends early if a new leader
 /// becomes known.
@@ -73,7 +75,11 @@ impl Etcd {
                 Err(status) if origin == Origin::Client && is_repeatable(method, &status) => status,
                 response => return response,
             };
-            if is_long(method) && began.elapsed() > WAIT_MIN {
+            if is_long(method)
+                && began.elapsed() > WAIT_MIN
+                && asked.is_some()
+                && !is_unreached(&status)
+            {
                 until = Instant::now() + TIME_MAX;
             }
             tries.note(method, &status);
@@ -109,6 +115,9 @@ impl Etcd {
         else {
             return Err(Status::unimplemented("dui: this method is a stream"));
         };
+        if let Place::There(node) = place {
+            self.reach(node, Kind::Calls, until).await?;
+        }
         let response: Answer<'_, Bytes> = match place {
             Place::Here => handler(self, request.clone()),
             Place::There(node) => {
@@ -143,7 +152,7 @@ impl Etcd {
             return Ok(Box::pin(responses.buffered(TOGETHER_MAX)));
         };
         let until = Instant::now() + TIME_MAX;
-        let place = self.place(method, &Bytes::new(), origin, until).await;
+        let place = self.stream_place(method, origin, until).await;
         let responses = match place.map_err(for_stream)? {
             Place::Here => handler(self, requests).await,
             Place::There(node) => {
@@ -155,6 +164,36 @@ impl Etcd {
         Ok(Box::pin(
             responses.map(|response| response.map_err(for_stream)),
         ))
+    }
+
+    /// Finds the node for a stream, and connects to it. Waits out a change of the leader.
+    async fn stream_place(
+        &self,
+        method: &Method,
+        origin: Origin,
+        until: Instant,
+    ) -> Result<Place, Status> {
+        loop {
+            let place = self.place(method, &Bytes::new(), origin, until).await?;
+            let Place::There(node) = place else {
+                return Ok(place);
+            };
+            match self.reach(node, Kind::Streams, until).await {
+                Err(_) if Instant::now() + PAUSE < until => sleep(PAUSE).await,
+                reached => return reached.map(|()| place),
+            }
+        }
+    }
+
+    /// Connects to the leader `node`. Gives up at `until`, or when another node leads.
+    async fn reach(&self, node: NodeId, kind: Kind, until: Instant) -> Result<(), Status> {
+        tokio::select! {
+            biased;
+            reached = timeout_at(until, self.tunnels().reach(node, kind)) => {
+                reached.unwrap_or_else(|_| Err(unreached()))
+            }
+            () = self.consistent().other_leader(Some(Place::There(node))) => Err(unreached()),
+        }
     }
 
     /// Finds the node that can carry out a request.

@@ -8,6 +8,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dui_node::NoAnswer;
+use dui_node::consistent::CLIENT_URL_QUERY;
 use dui_node::core::{Member, MemberState, NodeId};
 use prost::Message;
 use tonic::Status;
@@ -15,8 +17,6 @@ use tonic::Status;
 use crate::proto::etcdserverpb::{self, MemberListResponse};
 use crate::service::{Etcd, stopped};
 
-/// The name of a query. Each node answers this query with the address of its client port.
-const QUERY: &str = "dui/client-url";
 /// The longest time to wait for the members to report their client addresses. A member that
 /// does not answer in time is listed without its client address.
 const QUERY_TIME: Duration = Duration::from_secs(1);
@@ -61,7 +61,7 @@ async fn client_urls(etcd: &Etcd, of: &[Member]) -> Result<BTreeMap<NodeId, Stri
         .filter(|member| member.state == MemberState::Alive);
     let alive = alive.map(|member| member.id).collect();
     let handle = etcd.handle();
-    let asked = handle.query(alive, QUERY.into(), Vec::new(), QUERY_TIME);
+    let asked = handle.query(alive, CLIENT_URL_QUERY.into(), Vec::new(), QUERY_TIME);
     let answers = asked.await.map_err(stopped)?.into_iter();
     let urls = answers.filter_map(|answer| {
         let url = String::from_utf8(answer.payload.ok()?).ok()?;
@@ -70,10 +70,19 @@ async fn client_urls(etcd: &Etcd, of: &[Member]) -> Result<BTreeMap<NodeId, Stri
     Ok(urls.collect())
 }
 
+/// Whether the member `id` reports that no API runs there.
+pub(crate) async fn lacks_api(etcd: &Etcd, id: NodeId) -> bool {
+    let asked = etcd
+        .handle()
+        .query(vec![id], CLIENT_URL_QUERY.into(), Vec::new(), QUERY_TIME);
+    let answers = asked.await.unwrap_or_default();
+    answers.iter().any(|it| it.payload == Err(NoAnswer::Nobody))
+}
+
 /// Runs until the node stops. When another node asks for the address of this node's client port,
 /// sends that address.
 pub(crate) async fn tell_client_url(etcd: &Etcd) {
-    let mut queries = etcd.handle().answer_queries(Some(QUERY.into()));
+    let mut queries = etcd.handle().answer_queries(Some(CLIENT_URL_QUERY.into()));
     while let Some(query) = queries.next().await {
         if let Ok(this) = etcd.handle().this().await {
             query.answer(client_url(etcd, &this.member).into());

@@ -3,6 +3,10 @@
 //! The codes and messages are exactly the same as in etcd, because clients compare them.
 //! [`dui_kv::Error`] has the errors that come from the store.
 
+use std::error::Error;
+use std::io;
+use std::sync::Arc;
+
 use dui_node::consistent::Failure;
 use tonic::{Code, Status};
 
@@ -82,6 +86,19 @@ impl Problem {
             Self::RoleTooLow => (Code::PermissionDenied, "etcdserver: permission denied"),
         }
     }
+}
+
+/// A request was not sent, because there is no connection to the API of the leader. For a client,
+/// this is [`Problem::NoLeader`]: nothing was done, and another node may do better.
+pub(crate) fn unreached() -> Status {
+    let mut status = Problem::NoLeader.status();
+    status.set_source(Arc::new(io::Error::from(io::ErrorKind::NotConnected)));
+    status
+}
+
+/// Whether `status` comes from [`unreached`].
+pub(crate) fn is_unreached(status: &Status) -> bool {
+    Problem::NoLeader.is(status) && status.source().is_some()
 }
 
 /// Returns the gRPC status that the client gets when a request to the managers has failed.

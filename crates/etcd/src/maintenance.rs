@@ -10,7 +10,7 @@ use prost::Message;
 use tokio::time::timeout;
 use tonic::Status;
 
-use crate::cluster::{member_id, voters};
+use crate::cluster::{lacks_api, member_id, voters};
 use crate::codec::decode;
 use crate::error::{Problem, refused, status as failed};
 use crate::kv::write;
@@ -141,6 +141,9 @@ pub(crate) async fn move_leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, St
     let successor = voters.into_iter().find(|id| member_id(*id) == target_id);
     let successor = successor.ok_or_else(|| Problem::BadTransferee.status())?;
     let moved = etcd.consistent().hand_over(successor).await;
+    if moved.is_err() && lacks_api(etcd, successor).await {
+        return Err(Problem::BadTransferee.status());
+    }
     moved.map_err(failed)?;
     Ok(Bytes::new())
 }

@@ -25,15 +25,16 @@ use http::{Request, Response, Uri};
 use http_body_util::BodyExt;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::runtime::Handle;
+use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::client::{Grpc, GrpcService};
 
 use crate::caller::request_for;
 use crate::codec::{Raw, Requests, Responses};
-use crate::error::Problem;
+use crate::error::{Problem, unreached};
 
 /// How often a node pings the other node while it waits for a response.
 const PING_EVERY: Duration = Duration::from_secs(1);
@@ -41,6 +42,8 @@ const PING_EVERY: Duration = Duration::from_secs(1);
 /// The time is short, so that this node quickly notices if the leader's host is down. A pending
 /// request then still has time to reach the next leader.
 const PING_TIME: Duration = Duration::from_secs(2);
+/// The longest time to wait for the first bytes of the other node.
+const GREETING_MAX: Duration = Duration::from_secs(5);
 /// The largest flow-control window that HTTP/2 allows, in bytes.
 pub(crate) const WINDOW_MAX: u32 = (1 << 31) - 1;
 /// The flow-control window of a stream. This node buffers at most this many bytes that the client
@@ -49,7 +52,7 @@ const STREAM_WINDOW: u32 = 64 << 10;
 
 /// The kind of calls that use a connection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+pub(crate) enum Kind {
     /// Calls with one request and one response. The response is read as soon as it arrives.
     Calls,
     Streams,
@@ -95,7 +98,8 @@ impl Tunnels {
     ///
     /// # Errors
     /// Any error that the other node returns. If the request could not be sent, the error is
-    /// [`Problem::NotLeader`]. [`Problem::ConnectionLost`] means that the response did not arrive.
+    /// [`unreached`] or [`Problem::NotLeader`]. [`Problem::ConnectionLost`] means that the response
+    /// did not arrive.
     pub(crate) async fn call(
         &self,
         to: NodeId,
@@ -107,6 +111,14 @@ impl Tunnels {
         let mut node = self.node(to, Kind::Calls).await?;
         let response = node.unary(request_for(client, request), path, Raw).await?;
         Ok(response.into_inner())
+    }
+
+    /// Connects to another node, unless there is a connection already. Safe to cancel.
+    ///
+    /// # Errors
+    /// [`unreached`].
+    pub(crate) async fn reach(&self, to: NodeId, kind: Kind) -> Result<(), Status> {
+        self.link(to, kind).await.map(drop)
     }
 
     /// Opens a stream to another node.
@@ -142,24 +154,33 @@ impl Tunnels {
             let mut all = all.unwrap_or_else(PoisonError::into_inner);
             all.entry((to, kind)).or_default().clone()
         };
-        let mut slot = slot.lock().await;
+        let mut slot = slot.lock_owned().await;
         if let Some(link) = slot.as_ref().filter(|link| !link.is_closed()) {
             return Ok(Link(link.clone()));
         }
+        // The task stores the connection, so a slow one is there for the next attempt.
+        let consistent = self.consistent.clone();
         let runtime = self.runtime.get_or_init(Handle::current);
-        let opened = runtime.spawn(open(self.consistent.clone(), to, kind)).await;
-        let opened = opened.map_err(|_| Problem::Stopped.status())?;
-        let link = opened.map_err(|why| {
+        let opened = runtime.spawn(async move {
+            let link = open(consistent, to, kind).await?;
+            Ok::<_, String>(Link(slot.insert(link).clone()))
+        });
+        let opened = opened.await.map_err(|_| Problem::Stopped.status())?;
+        opened.map_err(|why| {
             tracing::debug!(%to, %why, "no connection for requests of clients");
-            Problem::NotLeader.status()
-        })?;
-        *slot = Some(link.clone());
-        Ok(Link(link))
+            unreached()
+        })
     }
 }
 
 async fn open(consistent: Consistent, to: NodeId, kind: Kind) -> Result<SendRequest<Body>, String> {
-    begin(consistent.connect(to).await?, kind).await
+    // A server of HTTP/2 speaks first, and a node without the API closes the tunnel. Wait for
+    // either, because a write that is sent into a closed tunnel has an unknown outcome.
+    let mut tunnel = BufReader::with_capacity(1, consistent.connect(to).await?);
+    match timeout(GREETING_MAX, tunnel.fill_buf()).await {
+        Ok(Ok([_, ..])) => begin(tunnel, kind).await,
+        _ => Err("no API answers there".into()),
+    }
 }
 
 async fn begin<T>(stream: T, kind: Kind) -> Result<SendRequest<Body>, String>
@@ -216,7 +237,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use tokio::io::duplex;
-    use tokio::time::timeout;
 
     use super::*;
     use crate::service::TIME_MAX;

@@ -27,6 +27,7 @@ use crate::kit::Kit;
 use crate::location::follow::Follower;
 use crate::location::{Location, Rules};
 use crate::managers::record_file::{self, Lost, Written};
+use crate::managers::serving::seek_heirs;
 use crate::managers::{ManagersState, RaftService, Runner, Waits};
 use crate::moving::Home;
 use crate::options::{CLOCK_AHEAD_MAX_MIN, Options};
@@ -82,6 +83,9 @@ impl Node {
         let (tags, keyed) = (options.tags.clone(), options.keys.primary().is_some());
         let node = Self::launch(location, options, Peer::new, true).await?;
         tokio::spawn(own_tags::keep(node.handle(), tags));
+        if node.member.role == Role::Manager {
+            tokio::spawn(seek_heirs(node.handle(), node.member.id));
+        }
         if keyed {
             tokio::spawn(own_keys::keep(node.handle()));
         }

@@ -142,6 +142,7 @@ Code = Literal[
     "not_parted",
     "not_a_manager",
     "not_a_voter",
+    "serves_no_api",
     "no_quorum",
     "has_quorum",
     "has_cluster",

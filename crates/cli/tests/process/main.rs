@@ -13,6 +13,7 @@ mod config;
 mod confirming;
 mod consistent;
 mod doctor;
+mod embedding;
 mod exporting;
 mod following;
 mod goodbye;

@@ -11,6 +11,8 @@
 //! the group has to agree. Only one round of each kind runs at a time, and the caller reports when
 //! the round has finished. If a round fails, the next check decides again.
 
+mod heir;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use crate::rpc::ManagerStatus;
 use crate::state::{Command, Gone, State, VIEW_CHANGES_MAX, ViewMember};
 use crate::status::RaftStatus;
 use crate::voters::{Candidate, Rules, Situation, Step};
+use heir::Heirs;
 
 /// How long the member list must stay unchanged before the leader creates a new view.
 const QUIET: Duration = Duration::from_millis(300);
@@ -123,6 +126,7 @@ pub struct Leadership {
     /// Whether this leader is leaving, and the remaining managers no longer need
     /// it.
     prepared: bool,
+    heirs: Heirs,
 }
 
 impl Leadership {
@@ -170,6 +174,14 @@ impl Leadership {
     /// answer.
     pub fn handle_status(&mut self, id: NodeId, status: Option<ManagerStatus>) {
         self.statuses.insert(id, status);
+    }
+
+    /// Stores the managers that serve the API, while this leader does not.
+    pub(crate) fn handle_serving(&mut self, serving: BTreeMap<NodeId, ManagerStatus>) {
+        self.heirs.serving = serving.keys().copied().collect();
+        for (id, status) in serving {
+            self.handle_status(id, Some(status));
+        }
     }
 
     /// Remembers that a leaving manager has given up its vote. This leader never makes that
@@ -338,7 +350,13 @@ impl Leadership {
             managers: &managers,
             leaving,
         };
-        let step = situation.next_step();
+        if facts.departing {
+            self.heirs.serving.clear();
+        }
+        if let Some(heir) = self.heirs.take(observed.now, &situation) {
+            return vec![LeaderAction::HandOver(heir)];
+        }
+        let step = self.heirs.step(situation.next_step(), &situation);
         if step != Step::Rest && (!facts.departing || leaving) {
             self.stepping = true;
             return vec![LeaderAction::Take(step)];
@@ -364,7 +382,8 @@ impl Leadership {
         let filled = unknown.is_empty() || !remain.is_multiple_of(2);
         self.prepared = leaving && filled && raft.learners.is_empty();
         let gone = managers.values().any(|manager| manager.gone.is_some());
-        let tick = if wanting || !raft.learners.is_empty() {
+        let has_heir = self.heirs.best(&situation).is_some();
+        let tick = if wanting || has_heir || !raft.learners.is_empty() {
             VOTERS_TICK
         } else if gone {
             LEADER_TICK

@@ -18,6 +18,7 @@ mod lead;
 mod leave;
 mod parts;
 mod recover;
+mod serving;
 #[cfg(test)]
 mod tests;
 mod views;

@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::handle::Handle;
+pub use crate::query::CLIENT_URL_QUERY;
 pub use crate::streams::Tunnel;
 pub use failure::{Failure, Place};
 pub(crate) use leading::see;

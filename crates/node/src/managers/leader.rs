@@ -10,6 +10,7 @@ use dui_managers::manager::{NotDone, Reply};
 use dui_managers::rpc::{Operation, Request, Response};
 use dui_raft::group::{Lane, Transport};
 
+use super::serving::check_move;
 use super::state::{GroupInfo, LeaderState, LeaderStatus, ManagerRequest, Views, lock};
 use crate::core_handle::HandleError;
 use crate::handle::Handle;
@@ -97,6 +98,9 @@ impl Handle {
         let (Some(news), Some(leader)) = (leader.news, leader.leader) else {
             return Err(NotDone::new("no_leader", leader.why.unwrap_or_default()));
         };
+        if let Operation::Move(to) = operation {
+            check_move(self, leader.id, to).await?;
+        }
         let call = Request::Operate(ClusterId(news.cluster_id), operation);
         match self.request_of(leader.id, call).await? {
             Response::Done => Ok(()),

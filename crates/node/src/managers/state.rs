@@ -1,6 +1,7 @@
 //! State: connects the manager's task with the other parts of the node. These parts use this module
 //! to read the manager's state, and to send requests to the manager.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use dui_core::{LeaderNews, Member, NodeId};
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{Input, Manager, Order, Reply};
-use dui_managers::rpc::Request;
+use dui_managers::rpc::{ManagerStatus, Request};
 use dui_managers::state::{View, ViewMember};
 use dui_managers::status::{RaftStatus, StoreMetrics};
 use dui_raft::group::Group;
@@ -31,6 +32,8 @@ pub(crate) enum Message {
     /// expects this manager to be in the cluster's Raft group. If the group is running, the
     /// manager's main task returns the group through the channel.
     Group(ClusterId, oneshot::Sender<Option<Group>>),
+    /// The managers that serve the API, while this node leads without serving it.
+    Serving(BTreeMap<NodeId, ManagerStatus>),
 }
 
 /// A request to the manager.

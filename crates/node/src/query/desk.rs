@@ -7,8 +7,8 @@ use dui_core::NodeId;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::QUERY_BYTES_MAX;
 use super::wire::{Question, Reply};
+use super::{CLIENT_URL_QUERY, NO_API, QUERY_BYTES_MAX};
 
 /// How many queries can wait for one program.
 const WAITING_MAX: usize = 64;
@@ -61,6 +61,12 @@ impl Desk {
         received
     }
 
+    /// Whether the API runs on this node.
+    pub(crate) fn serves_api(&self) -> bool {
+        let is_api = |program: &Program| program.name.as_deref() == Some(CLIENT_URL_QUERY);
+        self.programs().iter().any(is_api)
+    }
+
     /// Unregisters the program that reads its queries from `received`.
     pub(super) fn close(&self, received: &mut mpsc::Receiver<Query>) {
         received.close();
@@ -75,6 +81,10 @@ impl Desk {
             payload,
             time,
         } = question;
+        // A program that takes all queries must not answer for the API.
+        if name == CLIENT_URL_QUERY && payload == NO_API && !self.serves_api() {
+            return Reply::Answer(payload);
+        }
         let Some(program) = self.program(&name) else {
             return Reply::Nobody;
         };

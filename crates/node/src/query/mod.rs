@@ -23,3 +23,9 @@ pub const QUERY_BYTES_MAX: usize = 8 << 10;
 const NAME_BYTES_MAX: usize = 128;
 /// The longest time that a node waits for answers.
 pub const QUERY_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// The name of a query. A node that serves the API answers it with the URL of its client port.
+/// A leader that does not answer it hands over to a manager that does.
+pub const CLIENT_URL_QUERY: &str = "dui/client-url";
+/// If [`CLIENT_URL_QUERY`] has this payload, a node without the API sends the payload back.
+pub(crate) const NO_API: &[u8] = b"no API";

@@ -164,6 +164,7 @@ impl Runner {
                 };
                 self.take(input).await;
             }
+            Message::Serving(serving) => self.manager.handle_serving(serving),
             Message::Group(cluster, reply) => {
                 if !self.groups.runs() {
                     self.take(Input::Wanted(cluster)).await;
