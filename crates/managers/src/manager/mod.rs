@@ -275,6 +275,7 @@ impl Manager {
         }
         let concerns_managers = match event {
             Event::MemberAlive(member)
+            | Event::MemberSuspect(member)
             | Event::MemberFailed(member)
             | Event::MemberLeft(member)
             | Event::MemberForgotten { member, .. } => member.role == Role::Manager,

@@ -29,7 +29,7 @@ use crate::rpc::RpcClient;
 pub(crate) const ASK_MAX: Duration = Duration::from_secs(1);
 /// How much time a leaving manager has to hand over leadership and to give up its vote.
 const DEPART_MAX: Duration = Duration::from_secs(2);
-/// The longest time that a leaving leader waits for another manager to replace it as a voter.
+/// How long a leaving leader waits for a replacement, before it goes on with the present voters.
 const PREPARE_MAX: Duration = Duration::from_millis(750);
 /// The timeout for asking a manager whether it has loaded its state. A manager that has loaded its
 /// state answers long before this timeout.
@@ -259,7 +259,14 @@ impl Departure {
                 if self.ephemeral {
                     // Wait until another manager has replaced this manager as a voter. Otherwise,
                     // the next leader might be the only voter.
-                    let _ = timeout(PREPARE_MAX, &mut self.prepared).await;
+                    let is_late = timeout(PREPARE_MAX, &mut self.prepared).await.is_err();
+                    // The only voter has nobody else to turn to. It does not abandon a successor
+                    // that is on its way.
+                    let status = self.group.watch_status().status();
+                    let is_coming = !status.learners.is_empty() || status.is_changing();
+                    if is_late && is_coming && before.voters.len() == 1 {
+                        let _ = (&mut self.prepared).await;
+                    }
                     // The new voter may have appeared only during this wait.
                     let voters = self.group.watch_status().status().voters;
                     self.others.extend(voters.difference(&before.voters));
@@ -305,7 +312,11 @@ impl Departure {
         for (_, _, successor) in successors {
             tracing::info!(target: "dui", event = "lead_handed_over", to = %successor, term = status.term);
             self.group.hand_over(successor).await?;
-            let patience = by.min(Instant::now() + DEPART_MAX / 4);
+            // One of two voters has no majority, so it cannot finish the election alone.
+            let patience = match self.ephemeral && status.voters.len() == 2 {
+                true => by,
+                false => by.min(Instant::now() + DEPART_MAX / 4),
+            };
             let handed = async {
                 loop {
                     let status = watch.status();
