@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -217,5 +218,28 @@ func TestAWriteThatMayBeDoneIsNotReportedAsUndone(t *testing.T) {
 	client.nodes.current.Store(0)
 	if _, err := client.PutConsistent(soon(t), "k", nil, nil); CodeOf(err) != CodeOutcomeUnknown {
 		t.Fatal(err)
+	}
+}
+
+func TestAWatchLeavesANodeThatHasLostItsMajority(t *testing.T) {
+	nodes, _ := startLed(t, "ann", "bo", "cy")
+	others, _ := startLed(t, "di")
+	client, err := New(nodes[0].client, others[0].client)
+	if err != nil {
+		t.Fatal(err)
+	}
+	client.nodes.current.Store(0)
+	changes := client.Follow(soon(t), WatchFilter{ConsistentPrefix: "n/"}, nil)
+	if begun := <-changes; begun.Kind != Progress {
+		t.Fatalf("%+v", begun)
+	}
+	for _, one := range nodes[1:] {
+		if err := one.command.Process.Signal(syscall.SIGSTOP); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The other node has another history.
+	if told := <-changes; told.Kind != Compacted {
+		t.Fatalf("%+v", told)
 	}
 }

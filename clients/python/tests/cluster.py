@@ -57,6 +57,10 @@ class Node:
                 ready.set()
         ready.set()
 
+    def pause(self):
+        """Stops the process with SIGSTOP."""
+        self._process.send_signal(signal.SIGSTOP)
+
     def kill(self):
         """Ends the process with `kill -9`, and waits for its end."""
         self._process.kill()

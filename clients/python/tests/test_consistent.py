@@ -65,3 +65,16 @@ def test_a_watch_has_no_gap_and_no_repetition_when_its_node_dies(start_led):
         assert isinstance(event, dui.ConsistentChanged)
         assert (event.change, event.entry.value) == ("put", str(number).encode())
     assert client.get_consistent("n/1").version == 60, "a write was done twice, or not at all"
+
+
+def test_a_watch_leaves_a_node_that_has_lost_its_majority(start_led, connect):
+    (stale, *majority), _ = start_led("ann", "bo", "cy")
+    (other,), _ = start_led("di")
+    # A client begins with a random node.
+    while (client := connect(stale.client, other.client)).address != f"http://{stale.client}":
+        pass
+    follow = client.follow(consistent="n/")
+    assert isinstance(next(follow).event, dui.Progress)
+    for node in majority:
+        node.pause()
+    assert isinstance(next(follow).event, dui.Compacted), "the other node has another history"

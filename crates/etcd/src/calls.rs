@@ -23,6 +23,7 @@ use tonic::Status;
 
 use crate::codec::{Requests, Responses};
 use crate::error::{Problem, is_unreached, status as failed, unreached};
+use crate::leaderless::{patience, while_led};
 use crate::lease::KEEP_ALIVE;
 use crate::lock::rounds::WAIT;
 use crate::methods::{Access, Answer, Handler, Method, Needs};
@@ -39,6 +40,9 @@ const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
 /// If an attempt of a long-running request fails after more than this time, the deadline of the
 /// request is reset. The request then gets the full [`TIME_MAX`] again for its retries.
 const WAIT_MIN: Duration = Duration::from_secs(1);
+/// How long a node without a leader waits before it refuses a watch. Etcd's clients try again
+/// without a pause.
+const REFUSAL_DELAY: Duration = Duration::from_millis(250);
 
 /// At most this many requests of one stream run concurrently. Concurrency lets the leader combine
 /// many lease renewals into one log record.
@@ -136,8 +140,33 @@ impl Etcd {
         response.unwrap_or_else(|_| Err(Problem::TimedOut.status()))
     }
 
-    /// Opens a stream.
+    /// Opens a stream. `wants_leader` is set if the client has asked to be told when there is no
+    /// leader. Other clients get an error after which they open the stream again.
     pub(crate) async fn open(
+        &self,
+        method: &'static Method,
+        requests: Requests,
+        origin: Origin,
+        wants_leader: bool,
+    ) -> Result<Responses, Status> {
+        // Only the node of the client knows what the client has asked for.
+        let is_told = wants_leader || origin == Origin::Node;
+        let is_stream = matches!(method.handler, Handler::Stream(_));
+        let told = move |status| match is_stream {
+            true => for_stream(status, is_told),
+            false => status,
+        };
+        let mut responses = self
+            .responses(method, requests, origin)
+            .await
+            .map_err(told)?;
+        if wants_leader || reports_changes(method) {
+            responses = while_led(self.consistent().clone(), responses);
+        }
+        Ok(Box::pin(responses.map(move |it| it.map_err(told))))
+    }
+
+    async fn responses(
         &self,
         method: &'static Method,
         requests: Requests,
@@ -151,19 +180,24 @@ impl Etcd {
             });
             return Ok(Box::pin(responses.buffered(TOGETHER_MAX)));
         };
-        let until = Instant::now() + TIME_MAX;
-        let place = self.stream_place(method, origin, until).await;
-        let responses = match place.map_err(for_stream)? {
+        let mut until = Instant::now() + TIME_MAX;
+        if reports_changes(method) {
+            let left = || patience(self.consistent());
+            if left().is_zero() {
+                sleep(REFUSAL_DELAY).await;
+            }
+            if left().is_zero() {
+                return Err(Problem::NoLeader.status());
+            }
+            until = Instant::now() + left();
+        }
+        match self.stream_place(method, origin, until).await? {
             Place::Here => handler(self, requests).await,
             Place::There(node) => {
                 let (tunnels, client) = (self.tunnels(), self.consumer());
                 tunnels.open(node, method.path, client, requests).await
             }
-        };
-        let responses = responses.map_err(for_stream)?;
-        Ok(Box::pin(
-            responses.map(|response| response.map_err(for_stream)),
-        ))
+        }
     }
 
     /// Finds the node for a stream, and connects to it. Waits out a change of the leader.
@@ -226,10 +260,20 @@ impl Etcd {
         }
     }
 
-    /// Whether this node knows a leader.
+    /// Whether this node knows a leader. Waits out an election.
     pub(crate) async fn has_leader(&self) -> bool {
-        self.consistent().leader(Duration::ZERO).await.is_ok()
+        let consistent = self.consistent();
+        consistent.leader(patience(consistent)).await.is_ok()
     }
+}
+
+/// Whether the silence of this stream tells the client that nothing has changed.
+fn reports_changes(method: &Method) -> bool {
+    [
+        "/etcdserverpb.Watch/Watch",
+        "/v3electionpb.Election/Observe",
+    ]
+    .contains(&method.path)
 }
 
 fn is_long(method: &Method) -> bool {
@@ -305,9 +349,9 @@ fn for_client(status: Status) -> Status {
 
 /// Replaces the errors `NotLeader` and `NoLeader` with [`Problem::LeaderLost`]. After `LeaderLost`,
 /// etcd's clients reopen their stream. After `NotLeader` or `NoLeader`, they would cancel their
-/// watches.
-fn for_stream(status: Status) -> Status {
-    match Problem::NotLeader.is(&status) || Problem::NoLeader.is(&status) {
+/// watches. `NoLeader` stays if the client `is_told` about it.
+fn for_stream(status: Status, is_told: bool) -> Status {
+    match Problem::NotLeader.is(&status) || Problem::NoLeader.is(&status) && !is_told {
         true => Problem::LeaderLost.status(),
         false => status,
     }
@@ -323,11 +367,13 @@ mod tests {
     use crate::methods::by_path;
 
     #[test]
-    fn a_watch_never_learns_that_there_is_no_leader() {
+    fn a_watch_learns_that_there_is_no_leader_only_if_it_has_asked() {
         for problem in [Problem::NoLeader, Problem::NotLeader] {
-            assert!(Problem::LeaderLost.is(&for_stream(problem.status())));
+            assert!(Problem::LeaderLost.is(&for_stream(problem.status(), false)));
         }
-        let other = for_stream(Problem::TimedOut.status());
+        assert!(Problem::NoLeader.is(&for_stream(Problem::NoLeader.status(), true)));
+        assert!(Problem::LeaderLost.is(&for_stream(Problem::NotLeader.status(), true)));
+        let other = for_stream(Problem::TimedOut.status(), false);
         assert!(Problem::TimedOut.is(&other));
     }
 

@@ -35,7 +35,8 @@ impl Etcd {
     pub async fn backup(&self) -> Result<Responses, Status> {
         let method = methods::by_path(backup::PATH).method()?;
         let requests = stream::iter([Ok::<_, Status>(Bytes::new())]);
-        self.open(method, Box::pin(requests), Origin::Client).await
+        self.open(method, Box::pin(requests), Origin::Client, false)
+            .await
     }
 
     /// Watches keys until the stream is dropped. Each item is a `WatchResponse`.
@@ -52,6 +53,6 @@ impl Etcd {
         // The watch ends when the stream of requests ends. So append `pending()`, which
         // keeps the stream of requests open.
         let requests = Box::pin(requests.chain(stream::pending()));
-        self.open(method, requests, Origin::Client).await
+        self.open(method, requests, Origin::Client, false).await
     }
 }

@@ -22,7 +22,6 @@ use crate::calls::Origin;
 use crate::cluster::tell_client_url;
 use crate::codec::{Raw, Responses};
 use crate::error::Problem;
-use crate::leaderless::while_led;
 use crate::memory;
 use crate::methods::{self, Handler, Method};
 use crate::service::Etcd;
@@ -190,10 +189,7 @@ impl StreamingService<Bytes> for Call {
                 false => error,
             };
             let requests = Box::pin(requests.into_inner().map_err(translated));
-            let mut responses = etcd.open(method, requests, origin).await?;
-            if wants_leader {
-                responses = while_led(etcd.consistent().clone(), responses);
-            }
+            let responses = etcd.open(method, requests, origin, wants_leader).await?;
             Ok(tonic::Response::new(responses))
         })
     }

@@ -359,7 +359,7 @@ async fn a_client_logs_in_with_the_name_of_its_token() {
 }
 
 #[tokio::test]
-async fn a_client_that_wants_a_leader_is_refused_at_once_without_one() {
+async fn a_client_that_wants_a_leader_is_refused_if_none_is_elected() {
     let alone = TestNode::start("alone", &[], |options| options.expect = Some(3)).await;
     let request = Request::post("/etcdserverpb.KV/Range").header("hasleader", "true");
     let request = request.body(Full::new(Bytes::new())).unwrap();

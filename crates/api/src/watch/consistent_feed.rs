@@ -103,7 +103,10 @@ impl ConsistentFeed {
             address: None,
         });
         let responses = etcd.watch(request).await;
-        let responses = responses.map_err(|status| refusal(&status, Code::NoAnswer))?;
+        let responses = responses.map_err(|status| match status.code() {
+            tonic::Code::Unavailable => unled(),
+            _ => refusal(&status, Code::NoAnswer),
+        })?;
         let mut feed = Self {
             prefix,
             place: place.unwrap_or(Place {
@@ -117,10 +120,7 @@ impl ConsistentFeed {
         // The first response has the revision from which the managers report
         // changes.
         let created = feed.response().await;
-        let mut created = created.ok_or_else(|| {
-            let detail = "the watch of consistent entries ended immediately: try again";
-            Refusal::new(Code::NoAnswer, detail)
-        })?;
+        let mut created = created.ok_or_else(unled)?;
         if created.canceled && created.compact_revision == 0 {
             let detail = format!("{}: watch another node", created.cancel_reason);
             return Err(Refusal::new(Code::Overloaded, detail));
@@ -231,6 +231,12 @@ impl ConsistentFeed {
             self.ready.push_back((progress, end));
         }
     }
+}
+
+/// The refusal of a watch that would miss changes. After its code, clients try their next node.
+fn unled() -> Refusal {
+    let detail = "this node gets no changes from a leader: watch another node, or try again";
+    Refusal::new(Code::NoLeader, detail)
 }
 
 impl News {

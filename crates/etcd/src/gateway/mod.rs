@@ -27,7 +27,6 @@ use crate::calls::Origin;
 use crate::codec::{Requests, Responses, decode};
 use crate::error::Problem;
 use crate::kv;
-use crate::leaderless::while_led;
 use crate::methods::{self, Access, Found, Handler, Length};
 use crate::service::{Etcd, apart};
 use crate::unary::{BodyError, REQUEST_BYTES_MAX};
@@ -136,10 +135,7 @@ impl Etcd {
             // client disconnects.
             all = Box::pin(all.chain(stream::pending()));
         }
-        let mut responses = self.open(method, all, Origin::Client).await?;
-        if wants_leader {
-            responses = while_led(self.consistent().clone(), responses);
-        }
+        let responses = self.open(method, all, Origin::Client, wants_leader).await?;
         Ok(lines(types, responses))
     }
 }

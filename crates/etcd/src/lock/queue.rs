@@ -24,7 +24,8 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use super::order::{Order, places};
-use crate::error::status;
+use crate::error::{Problem, status};
+use crate::leaderless::lost;
 use crate::lease::new_id;
 use crate::service::{Etcd, TIME_MAX};
 
@@ -418,8 +419,11 @@ pub(super) async fn until_changed(
             return Ok(());
         }
     }
-    feed.next().await?;
-    Ok(())
+    tokio::select! {
+        changes = feed.next() => changes.map(drop),
+        // The client keeps its place, and its request is repeated at the next leader.
+        () = lost(etcd.consistent()) => Err(Problem::NoLeader.status()),
+    }
 }
 
 #[cfg(test)]

@@ -90,6 +90,15 @@ impl Consistent {
         self.replica().leaderless().await;
     }
 
+    /// How long this node may have missed changes. On a voter, this is the time since it last
+    /// followed the log, or led with a majority. On other nodes, it is the time without a leader.
+    pub fn unfollowed(&self) -> Duration {
+        match self.0.managers.group() {
+            Some(group) if self.replica().has_copy() => group.unfollowed(),
+            _ => self.replica().leaderless_for(),
+        }
+    }
+
     /// The header for responses, with revision 0. Returns `None` if there is no cluster yet.
     pub async fn header(&self) -> Option<Header> {
         self.replica().header()

@@ -53,6 +53,8 @@ struct Known {
     header: Option<Header>,
     /// The current term of leadership; `None` while this manager does not lead.
     lead: Option<Lead>,
+    /// While there is no leader: when there last was one, or when the node started.
+    led_at: Duration,
 }
 
 /// One term in which this manager leads.
@@ -86,6 +88,13 @@ impl Drop for Lead {
 }
 
 impl Known {
+    /// Call this before each change that can take the leader away.
+    fn note_led(&mut self, me: NodeId) {
+        if self.place(me).is_some() {
+            self.led_at = clock::mono();
+        }
+    }
+
     fn place(&self, me: NodeId) -> Option<Place> {
         let seen = &self.seen;
         let leader = seen.leader.filter(|_| seen.is_here && !seen.is_doubted)?;
@@ -104,7 +113,10 @@ impl Replica {
             me,
             policy,
             runtime: Handle::current(),
-            known: watch::Sender::default(),
+            known: watch::Sender::new(Known {
+                led_at: clock::mono(),
+                ..Known::default()
+            }),
             changes: watch::Sender::default(),
             time: Mutex::default(),
             renewals: Renewals::default(),
@@ -139,6 +151,15 @@ impl Replica {
     /// Returns where the leader is, or `None` if no leader can handle requests now.
     pub(super) fn place(&self) -> Option<Place> {
         self.known.borrow().place(self.me)
+    }
+
+    /// How long this node has known no leader that can handle requests.
+    pub(super) fn leaderless_for(&self) -> Duration {
+        let known = self.known.borrow();
+        match known.place(self.me) {
+            Some(_) => Duration::ZERO,
+            None => clock::mono().saturating_sub(known.led_at),
+        }
     }
 
     /// Waits until the node `wanted` leads. If `wanted` is `None`, waits for any leader.
@@ -190,6 +211,7 @@ impl Replica {
     pub(super) fn see(&self, seen: Seen, lead: impl FnOnce(u64) -> Option<Lead>) {
         let mut copy_changed = false;
         self.known.send_if_modified(|known| {
+            known.note_led(self.me);
             let leads = seen.leads.then_some(seen.term);
             if known.lead.as_ref().map(|lead| lead.term) != leads {
                 self.time().follow(clock::mono());
@@ -225,6 +247,7 @@ impl Replica {
         self.known.send_if_modified(|known| {
             let is_new = known.seen.leader == Some(id) && known.seen.is_here != is_here;
             if is_new {
+                known.note_led(self.me);
                 known.seen.is_here = is_here;
             }
             is_new
