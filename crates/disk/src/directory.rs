@@ -67,11 +67,12 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// An error of the disk.
     fn free_bytes(&self) -> io::Result<u64>;
-    /// How many bytes of the disk the files in this directory use.
+    /// How many bytes of the disk the files in this directory use. The argument selects the files
+    /// by name.
     ///
     /// # Errors
     /// An error of the disk, or [`io::ErrorKind::Unsupported`] if this disk cannot tell.
-    fn used_bytes(&self) -> io::Result<u64> {
+    fn used_bytes(&self, _counts: fn(&str) -> bool) -> io::Result<u64> {
         Err(io::ErrorKind::Unsupported.into())
     }
 }

@@ -41,6 +41,7 @@ struct State {
     crash_at: Option<usize>,
     /// The largest total size of all files, in bytes.
     room: Option<usize>,
+    was_full: bool,
     /// How many more files the process can open.
     files_left: Option<usize>,
     /// If `true`, syncs fail. A failed sync loses the unsynced data, as on Linux.
@@ -240,6 +241,11 @@ impl Memory {
         self.state().used()
     }
 
+    /// Whether a write has ever exceeded [`Self::room`].
+    pub fn was_full(&self) -> bool {
+        self.state().was_full
+    }
+
     /// Limits the total size of all files, in bytes.
     pub fn room(&self, room: Option<usize>) {
         self.state().room = room;
@@ -349,8 +355,11 @@ impl Disk for Memory {
         Ok(())
     }
 
-    fn used_bytes(&self) -> io::Result<u64> {
-        Ok(self.used() as u64)
+    fn used_bytes(&self, counts: fn(&str) -> bool) -> io::Result<u64> {
+        let state = self.state();
+        let files = state.names.iter().filter(|(name, _)| counts(name));
+        let sizes = files.map(|(_, index)| state.files[*index].seen.len() as u64);
+        Ok(sizes.sum())
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
@@ -369,6 +378,7 @@ impl DiskFile for MemoryFile {
         let grows = (offset + bytes.len()).saturating_sub(length);
         let left = state.room.map(|room| room.saturating_sub(state.used()));
         let fits = left.is_none_or(|left| grows <= left);
+        state.was_full |= !fits;
         // When a disk becomes full, it still writes the part that fits.
         let taken = match left {
             Some(left) if !fits => (bytes.len() + left).saturating_sub(grows),

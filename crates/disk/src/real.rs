@@ -230,10 +230,11 @@ impl Disk for Directory {
         Ok(())
     }
 
-    fn used_bytes(&self) -> io::Result<u64> {
+    fn used_bytes(&self, counts: fn(&str) -> bool) -> io::Result<u64> {
         // The unit of `st_blocks`, on every file system.
         const BLOCK_BYTES: u64 = 512;
-        let sizes = fs::read_dir(&self.path)?.map(|entry| match entry?.metadata() {
+        let names = self.list()?.into_iter().filter(|name| counts(name));
+        let sizes = names.map(|name| match fs::symlink_metadata(self.path.join(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
             found => Ok(found?.blocks() * BLOCK_BYTES),
         });

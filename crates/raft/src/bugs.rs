@@ -43,6 +43,10 @@ pub enum CopyBug {
     HastyReadiness,
     /// A leader takes every manager for as new as itself.
     AssumedVersion,
+    /// A leader looks only at its own disk.
+    IgnoredDisks,
+    /// A leader refuses deletions too when the store is full.
+    RefusedDeletion,
 }
 
 impl CopyBug {

@@ -7,10 +7,16 @@
 //! On a small disk, a snapshot is due earlier: when it frees half of the log's limit (see `room`).
 //! The other half takes the records that arrive while the snapshot is written.
 //!
+//! The Raft library purges no record that it is sending. So a follower behind a slow link could keep
+//! the leader's log at its limit, and all writes would wait. After a second, the leader stops
+//! sending these records, and the follower gets a snapshot.
+//!
 //! If the disk has no space for a snapshot, the group keeps running, and the log grows. After a
 //! pause, the manager tries again to write the snapshot.
 
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::LogIdOptionExt;
@@ -19,6 +25,7 @@ use tokio::sync::watch;
 // Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::peers::Peers;
 use super::room::Room;
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{Agreed, Raft};
@@ -56,7 +63,12 @@ struct Asked {
 }
 
 /// Requests snapshots and purges old records from the log, until the group stops.
-pub(super) async fn run(raft: Raft, store: Opened, agreed: watch::Receiver<Agreed>) {
+pub(super) async fn run(
+    raft: Raft,
+    store: Opened,
+    agreed: watch::Receiver<Agreed>,
+    peers: Arc<Peers>,
+) {
     let Opened { log, snapshots } = &store;
     let mut metrics = raft.data_metrics();
     let attempts = snapshots.attempts();
@@ -67,6 +79,8 @@ pub(super) async fn run(raft: Raft, store: Opened, agreed: watch::Receiver<Agree
     let mut state_bytes = snapshots.bytes();
     // The index after the snapshot of the last purge, and whether the log exceeded its limit then.
     let mut purged = (0, true);
+    // The first index that no requested purge covers: now, and at the last measurement.
+    let (mut first_kept, mut first_kept_before) = (0, 0);
     let mut held_snapshot = true;
     let mut measuring = pin!(sleep(MEASURE_EVERY));
     loop {
@@ -113,8 +127,8 @@ pub(super) async fn run(raft: Raft, store: Opened, agreed: watch::Receiver<Agree
             let few = log.count_within(snapshot, kept_bytes).min(KEPT_RECORDS);
             let smaller = log.count_within(snapshot, kept_bytes.min(snapshots.bytes()));
             let kept = few.max(smaller);
-            let last = snapshot.saturating_sub(kept).checked_sub(1);
-            if let Some(last) = last
+            first_kept = snapshot.saturating_sub(kept);
+            if let Some(last) = first_kept.checked_sub(1)
                 && raft.trigger().purge_log(last).await.is_err()
             {
                 return;
@@ -125,6 +139,10 @@ pub(super) async fn run(raft: Raft, store: Opened, agreed: watch::Receiver<Agree
             // Poll the branches in a fixed order, so that simulations are reproducible.
             biased;
             () = &mut measuring, if log.has_disk() => {
+                if room.is_exceeded() {
+                    peers.first_sent.store(first_kept_before, Ordering::Relaxed);
+                }
+                first_kept_before = first_kept;
                 let log = log.clone();
                 let _ = spawn_blocking(move || log.measure()).await;
                 measuring.set(sleep(MEASURE_EVERY));

@@ -246,6 +246,7 @@ impl Group {
             group.raft.clone(),
             group.store.clone(),
             group.agreed(),
+            group.network.peers.clone(),
         ));
         Ok(group)
     }

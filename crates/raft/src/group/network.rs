@@ -371,6 +371,11 @@ impl RaftNetworkV2<Types> for Link {
             Lane::Heartbeat => option.hard_ttl(),
             Lane::Log | Lane::Bulk | Lane::Program => self.network.append_timeout(),
         };
+        let first_sent = self.network.peers.first_sent.load(Ordering::Relaxed);
+        let first = rpc.entries.first();
+        if first.is_some_and(|first| first.log_id.index < first_sent) {
+            return Err(unreachable("the disk needs the space of these records"));
+        }
         if !self.is_behind
             && let Some(shorter) = probes::without_old_records(&rpc)
         {

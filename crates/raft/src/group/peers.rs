@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use dui_core::NodeId;
@@ -10,18 +10,23 @@ use dui_managers::version::ClusterVersion;
 use tokio::time::Instant;
 
 use super::{DiskUse, Fitness, Group};
+use crate::bugs::CopyBug;
 use crate::lock::lock;
 use crate::rpc::call::{Note, Report};
 use crate::types::Vote;
 
 /// An older report says nothing about the present.
 const FRESH: Duration = Duration::from_secs(3);
+/// A disk counts for longer, so that the entries do not outgrow it while its manager restarts.
+const DISK_FRESH: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct Peers {
     all: Mutex<BTreeMap<NodeId, Peer>>,
     /// Whether this manager leads, and no majority answers it.
     pub(super) is_alone: AtomicBool,
+    /// A follower that lacks a record below this index gets a snapshot. See `compaction`.
+    pub(super) first_sent: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -90,12 +95,16 @@ impl Group {
         [own].into_iter().chain(others).collect()
     }
 
-    /// The disks in [`Self::reports`].
+    /// The disk of this manager, and those that others have reported within the last minute.
     pub fn disks(&self) -> Vec<(NodeId, DiskUse)> {
-        let reports = self.reports().into_iter();
-        reports
-            .filter_map(|(id, report)| Some((id, report.disk?)))
-            .collect()
+        let own = (self.me(), DiskUse::of(&self.store));
+        let all = lock(&self.network.peers.all);
+        let others = all.iter().filter_map(|(id, peer)| {
+            let (at, report) = peer.report?;
+            let counts = at.elapsed() < DISK_FRESH && !CopyBug::IgnoredDisks.is_made();
+            counts.then_some((*id, report.disk?))
+        });
+        [own].into_iter().chain(others).collect()
     }
 
     pub(super) fn report(&self) -> Report {

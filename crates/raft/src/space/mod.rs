@@ -20,6 +20,7 @@ use tokio::sync::Notify;
 // Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::{Instant, timeout};
 
+use crate::bugs::CopyBug;
 use crate::group::{Group, GroupError};
 use crate::lock::lock;
 use plan::{Plan, Rules, Step};
@@ -106,6 +107,9 @@ impl Admission {
         change: &Change,
         now_ms: impl Fn() -> u64,
     ) -> Result<Option<Admitted<'_>>, GroupError> {
+        if CopyBug::RefusedDeletion.is_made() && self.plan(group, |plan| plan.store.is_full()) {
+            return Ok(None);
+        }
         let record_bytes = change.encoded_len() as u64;
         let turn = self.turn.lock().await;
         loop {

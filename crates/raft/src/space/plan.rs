@@ -12,6 +12,9 @@ use crate::group::DiskUse;
 /// A lowered quota stays 1 / `SLACK` below the limit of the disk, and rises only in steps of this
 /// size. Free space changes all the time, and each new quota costs a log record.
 const SLACK: u64 = 32;
+/// A disk lowers the quota only if the store is larger than this. So a cluster that hardly uses
+/// consistent entries writes no records about its disks.
+const UNUSED_BYTES: u64 = 1 << 20;
 
 /// Everything that a decision depends on.
 #[derive(Clone, Copy, Debug)]
@@ -101,10 +104,8 @@ impl Plan<'_> {
         let slack = if limit < configured { limit / SLACK } else { 0 };
         let limit = limit.saturating_add(self.pinned_bytes(limit));
         let changes = if present > limit {
-            // Below a quarter of the limit, the quota has no effect, not even on the history. So a
-            // cluster with few entries writes nothing.
             let needed = self.store.used_bytes() + self.pending_bytes + growth_bytes;
-            present > configured || needed > limit / 4
+            present > configured || needed > UNUSED_BYTES.min(limit / 4)
         } else {
             let awaits = self.awaits_reports && self.disks.iter().any(|(_, disk)| disk.is_none());
             !awaits && present < limit - 2 * slack

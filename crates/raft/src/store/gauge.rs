@@ -9,6 +9,7 @@ use std::sync::Mutex;
 
 use dui_disk::Disk;
 
+use super::replace::ASIDE;
 use crate::lock::lock;
 
 /// A disk with less free space counts as full. Simulated disks are small, to keep trials short.
@@ -40,9 +41,11 @@ impl Gauge {
 }
 
 fn capacity_of(disk: &dyn Disk) -> io::Result<u64> {
+    // No compaction frees the files that a repair has set aside.
+    let used = || disk.used_bytes(|name| !name.starts_with(ASIDE));
     // Files grow and vanish during the measurement. Their space must not count as both free and
     // used.
-    let (before, free, after) = (disk.used_bytes()?, disk.free_bytes()?, disk.used_bytes()?);
+    let (before, free, after) = (used()?, disk.free_bytes()?, used()?);
     Ok(match free < FREE_BYTES_MIN {
         true => 0,
         false => free.saturating_add(before.min(after)),

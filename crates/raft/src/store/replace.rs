@@ -27,7 +27,7 @@ use crate::types::LogId;
 
 pub(super) const CONDEMNED: &str = "condemned";
 pub(super) const BARRIER: &str = "barrier";
-const ASIDE: &str = "damaged-";
+pub(super) const ASIDE: &str = "damaged-";
 
 /// Makes every later attempt to open the store report damage.
 pub(super) fn condemn(disk: &dyn Disk) -> io::Result<()> {
