@@ -70,7 +70,7 @@ fn strike(world: &Arc<World>, victim: Arc<Process>) {
         9..11 => {
             spawn(change_voters(world.clone()));
         }
-        11 => {
+        11 if world.theme != Theme::SmallDisk => {
             world.tell(&format!("the disk of {} is full", id.0));
             let space = world.below(SPACE_BYTES) as usize;
             victim.disk.room(Some(victim.disk.used() + space));
@@ -103,6 +103,7 @@ async fn change_voters(world: Arc<World>) {
     };
     let (first, count) = match world.theme {
         Theme::Damage => (world.below(5), 3 + world.below(3)),
+        Theme::SmallDisk => (0, 1 + world.below(5)),
         Theme::Upgrade => (0, 3 + world.below(3)),
         _ => (world.below(5), 1 + world.below(5)),
     };

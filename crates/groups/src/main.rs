@@ -12,6 +12,7 @@ mod life;
 mod process;
 mod record;
 mod rolling;
+mod small_disk;
 mod supervisor;
 #[cfg(test)]
 mod tests;

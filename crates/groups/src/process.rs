@@ -18,10 +18,12 @@ use dui_raft::group::{Group, GroupError, Transport};
 use dui_raft::repair::LogFault;
 use dui_raft::rpc::Call;
 use dui_raft::simulation::spawn;
+use dui_raft::space::Admission;
 use dui_raft::store::{LogStore, open_on};
 use tokio::time::{sleep, timeout};
 
 use crate::life::Life;
+use crate::theme::Theme;
 use crate::time::AgreedTime;
 use crate::upgrade;
 use crate::world::World;
@@ -58,6 +60,8 @@ pub(crate) struct Process {
     pub(crate) owed: i64,
     life: Arc<Life>,
     time: Arc<AgreedTime>,
+    /// `None` in the trials in which a full disk must make the log fail.
+    admission: Option<Admission>,
 }
 
 impl Process {
@@ -93,6 +97,7 @@ impl Process {
             owed,
             life,
             time,
+            admission: (world.theme == Theme::SmallDisk).then(|| Admission::new(0, false, true)),
         })
     }
 
@@ -134,7 +139,20 @@ impl Process {
         confirmed.is_ok().then(|| self.copy())
     }
 
+    /// Writes the change of a client, if there is space for it.
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Failure> {
+        let Some(admission) = &self.admission else {
+            return self.propose(change).await;
+        };
+        let admitting = admission.admit(&self.group, &change, || self.time.now_ms());
+        let Ok(Some(Ok(space))) = timeout(ANSWER_MAX, self.life.within(admitting)).await else {
+            return Err(Failure::Undone);
+        };
+        let _space = space.ok_or(Failure::Refused)?;
+        self.propose(change).await
+    }
+
+    async fn propose(&self, change: Change) -> Result<Response, Failure> {
         if self.binary < ClusterVersion::ENTRIES {
             return Err(Failure::Undone);
         }
@@ -211,6 +229,7 @@ impl Process {
                 led = None;
                 if term.is_some() && self.read().await.is_some() {
                     self.time.lead();
+                    self.admission.iter().for_each(Admission::begin);
                     led = term;
                     if renews_leases {
                         self.renew_leases().await;
@@ -218,10 +237,11 @@ impl Process {
                 }
             }
             let due = led.and_then(|_| self.copy().due(self.time.now_ms(), None));
+            let due = due.or_else(|| led.and(self.admission.as_ref())?.due(&self.group));
             if let Some(change) = due {
                 // The write has a timeout, so that the loop regularly checks whether this
                 // manager still leads.
-                if let Ok(Err(_)) = timeout(LOOK_EVERY, self.write(change)).await {
+                if let Ok(Err(_)) = timeout(LOOK_EVERY, self.propose(change)).await {
                     // Pause after a failed write. A refused write returns at once, and also wakes
                     // the status receiver `watch`. Without the pause, this loop would never wait,
                     // so the virtual time would never advance.

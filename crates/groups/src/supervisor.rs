@@ -11,6 +11,7 @@ use dui_raft::simulation::spawn;
 use crate::damage;
 use crate::life::Life;
 use crate::process::Process;
+use crate::small_disk;
 use crate::theme::Theme;
 use crate::wire::Wire;
 use crate::world::World;
@@ -43,7 +44,9 @@ pub(crate) async fn supervise(world: Arc<World>, id: NodeId) {
         if world.is_troubled() && world.below(ONE_FAILS_OF) == 0 {
             disk.crash_after(Some(world.below(CALLS) as usize));
         }
+        disk.room(small_disk::size_of_disk(&world, id));
         let ended = run(&world, id, &disk).await;
+        small_disk::check(&world, id, &disk);
         let earlier = world.trouble().earlier.take();
         disk = match ended {
             End::Died if takes_damage(&world, id) => {

@@ -102,3 +102,13 @@ fn a_voter_that_is_ready_too_soon_is_found() {
 fn a_version_that_rises_too_soon_is_found() {
     is_found("assumed-version", &["versions"]);
 }
+
+#[test]
+fn a_leader_that_fills_the_disk_of_a_follower_is_found() {
+    is_found("ignored-disks", &["space"]);
+}
+
+#[test]
+fn a_full_store_that_refuses_deletions_is_found() {
+    is_found("refused-deletion", &["deletes"]);
+}

@@ -13,12 +13,19 @@ pub(crate) enum Theme {
     Upgrade,
     /// No random faults, but one voter after the other is taken out. See `rolling`.
     Rolling,
+    /// Clients write more than some disks can hold. See `small_disk`.
+    SmallDisk,
 }
 
 impl Theme {
     pub(crate) fn of(seed: u64) -> Self {
         const TURNS: &[Theme] = &[
             Theme::Plain,
+            Theme::Damage,
+            Theme::Upgrade,
+            Theme::Damage,
+            Theme::Rolling,
+            Theme::SmallDisk,
             Theme::Damage,
             Theme::Upgrade,
             Theme::Damage,

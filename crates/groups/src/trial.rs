@@ -24,7 +24,7 @@ use crate::record::Broken;
 use crate::supervisor::supervise;
 use crate::theme::Theme;
 use crate::world::{MANAGERS, World};
-use crate::{lessee, rolling, upgrade};
+use crate::{lessee, rolling, small_disk, upgrade};
 
 /// These managers create the group.
 pub(crate) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -49,7 +49,7 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("leader-restore", Bug::LeaderRestore),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
@@ -59,6 +59,8 @@ impl Mistake {
         Self::Copy("ignored-hash", CopyBug::IgnoredHash),
         Self::Copy("hasty-readiness", CopyBug::HastyReadiness),
         Self::Copy("assumed-version", CopyBug::AssumedVersion),
+        Self::Copy("ignored-disks", CopyBug::IgnoredDisks),
+        Self::Copy("refused-deletion", CopyBug::RefusedDeletion),
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -127,6 +129,9 @@ async fn run(world: &Arc<World>) -> Result<(), Broken> {
     }
     found(world).await?;
     let mut clients = start_clients(world);
+    if world.theme == Theme::SmallDisk {
+        clients.extend(small_disk::begin(world).await?);
+    }
     if world.theme == Theme::Upgrade {
         clients.push(spawn(upgrade::happen(world.clone())));
     }
@@ -146,6 +151,9 @@ async fn run(world: &Arc<World>) -> Result<(), Broken> {
     }
     if world.theme == Theme::Rolling {
         rolling::corrupt(world).await?;
+    }
+    if world.theme == Theme::SmallDisk {
+        small_disk::finish(world).await?;
     }
     for key in KEYS {
         let read = async || client::fulfil(world, key, Wish::Read).await;
