@@ -6,17 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_disk::memory::Memory;
 use dui_kv::Change;
 use dui_managers::state::Command;
 use dui_raft::group::Fitness;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::client::{self, KEYS};
 use crate::damage;
 use crate::process::Process;
 use crate::record::Broken;
 use crate::trial::{FOUNDERS, broken, until};
-use crate::world::World;
+use crate::world::{MANAGERS, World};
 
 /// The longest time without a write after a voter is taken out. It allows for noticing a disk that
 /// hangs, and for two elections.
@@ -35,10 +36,7 @@ pub(crate) fn judge(world: &World, process: &Process) {
 }
 
 pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
-    until("all are fit", async || {
-        FOUNDERS.iter().all(|id| fit(world, *id).is_some())
-    })
-    .await?;
+    all_fit(world).await?;
     for id in FOUNDERS {
         let process = world
             .process(id)
@@ -61,7 +59,58 @@ pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
         world.trouble().hung.clear();
         until("the voter is fit", async || fit(world, id).is_some()).await?;
     }
-    Ok(())
+    match world.below(4) {
+        0 => tempt(world).await,
+        _ => Ok(()),
+    }
+}
+
+/// Leaves a voter alone, in the middle of its repair, with a manager that has missed its own
+/// removal. By the voters that this manager knows, the two are a majority.
+async fn tempt(world: &Arc<World>) -> Result<(), Broken> {
+    let leader = world
+        .leader()
+        .ok_or_else(|| broken("processes", "nobody leads".into()))?;
+    let others: Vec<NodeId> = FOUNDERS.into_iter().filter(|id| *id != leader.id).collect();
+    let (removed, repaired, new) = (others[0], others[1], MANAGERS[3]);
+    let cut_off = |id| {
+        world.trouble().cut.extend(
+            [leader.id, new]
+                .into_iter()
+                .flat_map(|other| [(id, other), (other, id)]),
+        )
+    };
+    let seat = async |voters: [NodeId; 3]| {
+        leader
+            .set_voters(&voters.into())
+            .await
+            .map_err(|error| broken("recovery", error.to_string()))
+    };
+    cut_off(removed);
+    seat([leader.id, repaired, new]).await?;
+
+    let disk = Memory::default();
+    *world.damaged() = Some(repaired);
+    world.trouble().stopped.insert(repaired);
+    world.trouble().earlier = Some(disk.clone());
+    if let Some(process) = world.process(repaired) {
+        process.kill();
+    }
+    damage::repair(world, repaired, &disk, "its files are lost").await;
+    cut_off(repaired);
+    world.trouble().stopped.clear();
+    sleep(GAP_MAX).await;
+
+    world.trouble().cut.clear();
+    seat(FOUNDERS).await?;
+    all_fit(world).await
+}
+
+async fn all_fit(world: &World) -> Result<(), Broken> {
+    until("the voters are fit", async || {
+        FOUNDERS.iter().all(|id| fit(world, *id).is_some())
+    })
+    .await
 }
 
 /// Changes a value in the memory of one voter, and waits until it has a new copy. No client reads
