@@ -4,7 +4,7 @@
 #   make check  formatting, lints, licences and quick unit tests: for every edit
 #   make test   everything a change must pass; installs what it needs
 #   make deploy-test  more of what runs in containers, about ten minutes
-#   make fuzz   throw bytes at the codec, the peer, HTTP and the files with secrets, FUZZ_SECONDS each (60)
+#   make fuzz   throw bytes at the codec, the peer, HTTP, the files with secrets and log records, FUZZ_SECONDS each (60)
 #   make shows  measure what CHANGELOG.md promises, for some hours; see bench/shows
 #   make image  a container image of the static binary, without a registry
 #   make deb    a Debian package of it, with a service for systemd
@@ -203,7 +203,7 @@ deb: static
 
 fuzz:
 	@cargo fuzz --version >/dev/null 2>&1 || cargo install --locked cargo-fuzz
-	@for target in codec peer http files; do \
+	@for target in codec peer http files readback; do \
 		mkdir -p fuzz/corpus/$$target; \
 		RUSTC_BOOTSTRAP=1 cargo fuzz run $$target fuzz/corpus/$$target $$(ls -d fuzz/seeds/$$target 2>/dev/null) -- -max_total_time=$(FUZZ_SECONDS) -timeout=10; \
 	done

@@ -14,6 +14,8 @@ pub mod group;
 pub mod initial_snapshot;
 mod lock;
 pub mod past;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod readback;
 pub mod repair;
 pub mod rpc;
 #[cfg(not(feature = "simulation"))]

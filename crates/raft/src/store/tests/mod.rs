@@ -15,6 +15,7 @@ mod half_changed;
 mod large;
 mod no_space;
 mod removed;
+mod repair;
 mod restarts;
 mod slow;
 mod taken;
