@@ -75,9 +75,9 @@ impl Call {
 struct Added {
     #[prost(bytes = "vec", tag = "1")]
     cluster: Vec<u8>,
-    #[prost(message, optional, tag = "40")]
+    #[prost(message, optional, tag = "60")]
     note: Option<Note>,
-    #[prost(enumeration = "Question", tag = "41")]
+    #[prost(enumeration = "Question", tag = "61")]
     question: i32,
 }
 
@@ -143,14 +143,14 @@ impl Question {
 /// The further fields of a response.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Reply {
-    #[prost(message, optional, tag = "40")]
+    #[prost(message, optional, tag = "60")]
     pub(crate) report: Option<Report>,
-    #[prost(message, optional, tag = "41")]
+    #[prost(message, optional, tag = "61")]
     pub(crate) digest: Option<Digest>,
-    #[prost(message, optional, tag = "42")]
+    #[prost(message, optional, tag = "62")]
     pub(crate) barrier: Option<proto::LogId>,
     /// The cluster version, in the reply to a question.
-    #[prost(uint32, tag = "43")]
+    #[prost(uint32, tag = "63")]
     pub(crate) version: u32,
 }
 
