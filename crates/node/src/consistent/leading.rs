@@ -11,7 +11,7 @@ use std::time::Duration;
 use dui_kv::Change;
 use dui_raft::group::{Group, GroupError};
 use dui_raft::space::Admission;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::failure::Failure;
 use super::policy::Next;
@@ -107,6 +107,11 @@ pub(super) async fn carry_out(
 ) -> Result<(), GroupError> {
     match replica.propose(group, change).await {
         Ok(_) | Err(Failure::Refused(_)) => Ok(()),
+        // A manager must be upgraded first. Without the pause, the leader would retry at once.
+        Err(failure) if failure.is_unsupported() => {
+            sleep(CHECK_EVERY).await;
+            Ok(())
+        }
         // The error does not prove that this manager has lost its leadership. The Raft library also
         // refuses changes if no majority has answered the leader for an election timeout. So do not
         // end the task, but wait until a majority answers.
