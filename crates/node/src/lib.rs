@@ -65,6 +65,7 @@ mod rpc;
 mod shared;
 mod shares;
 mod shell;
+mod sizing;
 mod storage;
 mod streams;
 mod tags;

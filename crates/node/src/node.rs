@@ -34,6 +34,7 @@ use crate::options::{CLOCK_AHEAD_MAX_MIN, Options};
 use crate::query::{Desk, QueryService};
 use crate::rpc::{RpcClient, RpcServer};
 use crate::shell::{DataDir, Shell};
+use crate::sizing::Needs;
 use crate::storage::{Reckoning, State, StorageError, Store, Writer, off_thread};
 use crate::streams::{Security, Streams};
 use crate::tags::check_tags;
@@ -81,7 +82,11 @@ impl Node {
             return Err(StartError::ClockAheadMax(options.clock_ahead_max));
         }
         let (tags, keyed) = (options.tags.clone(), options.keys.primary().is_some());
+        let needs = Needs::of(&options);
         let node = Self::launch(location, options, Peer::new, true).await?;
+        if let Some(needs) = needs {
+            tokio::spawn(needs.check());
+        }
         tokio::spawn(own_tags::keep(node.handle(), tags));
         if node.member.role == Role::Manager {
             tokio::spawn(seek_heirs(node.handle(), node.member.id));
