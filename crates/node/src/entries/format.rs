@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 
-use dui_core::Entry;
+use dui_core::{Entry, Version};
 
 use super::log::END_OF_CHECKPOINT;
 
@@ -21,8 +21,8 @@ pub(crate) fn keep(record: &mut Vec<u8>, entry: &Entry) {
     push(record, KEPT, entry);
 }
 
-/// Adds a change to a record. The change removes this version of the entry. Other versions of the
-/// same key are not removed.
+/// Adds a change to a record. The change removes this version of the entry, and the older versions
+/// that it has replaced.
 pub(crate) fn remove(record: &mut Vec<u8>, entry: &Entry) {
     let name = Entry::tombstone(entry.key(), entry.version());
     push(record, REMOVED, &name);
@@ -78,14 +78,24 @@ impl Loader {
             mut entries,
             removed,
         } = self;
-        if !removed.is_empty() {
-            let mut index = 0;
-            entries.retain(|entry| {
-                index += 1;
-                let gone = removed.get(&entry.name());
-                gone.is_none_or(|until| index > *until)
-            });
+        if removed.is_empty() {
+            return entries;
         }
+        // The log can still have the writes that a removed entry has replaced. They must go too.
+        // Otherwise a deleted value would return when its tombstone is removed.
+        let mut by_key: HashMap<String, Vec<(Version, usize)>> = HashMap::new();
+        for entry in &entries {
+            if let Some(until) = removed.get(&entry.name()) {
+                let removals = by_key.entry(entry.key().to_owned()).or_default();
+                removals.push((entry.version(), *until));
+            }
+        }
+        let mut index = 0;
+        entries.retain(|entry| {
+            index += 1;
+            let mut removals = by_key.get(entry.key()).into_iter().flatten();
+            !removals.any(|(version, until)| index <= *until && entry.version() <= *version)
+        });
         entries
     }
 }
@@ -94,7 +104,7 @@ impl Loader {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use dui_core::{NodeId, Timestamp, Version};
+    use dui_core::{NodeId, Timestamp};
 
     use super::*;
 
@@ -121,6 +131,22 @@ mod tests {
         keep(&mut later, &entry("a", 1));
         loader.take(&later).unwrap();
         assert_eq!(loader.finish(), [entry("b", 1), entry("a", 1)]);
+    }
+
+    #[test]
+    fn a_replaced_write_does_not_return_when_its_successor_is_removed() {
+        let tombstone = Entry::tombstone("a", entry("a", 2).version());
+        for successor in [tombstone, entry("a", 2)] {
+            let mut record = Vec::new();
+            keep(&mut record, &entry("a", 1));
+            keep(&mut record, &successor);
+            // In one batch, a new write comes before the removals.
+            keep(&mut record, &entry("a", 3));
+            remove(&mut record, &successor);
+            let mut loader = Loader::default();
+            loader.take(&record).unwrap();
+            assert_eq!(loader.finish(), [entry("a", 3)]);
+        }
     }
 
     #[test]
