@@ -4,6 +4,8 @@
 #   make check  formatting, lints, licences and quick unit tests: for every edit
 #   make test   everything a change must pass; installs what it needs
 #   make deploy-test  more of what runs in containers, about ten minutes
+#   make compat  build each release, and upgrade clusters from it under load
+#   make soak   the long runs under faults and load; SOAK=store runs one of them
 #   make fuzz   throw bytes at the codec, the peer, HTTP, the files with secrets and log records, FUZZ_SECONDS each (60)
 #   make shows  measure what CHANGELOG.md promises, for some hours; see bench/shows
 #   make image  a container image of the static binary, without a registry
@@ -15,9 +17,11 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
 .PHONY: run check test install fuzz shows fmt clippy deny unit nodes binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
-	mistakes loopback beside-unit beside-stories
+	mistakes loopback beside-unit beside-stories copies ruff checker compat soak soak-store soak-groups soak-repeat
 
 FUZZ_SECONDS ?= 60
+SOAK ?= store groups repeat
+SOAK_MINUTES ?= 20
 # This machine has the processor x86_64 or aarch64. The binary is built for it.
 STATIC_TARGET := $(shell uname -m)-unknown-linux-gnu
 # RUSTFLAGS replaces the flags of .cargo/config.toml, so the flag for entropy is here too.
@@ -57,9 +61,9 @@ check: fmt deny clippy
 # The steps use --workspace even for one crate. With -p, dependencies get other features,
 # and cargo builds them again. Tests with real nodes mostly wait. So they run at the same
 # time as the other builds, which get only the processor time that the tests do not use.
-test: tools manifests fmt binary
+test: tools manifests fmt ruff binary
 	@$(AT_ONCE) unit loopback beside-unit
-	@$(AT_ONCE) nodes network docker beside-stories
+	@$(AT_ONCE) nodes network copies docker beside-stories
 
 # These steps must not wait for the lock of cargo to learn that their binaries are built.
 SUBMAKE = $(MAKE) --no-print-directory --old-file=binary
@@ -83,6 +87,11 @@ manifests:
 
 fmt:
 	@cargo fmt --all --check
+
+RUFF = "$${CARGO_TARGET_DIR:-target}/python/bin/ruff" --quiet
+ruff: tools
+	@$(RUFF) format --no-cache --check tests/compat tests/robustness
+	@$(RUFF) check --no-cache tests/*.py tests/network/watches.py tests/compat tests/robustness
 
 clippy:
 	@cargo clippy --quiet --workspace --all-targets -- -D warnings
@@ -116,6 +125,31 @@ binary:
 network: binary
 	@python3 tests/network/stories.py
 	@python3 tests/network/doctor.py
+
+# Managers with the files of a release, and with damaged files.
+copies: binary
+	@python3 -m tests.compat.stories
+	@python3 -m tests.robustness.stories
+
+checker:
+	@cargo build --quiet --workspace --bin dui-linearizability
+
+compat: tools binary checker
+	@python3 -m tests.compat.upgrade
+
+# One after the other, even when one fails.
+soak:
+	@$(MAKE) --no-print-directory --jobs=1 --keep-going $(addprefix soak-,$(SOAK))
+
+soak-store: tools binary checker
+	@python3 -m tests.robustness.store --minutes $(SOAK_MINUTES)
+
+soak-groups:
+	@bench/shows/groups
+
+soak-repeat: tools
+	@tests/soak.py stories the_only_voter_that_leaves --times 3000
+	@for suite in stories process api nodes; do tests/soak.py $$suite --times 3; done
 
 # The Go client against real nodes. It has no dependencies, so nothing is fetched.
 go: binary

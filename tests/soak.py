@@ -17,7 +17,6 @@ import pathlib
 import subprocess
 import sys
 import time
-from typing import Optional
 
 REPO = pathlib.Path(__file__).resolve().parents[1]
 # The test programs that start real nodes, and their crates.
@@ -45,7 +44,7 @@ def tests_of(program: pathlib.Path, *arguments: str) -> set[str]:
     return {line.removesuffix(": test") for line in lines if line.endswith(": test")}
 
 
-def failure_of(program: pathlib.Path, crate: pathlib.Path, test: str) -> Optional[str]:
+def failure_of(program: pathlib.Path, crate: pathlib.Path, test: str) -> str | None:
     """Runs a test once. Returns its output if it fails."""
     try:
         done = subprocess.run([*APART, program, "--exact", test], cwd=crate, stdin=subprocess.DEVNULL,
@@ -76,7 +75,7 @@ def main() -> int:
     began = time.monotonic()
     failed: collections.Counter[str] = collections.Counter()
     with concurrent.futures.ThreadPoolExecutor(args.copies) as pool:
-        for test, failure in zip(runs, pool.map(lambda test: failure_of(program, crate, test), runs)):
+        for test, failure in zip(runs, pool.map(lambda test: failure_of(program, crate, test), runs), strict=False):
             if failure is not None:
                 failed[test] += 1
                 print(f"--- {test}\n{failure}", flush=True)

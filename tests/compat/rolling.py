@@ -29,6 +29,7 @@ class Rolling:
         for writer in writers:
             writer.start()
         load = Load(fleet) if self.release.has_consistent_entries else None
+        self.write()
         self.compare("the release runs alone")
 
         self.catch_up_by_snapshot(first, self.new, leader=third)
@@ -85,6 +86,10 @@ class Rolling:
         self.show.must(
             not wrong, f"{what}: each manager gives the same {len(self.answers)} answers" + lab.listed(wrong)
         )
+        self.write()
+
+    def write(self):
+        fleet = self.fleet
         for paths in contents.write(fleet, self.release, f"part-{len(self.answers)}").values():
             self.answers |= contents.read(fleet, fleet.leader(), paths)
 
