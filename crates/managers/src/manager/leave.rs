@@ -12,7 +12,6 @@ impl Manager {
     pub(super) fn hides_cluster(&self) -> bool {
         let seeks_successor = self.leadership.is_some()
             && self.leaving.prepares
-            && !self.leaving.given_up
             && !self.join.bugs.has(Bug::LeaverHidesCluster);
         self.leaving.departing && !seeks_successor
     }
