@@ -21,7 +21,7 @@ RAISED = "cluster_version_raised"
 class Rolling:
     def __init__(self, fleet, release, old, new):
         self.fleet, self.show, self.release, self.old, self.new = fleet, fleet.show, release, old, new
-        self.answers, self.views, self.ids, self.token = {}, [], None, 0
+        self.answers, self.views, self.ids, self.token = {}, {}, None, 0
 
     def play(self):
         fleet, (first, second, third, worker) = self.fleet, self.fleet.hosts
@@ -77,16 +77,22 @@ class Rolling:
             leader, views = fleet.get(host, "/v1/leader"), fleet.get(host, "/v1/views")["views"]
             ids = [leader["cluster_id"], *(fleet.node(one).id for one in fleet.hosts)]
             wrong += contents.differences(self.ids or ids, ids, "ids")
-            wrong += contents.differences(self.views, views[: len(self.views)], "views")
+            wrong += self.changed_views(views)
             wrong += [f"token {leader['revision']} follows {self.token}"] * (leader["revision"] < self.token)
             wrong += contents.differences(self.answers, contents.read(fleet, host, self.answers), name(host))
             # A repair would hide that the upgrade has changed a copy.
             wrong += [f"{name(host)} logs {line}" for line in fleet.events(host, "copy_damaged")]
-            self.ids, self.views, self.token = ids, views, leader["revision"]
+            self.ids, self.token = ids, leader["revision"]
         self.show.must(
             not wrong, f"{what}: each manager gives the same {len(self.answers)} answers" + lab.listed(wrong)
         )
         self.write()
+
+    def changed_views(self, views):
+        """A node lists only the views since it joined. Each number must keep its revision."""
+        numbered = {view["number"]: view["revision"] for view in views}
+        self.views = numbered | self.views
+        return [f"view {number} has changed" for number in numbered if numbered[number] != self.views[number]]
 
     def write(self):
         fleet = self.fleet

@@ -5,6 +5,7 @@ random order. Each comes at least once, even if that takes longer than --minutes
 """
 
 import argparse
+import contextlib
 import itertools
 import random
 import time
@@ -24,7 +25,9 @@ def main(show, options):
     show.binary = binary()
     lab.enter_namespace()
     hosts = net.hosts(show, 4)
-    with faults.disks(show, hosts[:3], faults.ext4):
+    with faults.disks(show, hosts[:3], faults.ext4), contextlib.ExitStack() as first:
+        # The nodes end before their disks do. Otherwise their logs would end with misleading errors.
+        first.callback(show.end_processes)
         fleet = Fleet(show, hosts, seed=options.seed)
         fleet.begin()
         load = Load(fleet)

@@ -5,11 +5,13 @@ No trial runs a command that repairs the cluster.
 
 import contextlib
 import errno
+import json
 import os
 import shutil
 import time
 
 import faults
+import histories
 import lab
 import net
 
@@ -233,7 +235,8 @@ class Trials:
     def _delete_large(self):
         """Keeps the state small for the next trials."""
         node = self.fleet.node(self.worker)
-        eventually("a delete succeeds", lambda: node.answer("DELETE", "/v1/consistent?prefix=large/")[0] == 200)
+        keys = json.dumps({"key": histories.coded("large/"), "range_end": histories.coded("large0")})
+        eventually("a delete succeeds", lambda: node.post("/v3/kv/deleterange", keys))
         eventually("a compaction succeeds", lambda: node.post(f"/v1/consistent:compact?rev={self._writes_go_on()}"))
 
     @contextlib.contextmanager
