@@ -125,6 +125,7 @@ binary:
 network: binary
 	@python3 tests/network/stories.py
 	@python3 tests/network/doctor.py
+	@python3 tests/network/space.py
 	@python3 tests/network/watches.py
 
 # Managers with the files of a release, and with damaged files.
