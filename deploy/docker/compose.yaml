@@ -25,7 +25,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  mem_limit: 8G
+  mem_limit: 10G
   restart: unless-stopped
   stop_grace_period: 10s
   # The image has an interval of 2 s, because Swarm waits for the first check.

@@ -56,7 +56,7 @@ services:
       endpoint_mode: dnsrr
       resources:
         limits:
-          memory: 8G
+          memory: 10G
       placement:
         constraints: ["node.labels.dui.manager == true"]
       update_config: &one_by_one

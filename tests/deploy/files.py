@@ -67,7 +67,7 @@ class Sizes(unittest.TestCase):
         shipped = [(quota, memory), (compose["environment"]["DUI_QUOTA_BYTES"], compose["mem_limit"]),
                    (swarm["environment"]["DUI_QUOTA_BYTES"], swarm["deploy"]["resources"]["limits"]["memory"])]
         for quota, memory in shipped:
-            self.assertGreaterEqual(mib(memory), 3 * mib(quota) + 768)
+            self.assertGreaterEqual(mib(memory), 4 * mib(quota) + 768)
 
     def test_an_upgrade_keeps_the_volume_and_the_sizes_that_a_release_has_chosen(self):
         self.assertEqual(self.sizes(), ("256MiB", "2Gi", "1Gi"))

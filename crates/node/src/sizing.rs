@@ -11,8 +11,8 @@ use tokio::task::spawn_blocking;
 
 use crate::options::Options;
 
-/// A manager holds its entries, its log, and at times the entries of a snapshot.
-const QUOTAS_IN_MEMORY: u64 = 3;
+/// A manager holds its entries, its log, and at times a received snapshot, encoded and decoded.
+const QUOTAS_IN_MEMORY: u64 = 4;
 /// The memory for the program, the shortest log, and the responses that are kept for retries.
 const BASE_BYTES: u64 = 128 << 20;
 
