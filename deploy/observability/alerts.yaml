@@ -64,3 +64,34 @@ groups:
           description: >-
             Every write waits for the disk. Give the data directory a faster disk, or a disk
             of its own.
+
+      - alert: DuiCritical
+        expr: count by (namespace, job, condition) (dui_condition == 3)
+        for: 10s
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} nodes of {{ $labels.job }} report {{ $labels.condition }}'
+          description: >-
+            Requests fail, or a node cannot do its part. "dui status" on such a node gives the
+            cause and the remedy.
+
+      - alert: DuiWarning
+        expr: count by (namespace, job, condition) (dui_condition == 2)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} nodes of {{ $labels.job }} report {{ $labels.condition }}'
+          description: >-
+            Requests still work. "dui status" on such a node gives the cause and the remedy.
+
+      - alert: DuiUpgradeUnfinished
+        expr: max by (namespace, job) (dui_condition{condition="version_held_back"}) > 0
+        for: 1d
+        labels:
+          severity: warning
+        annotations:
+          summary: Managers of {{ $labels.job }} hold the cluster version back
+          description: >-
+            "dui status" names them. Upgrade them, or run "dui forget NAME".

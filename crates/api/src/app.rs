@@ -216,6 +216,7 @@ impl App {
     /// affected, with one exception: a connection is closed if the new settings no longer trust the
     /// CA that signed the client's certificate.
     pub fn use_tls(&self, tls: Tls) {
+        self.handle().set_certificate_expiry(tls.expires_at());
         self.0.tls.send_replace(Some(tls));
     }
 
@@ -301,6 +302,7 @@ impl App {
     /// has already started the drain time, waits only for the remaining time.
     pub async fn drain(&self) {
         let drained_at = self.0.drained_at.get_or_init(|| {
+            self.handle().begin_drain();
             let drain = self.settings().drain;
             tracing::info!(target: "dui", event = "leaving", drain_ms = drain.as_millis() as u64);
             Instant::now() + drain

@@ -1,4 +1,5 @@
-//! Doctor: tests which packets and streams can reach this node's peers.
+//! Doctor: tests which packets and streams can reach this node's peers, and adds the node's
+//! health to the result.
 
 use std::time::Duration;
 
@@ -6,12 +7,13 @@ use axum::extract::State;
 use dui_client::{Check, CheckState, Code, Diagnosis, Finding, Problem};
 use dui_node::PeerPlace;
 use dui_node::core::diagnosis;
+use dui_node::health::{Condition, Severity};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
 use crate::answer::Json;
 use crate::app::App;
-use crate::ask::ask_within;
+use crate::ask::{ask, ask_within};
 use crate::extract::Query;
 use crate::openapi::Always;
 use crate::refusal::Refusal;
@@ -31,11 +33,12 @@ pub(crate) struct DoctorQuery {
     join: Option<String>,
 }
 
-/// Find out why nodes do not find one another.
+/// Find out why nodes do not find one another, or why writes fail.
 ///
 /// The node examines up to 64 of its known peers. It tests UDP packets of several sizes,
 /// TCP streams and beacons, each in both directions. If a test fails, the examination takes
-/// about three seconds. A node runs only one examination at a time.
+/// about three seconds. A node runs only one examination at a time. The result includes the
+/// conditions of `GET /v1/health`.
 #[utoipa::path(
     post, path = "/v1/doctor", operation_id = "runDoctor", tag = "members", params(DoctorQuery),
     responses(
@@ -50,7 +53,36 @@ pub(crate) async fn doctor(
 ) -> Result<Json<Diagnosis>, Refusal> {
     let places = places(query.join.as_deref().unwrap_or_default())?;
     let found = ask_within(TIMEOUT, app.handle().examine(&places)).await?;
-    Ok(Json(diagnosis(&found)))
+    let health = ask(app.handle().cluster_health()).await?;
+    Ok(Json(with_health(diagnosis(&found), health.conditions)))
+}
+
+fn with_health(mut found: Diagnosis, conditions: Vec<Condition>) -> Diagnosis {
+    let is_well = conditions.iter().all(|it| it.severity == Severity::Info);
+    found.healthy &= is_well;
+    found.checks.push(Check {
+        name: "health".into(),
+        subject: "this node, voters".into(),
+        state: if is_well {
+            CheckState::Ok
+        } else {
+            CheckState::Wrong
+        },
+        detail: "leader, logs, disks and space".into(),
+    });
+    for condition in conditions {
+        let list = match condition.severity {
+            Severity::Info => &mut found.notes,
+            _ => &mut found.findings,
+        };
+        list.push(Finding {
+            code: condition.name,
+            subject: condition.node,
+            detail: condition.cause,
+            remedy: condition.remedy,
+        });
+    }
+    found
 }
 
 fn places(list: &str) -> Result<Vec<PeerPlace>, Refusal> {

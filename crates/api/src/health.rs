@@ -6,22 +6,22 @@
 //! - *Ready*: can the node accept work?
 //!
 //! *Live* must not depend on *Ready*. Otherwise, an orchestrator would restart nodes that are only
-//! waiting for their first peer.
+//! waiting for their first peer, or whose disk is full. A restart cures neither.
 
 use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
-use dui_client::{Code, Health, Problem};
-use dui_node::core::MemberState;
-use dui_node::{LeaderState, LeaderStatus};
+use dui_client::{Code, Health, HealthCondition, HealthReport, Problem, StoreUse};
+use dui_node::health::Condition;
 
 use crate::answer::Json;
 use crate::app::App;
 use crate::ask::{ask, ask_within};
 use crate::guard::check_metrics;
 use crate::metrics;
+use crate::openapi::Always;
 use crate::refusal::Refusal;
 
 /// The longest time that a probe waits for the node's main loop. After this time, the probe
@@ -45,7 +45,7 @@ fn ok() -> Json<Health> {
     )
 )]
 pub(crate) async fn live(State(app): State<App>) -> Answer {
-    ask_within(LIVE_TIMEOUT, app.handle().status()).await?;
+    ask_within(LIVE_TIMEOUT, app.handle().this()).await?;
     Ok(ok())
 }
 
@@ -62,9 +62,8 @@ pub(crate) async fn started() -> Json<Health> {
 
 /// Whether the node is ready. Served on the health port.
 ///
-/// A node becomes ready when it has found a peer, or has finished its first search for
-/// peers. If the node bootstraps with other managers (`--expect`), it must also know a
-/// leader. A node is not ready while it is leaving.
+/// A node is ready if none of its conditions makes it unready: see `GET /v1/health`. If a
+/// restarted voter is ready, the next voter may be stopped.
 #[utoipa::path(
     get, path = "/readyz", operation_id = "getReadiness", tag = "health",
     responses(
@@ -73,33 +72,47 @@ pub(crate) async fn started() -> Json<Health> {
     )
 )]
 pub(crate) async fn ready(State(app): State<App>) -> Answer {
-    let status = ask_within(LIVE_TIMEOUT, app.handle().status()).await?;
-    if status.ready && !app.is_draining() {
+    let health = ask_within(LIVE_TIMEOUT, app.handle().health()).await?;
+    if health.ready {
         return Ok(ok());
     }
-    if status.leaving || app.is_draining() {
-        let reason = "the node is leaving: send work to another node";
-        return Err(Refusal::new(Code::NotReady, reason));
-    }
-    let leadership = ask_within(LIVE_TIMEOUT, app.handle().leader()).await?;
-    let members = ask_within(LIVE_TIMEOUT, app.handle().state_counts()).await?;
-    let others = members.of(MemberState::Alive) > 1;
-    Err(Refusal::new(Code::NotReady, lacking(&leadership, others)))
+    let reasons = health.conditions.iter().filter(|it| it.unready);
+    let reasons: Vec<String> = reasons.map(Condition::to_string).collect();
+    Err(Refusal::new(Code::NotReady, reasons.join(". ")))
 }
 
-/// Explains why the node is not ready yet. Do not call this for a node that is leaving. `others` is
-/// true if the node has found a peer.
-fn lacking(leadership: &LeaderStatus, others: bool) -> String {
-    let no_peer = "the node has found no peer yet and is still in its first discovery window";
-    let why = leadership
-        .why
-        .as_deref()
-        .unwrap_or("no manager has announced one");
-    match (leadership.state, others) {
-        (LeaderState::Led, _) => format!("{no_peer}: wait a moment"),
-        (_, true) => format!("the node knows no leader: {why}"),
-        (_, false) => format!("{no_peer}, or waits for a leader: {why}"),
-    }
+/// What is wrong with this node, and with the voters of its cluster.
+///
+/// The node asks the voters, and waits at most 1.5 s for them. The status is 200 even if the node
+/// is not ready.
+#[utoipa::path(
+    get, path = "/v1/health", operation_id = "getHealth", tag = "members",
+    responses((status = 200, body = HealthReport, description = "The conditions, each with its cause and its remedy"), Always)
+)]
+pub(crate) async fn report(State(app): State<App>) -> Result<Json<HealthReport>, Refusal> {
+    let health = ask(app.handle().cluster_health()).await?;
+    let mut report = HealthReport::default();
+    report.ready = health.ready;
+    report.conditions = health.conditions.into_iter().map(condition).collect();
+    report.cluster_version = health.cluster_version;
+    report.store = health.store.map(|found| {
+        let mut store = StoreUse::default();
+        (store.bytes, store.quota_bytes) = (found.bytes, found.quota_bytes);
+        store
+    });
+    Ok(Json(report))
+}
+
+fn condition(found: Condition) -> HealthCondition {
+    let mut told = HealthCondition::default();
+    told.name = found.name;
+    told.node = found.node;
+    told.severity = found.severity.as_str().into();
+    told.unready = found.unready;
+    told.cause = found.cause;
+    told.remedy = found.remedy;
+    told.for_ms = found.lasted.as_millis() as u64;
+    told
 }
 
 /// The metrics in the text format of Prometheus. Served on the health port.
@@ -124,6 +137,7 @@ pub(crate) async fn metrics(
         this: ask(handle.this()).await?,
         shared: ask(handle.shared()).await?,
         leadership: ask(handle.leader()).await?,
+        health: ask(handle.health()).await?,
         group: handle.group(),
         shared_syncs: handle.shared_syncs(),
         view: handle.views().views.last().map(|view| view.number),
@@ -137,31 +151,4 @@ pub(crate) async fn metrics(
     };
     let text = metrics::text(&scraped);
     Ok(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn who_is_not_ready_says_what_it_waits_for() {
-        let leadership = |state| LeaderStatus {
-            state,
-            leader: None,
-            news: None,
-            why: (state != LeaderState::Led).then(|| "2 of 3 managers are here".into()),
-        };
-        let led = lacking(&leadership(LeaderState::Led), false);
-        assert!(led.contains("no peer") && !led.contains("leader"), "{led}");
-        let unformed = lacking(&leadership(LeaderState::Unformed), true);
-        assert_eq!(
-            unformed,
-            "the node knows no leader: 2 of 3 managers are here"
-        );
-        let alone = lacking(&leadership(LeaderState::Unformed), false);
-        assert!(
-            alone.contains("no peer") && alone.contains("2 of 3"),
-            "{alone}"
-        );
-    }
 }

@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
     responses((status = 200, body = Leader, description = "The leader. If there is no leader, `name` is `null`, and `why` gives the reason"), Always)
 )]
 pub(crate) async fn leader(State(app): State<App>) -> Result<Json<Leader>, Refusal> {
-    let leadership = ask(app.handle().leader()).await?;
+    let leadership = ask(app.handle().checked_leader()).await?;
     Ok(Json(convert::leader(&leadership)))
 }
 

@@ -113,6 +113,7 @@ routes! {
 
         get "/v1/self" Read members::this;
         get "/v1/status" Read status::status;
+        get "/v1/health" Read health::report;
         get "/v1/cluster" Read cluster::cluster;
         get "/v1/members" Read members::members;
         get "/v1/members/{member}" Read members::member;
@@ -349,6 +350,7 @@ mod tests {
         ("get", "/v1/events", Some("read")),
         ("get", "/v1/events/{name}", Some("read")),
         ("post", "/v1/events/{name}", Some("write")),
+        ("get", "/v1/health", Some("read")),
         ("get", "/v1/keys", Some("read")),
         ("get", "/v1/leader", Some("read")),
         ("post", "/v1/leader", Some("admin")),

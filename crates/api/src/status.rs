@@ -17,6 +17,7 @@ use crate::refusal::Refusal;
     responses((status = 200, body = NodeStatus, description = "This node and its cluster"), Always)
 )]
 pub(crate) async fn status(State(app): State<App>) -> Result<Json<NodeStatus>, Refusal> {
+    ask(app.handle().checked_leader()).await?;
     Ok(Json(of(&app).await?))
 }
 
@@ -44,7 +45,7 @@ pub(crate) async fn of(app: &App) -> Result<NodeStatus, Refusal> {
         role: convert::role(member.role == Role::Manager),
         address: member.address.to_string(),
         state: convert::state(member.state),
-        ready: health.ready && !app.is_draining(),
+        ready: health.ready,
         awareness: this.awareness,
         build: app.build().into(),
         cluster: this.cluster.to_string(),

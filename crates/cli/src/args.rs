@@ -477,9 +477,8 @@ pub(crate) struct HealthArgs {
     /// Checks whether the main loop of the node runs. This is the default.
     #[arg(long, conflicts_with = "ready")]
     pub(crate) live: bool,
-    /// Checks whether the node is ready. A node becomes ready when it has found another node, or
-    /// when its search has timed out. A node that was started with --expect must also know the
-    /// leader. A node that is leaving is not ready.
+    /// Checks whether the node can take work, and prints the reasons if it cannot. If a restarted
+    /// manager is ready, the next one may be stopped.
     #[arg(long)]
     pub(crate) ready: bool,
 }

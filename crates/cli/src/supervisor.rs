@@ -38,7 +38,7 @@ pub(crate) fn leaving() {
 
 /// Sends `WATCHDOG=1` to systemd at each `interval`, as long as the node's main loop responds.
 async fn keep_alive(node: Handle, interval: Duration) {
-    while node.status().await.is_ok() {
+    while node.this().await.is_ok() {
         tell("WATCHDOG=1");
         sleep(interval).await;
     }

@@ -78,10 +78,7 @@ pub enum Probe {
     Live,
     /// `/startupz`: whether the sockets are bound.
     Started,
-    /// `/readyz`: whether the node is ready. A node becomes ready when it has found a peer, or has
-    /// finished its first search for other nodes. If the node is one of several managers that
-    /// bootstrap the cluster, it must also know a leader. A node is not ready while it is leaving
-    /// the cluster.
+    /// `/readyz`: whether the node can take work. See docs/health.md.
     Ready,
 }
 

@@ -39,7 +39,7 @@ pub struct Finding {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Check {
     /// The name of the check: `sockets`, `names`, `answers`, `cluster`, `key`, `version`, `udp`,
-    /// `packet_size`, `tcp`, `multicast`, `broadcast`, `clock` or `address`.
+    /// `packet_size`, `tcp`, `multicast`, `broadcast`, `clock`, `address` or `health`.
     #[cfg_attr(feature = "openapi", schema(example = "udp"))]
     pub name: String,
     /// The target of the check, such as a peer. Empty if the check was skipped.

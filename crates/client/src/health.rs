@@ -1,6 +1,9 @@
-//! Health: the response to a successful health probe.
+//! Health: the response to a health probe, and the conditions behind it.
 
 use serde::{Deserialize, Serialize};
+
+use crate::client::{Call, Client};
+use crate::error::Error;
 
 /// The response to a successful health probe. A failed probe gets an error response with
 /// status 503.
@@ -10,4 +13,63 @@ pub struct Health {
     /// Always `ok`.
     #[cfg_attr(feature = "openapi", schema(example = "ok"))]
     pub status: String,
+}
+
+/// What is wrong with a node, and with the voters of its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct HealthReport {
+    /// Whether this node is ready, as in `/readyz`.
+    pub ready: bool,
+    /// The conditions, the most severe one first.
+    pub conditions: Vec<HealthCondition>,
+    /// The size of the consistent entries. `null`: no voter has reported it.
+    pub store: Option<StoreUse>,
+    /// The cluster version. `null`: no voter has reported it.
+    pub cluster_version: Option<u32>,
+}
+
+/// One thing that is wrong.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct HealthCondition {
+    /// The stable name of the condition; see docs/health.md. Later versions add names.
+    #[cfg_attr(feature = "openapi", schema(example = "nospace"))]
+    pub name: String,
+    /// The name of the node that reports the condition.
+    pub node: String,
+    /// `info`, `warning` or `critical`.
+    #[cfg_attr(feature = "openapi", schema(example = "critical"))]
+    pub severity: String,
+    /// Whether the condition makes that node unready.
+    pub unready: bool,
+    /// What the node has observed.
+    pub cause: String,
+    /// What an operator can do.
+    pub remedy: String,
+    /// For how long the node has observed the condition, in milliseconds.
+    pub for_ms: u64,
+}
+
+/// The size of the consistent entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct StoreUse {
+    /// The size of the entries with their history, in bytes.
+    pub bytes: u64,
+    /// The quota that is in force, in bytes.
+    pub quota_bytes: u64,
+}
+
+impl Client {
+    /// What is wrong with the node, and with the voters of its cluster. Uses the client port.
+    ///
+    /// # Errors
+    /// See [`Error`]. An older node answers with the code `unknown_path`.
+    pub async fn health_report(&self) -> Result<HealthReport, Error> {
+        self.json(Call::get("/v1/health"), self.timeout).await
+    }
 }

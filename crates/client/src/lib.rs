@@ -74,7 +74,7 @@ pub use entry::{
 pub use error::Error;
 pub use follow::Follow;
 pub use gateway::Messages;
-pub use health::Health;
+pub use health::{Health, HealthCondition, HealthReport, StoreUse};
 pub use keys::{KeyList, KeyUse, MemberKeys};
 pub use lane::{Lane, Prepared};
 pub use leader::{Leader, LeaderState};

@@ -14,6 +14,7 @@ use tokio::sync::{Mutex, oneshot};
 use crate::budget::Budget;
 use crate::core_handle::{CoreHandle, HandleError, Request};
 use crate::discovery::{Board, ProviderState};
+use crate::health::Monitor;
 use crate::history::{EventStream, History};
 use crate::kit::Kit;
 use crate::leave::LeaveOutcome;
@@ -28,9 +29,7 @@ use crate::timings::Timings;
 /// The state of a node, for health checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Whether the node can be used. To be ready, a node must have found a peer, or must have
-    /// searched for long enough. A leaving node is never ready. A manager with `--expect` is ready
-    /// only if it also knows a leader.
+    /// Whether the node can be used. [`Handle::health`] gives the reasons.
     pub ready: bool,
     /// Whether the node is leaving or has left.
     pub leaving: bool,
@@ -79,6 +78,7 @@ pub struct Handle {
     /// Ensures that only one network diagnosis runs at a time.
     pub(crate) examining: Arc<Mutex<()>>,
     pub(crate) managers: Arc<ManagersState>,
+    pub(crate) monitor: Arc<Monitor>,
     /// The RPC client for calls to other nodes. The value is `None` if the node only diagnoses the
     /// network (`dui doctor`).
     pub(crate) rpc: Option<RpcClient>,
@@ -160,19 +160,12 @@ impl Handle {
     /// # Errors
     /// [`HandleError::Stopped`].
     pub async fn status(&self) -> Result<Status, HandleError> {
-        let led = match self.managers.waits_for() {
-            None => true,
-            Some(waits) => waits.is_over(&self.leader().await?),
-        };
-        self.core
-            .ask(move |peer, now| {
-                let leaving = peer.this().leaving;
-                Status {
-                    ready: peer.settled(now) && !leaving && led,
-                    leaving,
-                }
-            })
-            .await
+        let ready = self.health().await?.ready;
+        let leaving = self.this().await?.leaving;
+        Ok(Status {
+            ready: ready && !leaving,
+            leaving,
+        })
     }
 
     /// How many calls to managers this node has made.

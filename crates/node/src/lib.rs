@@ -37,6 +37,7 @@ mod entries;
 mod error;
 mod free_space;
 mod handle;
+pub mod health;
 mod history;
 mod holder;
 mod host_ip;

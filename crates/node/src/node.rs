@@ -20,6 +20,7 @@ use crate::discovery::Discovery;
 use crate::driver::Driver;
 use crate::error::StartError;
 use crate::handle::Handle;
+use crate::health::{self, HealthService, Monitor};
 use crate::history::History;
 use crate::host_ip::without_zone;
 use crate::interfaces::Watch;
@@ -28,7 +29,7 @@ use crate::location::follow::Follower;
 use crate::location::{Location, Rules};
 use crate::managers::record_file::{self, Lost, Written};
 use crate::managers::serving::seek_heirs;
-use crate::managers::{ManagersState, RaftService, Runner, Waits};
+use crate::managers::{ManagersState, RaftService, Runner};
 use crate::moving::Home;
 use crate::options::{CLOCK_AHEAD_MAX_MIN, Options};
 use crate::query::{Desk, QueryService};
@@ -142,6 +143,9 @@ impl Node {
         };
 
         let shared_syncs = data_dir.as_ref().map(|dir| dir.entries.syncs());
+        let progress = data_dir.as_ref().map(|dir| dir.entries.progress());
+        let (had_log, expects) = (written.group.is_some(), options.expect.is_some());
+        let monitor = Monitor::new(had_log, expects, progress.unwrap_or_default());
         let kit = Kit::of(&options);
         let security = Arc::new(Security::new(options.cluster.clone(), options.keys.clone()));
         let setup = Setup {
@@ -221,17 +225,12 @@ impl Node {
             requests,
             stop: stopping,
         });
-        let waits = setup.expect.filter(|_| manager).map(|expect| Waits {
-            me: id,
-            expect,
-            ephemeral: setup.ephemeral,
-        });
         let policy = Policy::new(
             options.quota_bytes,
             options.manual_alarm,
             options.compaction,
         );
-        let (managers, messages) = ManagersState::new(waits, Replica::new(id, policy));
+        let (managers, messages) = ManagersState::new(Replica::new(id, policy));
         let driver = driver.spawn();
         let mut runner = None;
         let rpc = takes_part.then(|| {
@@ -241,10 +240,6 @@ impl Node {
         });
         let desk = Arc::new(Desk::default());
         if let Some(rpc) = rpc.clone() {
-            rpc_server.open(Arc::new(QueryService {
-                desk: desk.clone(),
-                rest: RaftService(managers.clone()),
-            }));
             let (core, history) = (core.clone(), history.clone());
             let managers = (managers.clone(), messages);
             let task = Runner::new(setup, (store, written), core, rpc, managers, history);
@@ -257,6 +252,7 @@ impl Node {
             kit: Arc::new(kit),
             examining: Arc::default(),
             managers,
+            monitor: Arc::new(monitor),
             rpc,
             tunnels,
             desk,
@@ -265,6 +261,15 @@ impl Node {
             shared_syncs,
             leave_timeout: options.leave_timeout,
         };
+        if takes_part {
+            let rest = QueryService {
+                desk: handle.desk.clone(),
+                rest: RaftService(handle.managers.clone()),
+            };
+            let node = handle.clone();
+            rpc_server.open(Arc::new(HealthService { node, rest }));
+            tokio::spawn(health::watch(handle.clone()));
+        }
         Ok(Node {
             member,
             handle,

@@ -7,6 +7,7 @@ mod page;
 mod process;
 
 use dui_node::core::{Counters, Histogram, MemberState, SelfInfo, SharedInfo, StateCounts};
+use dui_node::health::{CONDITIONS, Health};
 use dui_node::{Budget, GroupInfo, LeaderState, LeaderStatus};
 
 pub(crate) use page::CONTENT_TYPE;
@@ -28,6 +29,7 @@ pub(crate) struct Scraped {
     pub(crate) this: SelfInfo,
     pub(crate) shared: SharedInfo,
     pub(crate) leadership: LeaderStatus,
+    pub(crate) health: Health,
     /// The Raft group of the managers, if this node takes part in it.
     pub(crate) group: Option<GroupInfo>,
     /// How long it took to flush the shared entries to disk (`fsync`). `None` without a data
@@ -54,6 +56,7 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     } = scraped;
     let mut page = Page::default();
     page.node(scraped);
+    page.health(&scraped.health);
     let name = "dui_auth_failures_total";
     let help = "Requests that were refused because authentication failed.";
     page.family(name, "counter", help);
@@ -126,6 +129,28 @@ impl Page {
         self.one("dui_leaving", "gauge", leaving, u8::from(this.leaving));
         let open = "Event streams open at the client port.";
         self.one("dui_watchers", "gauge", open, watchers);
+    }
+
+    fn health(&mut self, health: &Health) {
+        let help = "1 while this node is ready.";
+        self.one("dui_ready", "gauge", help, u8::from(health.ready));
+        let help = "Conditions of this node: 0 absent, 1 info, 2 warning, 3 critical.";
+        self.family("dui_condition", "gauge", help);
+        for name in CONDITIONS {
+            let found = health.conditions.iter().find(|it| it.name == *name);
+            let severity = found.map_or(0, |it| it.severity as u8);
+            self.sample("dui_condition", &[("condition", *name)], severity);
+        }
+        if let Some(store) = health.store {
+            let help = "Size of the consistent entries with their history.";
+            self.one("dui_store_bytes", "gauge", help, store.bytes);
+            let help = "Quota of the consistent entries that is in force.";
+            self.one("dui_store_quota_bytes", "gauge", help, store.quota_bytes);
+        }
+        if let Some(version) = health.cluster_version {
+            let help = "The version of the replicated state that all managers can read.";
+            self.one("dui_cluster_version", "gauge", help, version);
+        }
     }
 
     /// Adds the metrics of the shared entries on this node.

@@ -1,9 +1,11 @@
 //! Status: `dui status` shows the most important data about a node and its cluster.
 
 use dui_client::{
-    DiskUse, Leader, MemberCounts, MemberState, NodeStatus, ProviderInfo, ProviderState,
+    Code, DiskUse, HealthCondition, HealthReport, Leader, MemberCounts, MemberState, NodeStatus,
+    ProviderInfo, ProviderState, StoreUse,
 };
 use dui_node::SPARE_BYTES;
+use serde::Serialize;
 
 use super::client::client;
 use super::cluster;
@@ -13,20 +15,53 @@ use crate::screen::Screen;
 use crate::table::{Cell, Layout, Record};
 use crate::text::{Paint, Text};
 
+/// A status with the health of the cluster, for `--json`.
+#[derive(Serialize)]
+struct WithHealth<'a, T> {
+    #[serde(flatten)]
+    status: &'a T,
+    conditions: &'a [HealthCondition],
+    store: Option<StoreUse>,
+    cluster_version: Option<u32>,
+}
+
+impl<'a, T> WithHealth<'a, T> {
+    fn new(status: &'a T, report: &'a HealthReport) -> Self {
+        Self {
+            status,
+            conditions: &report.conditions,
+            store: report.store,
+            cluster_version: report.cluster_version,
+        }
+    }
+}
+
 /// Shows the state of a node and of its cluster.
 pub(crate) async fn status(args: StatusArgs) -> Result<(), Failure> {
     let client = client(&args.ask)?;
     let screen = Screen::stdout();
+    let report = match client.health_report().await {
+        // An older node reports no conditions.
+        Err(error) if error.is(Code::UnknownPath) => HealthReport::default(),
+        report => report?,
+    };
     if args.cluster {
         let cluster = client.cluster().await?;
-        let text = || cluster::picture(&cluster, screen.layout());
-        return screen.answer(args.json, &cluster, text);
+        return screen.answer(args.json, &WithHealth::new(&cluster, &report), || {
+            let mut text = cluster::picture(&cluster, screen.layout());
+            let mut record = Record::default();
+            let faults = report.conditions.iter().filter(|it| it.severity != "info");
+            faults.for_each(|it| condition(&mut record, it));
+            text.push(record.render(screen.layout()));
+            text
+        });
     }
     let status = client.status().await?;
-    screen.answer(args.json, &status, || picture(&status, screen.layout()))
+    let text = || picture(&status, &report, screen.layout());
+    screen.answer(args.json, &WithHealth::new(&status, &report), text)
 }
 
-fn picture(status: &NodeStatus, layout: Layout) -> Text {
+fn picture(status: &NodeStatus, report: &HealthReport, layout: Layout) -> Text {
     let mut record = Record::default();
     record.field("cluster", status.cluster.as_str());
     record.field("node", status.name.as_str());
@@ -48,8 +83,24 @@ fn picture(status: &NodeStatus, layout: Layout) -> Text {
     let shared = status.shared;
     let (used, most) = (size(shared.bytes), size(shared.bytes_max));
     record.field("entries", format!("{} ({used} of {most})", shared.entries));
+    if let (Some(store), Some(version)) = (report.store, report.cluster_version) {
+        let (used, most) = (size(store.bytes), size(store.quota_bytes));
+        record.field(
+            "store",
+            format!("{used} of {most}, cluster version {version}"),
+        );
+    }
     record.field("disk", disk(status.disk.as_ref()));
+    for found in &report.conditions {
+        condition(&mut record, found);
+    }
     record.render(layout)
+}
+
+fn condition(record: &mut Record, found: &HealthCondition) {
+    let text = format!("{} on {}: {}", found.name, found.node, found.cause);
+    record.field(&found.severity, Cell::prose(text));
+    record.field("", Cell::prose(format!("→ {}", found.remedy)));
 }
 
 fn health(status: &NodeStatus) -> Cell {
@@ -202,7 +253,7 @@ mod tests {
     #[test]
     fn a_status_has_everything_for_a_first_look() {
         assert_eq!(
-            picture(&of_ann(), pipe(80)).as_str(),
+            picture(&of_ann(), &HealthReport::default(), pipe(80)).as_str(),
             "cluster    dui\n\
              node       ann\n\
              id         7f3a7f3a7f3a7f3a7f3a7f3a7f3a7f3a\n\
@@ -226,7 +277,7 @@ mod tests {
             .disk
             .iter_mut()
             .for_each(|it| it.free_bytes = Some(0));
-        let text = picture(&status, pipe(80));
+        let text = picture(&status, &HealthReport::default(), pipe(80));
         let told = "/var/lib/dui, only 0 bytes free: writes can fail\n";
         assert!(text.as_str().ends_with(told), "{text:?}");
     }
@@ -239,7 +290,7 @@ mod tests {
         status.leader.state = LeaderState::Electing;
         status.leader.why = Some("two of three managers are gone".into());
         status.disk = None;
-        let text = picture(&status, pipe(80));
+        let text = picture(&status, &HealthReport::default(), pipe(80));
         for told in [
             "alive, but not ready",
             "nobody (electing): two of three managers are gone",

@@ -107,3 +107,14 @@ fn embedded_managers_keep_their_leader_until_one_with_an_api_comes() {
     let _ann = cluster.start("ann", &[]);
     done(&worker, &["put", "k", "v", "--consistent"]);
 }
+
+#[test]
+fn a_worker_names_the_cause_if_no_manager_has_an_api() {
+    let (runtime, cluster) = (Runtime::new().unwrap(), Cluster::new("no-api"));
+    let emma = embed(&runtime, &cluster, "emma");
+    let worker = cluster.start("will", &["--role", "worker"]);
+    eventually("the status names the cause", || {
+        done(&worker, &["status"]).find("critical   leader_without_api on emma")
+    });
+    assert!(runtime.block_on(emma.handle().health()).unwrap().ready);
+}

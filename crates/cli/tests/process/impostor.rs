@@ -78,6 +78,10 @@ fn told(method: &str, path: &str) -> Value {
             "story": [{"at": HOSTILE, "what": HOSTILE, "by": HOSTILE, "detail": HOSTILE}],
         }),
         (_, ["status"]) => status(),
+        (_, ["health"]) => json!({"ready": false, "conditions": [{
+            "name": HOSTILE, "node": HOSTILE, "severity": "critical", "unready": true,
+            "cause": HOSTILE, "remedy": HOSTILE, "for_ms": 1,
+        }]}),
         (_, ["cluster"]) => json!({"nodes": [status()], "silent": [silent()]}),
         (_, ["queries", ..]) => json!({
             "answers": [{"id": HOSTILE, "name": HOSTILE, "after_ms": 1.5, "payload": HOSTILE}],

@@ -19,6 +19,7 @@ mod following;
 mod goodbye;
 mod handling;
 mod hardship;
+mod health;
 mod impostor;
 mod leading;
 mod locking;

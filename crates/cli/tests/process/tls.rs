@@ -159,6 +159,7 @@ fn a_node_warns_of_an_open_key_and_of_a_certificate_that_expires_soon_also_after
     let flags: Vec<_> = flags[..4].iter().map(String::as_str).collect();
     let ann = Node::start_without_terminal(&Cluster::new("expires").run(&flags));
     ann.says("tls_key_open", |_| true);
+    crate::health::reports(&ann, "certificate_expiring");
     let first = ann.says("certificate_expires", |_| true);
     ann.signal(Signal::SIGHUP);
     ann.says("certificate_expires", |line| *line != first);

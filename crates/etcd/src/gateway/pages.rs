@@ -33,14 +33,25 @@ pub(super) async fn page(etcd: &Etcd, uri: &Uri) -> (StatusCode, Bytes) {
     let allows_alarm = asks("exclude=NOSPACE");
     // With `serializable=true`, the client only wants to know whether the process answers.
     // So skip the checks for a leader and for alarms.
-    let is_healthy = asks("serializable=true") || is_healthy(etcd, allows_alarm).await;
-    match is_healthy {
-        true => (StatusCode::OK, r#"{"health":"true"}"#.into()),
+    let healthy = (StatusCode::OK, r#"{"health":"true"}"#.into());
+    if asks("serializable=true") {
+        return healthy;
+    }
+    // As in etcd, a read through the leader is a part of the check.
+    match is_healthy(etcd, allows_alarm).await && takes_part(etcd).await {
+        true => healthy,
         false => (
             StatusCode::SERVICE_UNAVAILABLE,
             r#"{"health":"false"}"#.into(),
         ),
     }
+}
+
+/// Whether this node does its part in the managers' log. A voter with a damaged log can still
+/// forward a read, but a rolling restart must not go on.
+async fn takes_part(etcd: &Etcd) -> bool {
+    let health = timeout(HEALTH_TIME, etcd.handle().health()).await;
+    matches!(health, Ok(Ok(health)) if health.consensus_faults().next().is_none())
 }
 
 /// Returns `true` if the cluster has a leader and has no active alarm. If `allows_alarm` is true,

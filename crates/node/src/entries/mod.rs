@@ -7,6 +7,7 @@
 
 mod format;
 mod log;
+mod progress;
 mod queue;
 mod segment;
 #[cfg(test)]
@@ -22,6 +23,7 @@ use dui_disk::{Directory, Wrong};
 use crate::storage::{StorageError, Store};
 use format::Loader;
 use log::{Log, LogError};
+pub(crate) use progress::Progress;
 pub(crate) use writer::{Outcome, Writer};
 
 /// The directory of the log, inside of the data directory.

@@ -23,6 +23,7 @@ use dui_disk::{FILES_REMEDY, Missing, is_full, is_out_of_files};
 use tokio::sync::mpsc;
 
 use super::log::Log;
+use super::progress::Progress;
 use super::queue::Queue;
 use super::{Kept, format};
 use crate::storage::{GONE_REMEDY, Store};
@@ -76,6 +77,7 @@ pub(crate) struct Writer {
     outcomes: mpsc::UnboundedReceiver<Outcome>,
     thread: Option<JoinHandle<()>>,
     syncs: Timings,
+    progress: Progress,
 }
 
 impl Writer {
@@ -88,7 +90,7 @@ impl Writer {
         let jobs = Arc::<Queue<Job>>::default();
         let (outgoing, outcomes) = mpsc::unbounded_channel();
         let Kept { entries, log, path } = kept;
-        let syncs = Timings::default();
+        let (syncs, progress) = (Timings::default(), Progress::default());
         let desk = Desk {
             log,
             path: path.display().to_string(),
@@ -99,6 +101,7 @@ impl Writer {
             anew_at: Instant::now(),
             pace: Pace::default(),
             syncs: syncs.clone(),
+            progress: progress.clone(),
         };
         let incoming = jobs.clone();
         let work = move || {
@@ -113,6 +116,7 @@ impl Writer {
             outcomes,
             thread: Some(thread),
             syncs,
+            progress,
         };
         Ok((writer, entries))
     }
@@ -120,6 +124,11 @@ impl Writer {
     /// How long it took to make each record durable.
     pub(crate) fn syncs(&self) -> Timings {
         self.syncs.clone()
+    }
+
+    /// Tells whether the thread hangs or fails.
+    pub(crate) fn progress(&self) -> Progress {
+        self.progress.clone()
     }
 
     /// Stores some entries and removes others. The result is reported later as an [`Outcome`].
@@ -190,6 +199,7 @@ struct Desk {
     anew_at: Instant,
     pace: Pace,
     syncs: Timings,
+    progress: Progress,
 }
 
 /// Decides how long the writer waits for more writes, so that it can sync them as one group.
@@ -222,6 +232,7 @@ impl Desk {
         let mut group = Group::default();
         while let Some(jobs) = self.next(queue) {
             for job in jobs {
+                self.progress.set_busy(true);
                 match job {
                     Job::Store {
                         batch,
@@ -252,6 +263,7 @@ impl Desk {
                 }
             }
             self.write(&mut group, queue);
+            self.progress.set_busy(false);
         }
         self.log.close();
     }
@@ -408,6 +420,7 @@ impl Desk {
 
     fn note_recovery(&mut self) {
         self.failing = None;
+        self.progress.set_error(None);
         self.log.want_room(0);
         tracing::info!(target: "dui", event = "entries_stored", dir = self.path);
     }
@@ -422,6 +435,7 @@ impl Desk {
             );
         }
         let reason = format!("{}: {error}; {remedy}", self.path);
+        self.progress.set_error(Some(reason.clone()));
         (reason, is_full(error))
     }
 
@@ -517,6 +531,7 @@ mod tests {
             anew_at: Instant::now(),
             pace: Pace::default(),
             syncs: Timings::default(),
+            progress: Progress::default(),
         }
     }
 

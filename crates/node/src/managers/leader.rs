@@ -24,7 +24,7 @@ impl Handle {
     /// # Errors
     /// [`HandleError::Stopped`].
     pub async fn leader(&self) -> Result<LeaderStatus, HandleError> {
-        let (news, leader, able) = self
+        let (news, leader, able, own) = self
             .core
             .ask(|peer, _| {
                 let news = peer.leader_news().cloned();
@@ -39,11 +39,17 @@ impl Handle {
                     let voters = news.voters.iter().filter_map(|id| peer.member(*id));
                     voters.filter(leads).count()
                 });
-                (news, member.filter(leads), able)
+                (news, member.filter(leads), able, own)
             })
             .await?;
         let managers = &self.managers;
-        let doubt = managers.doubt.load(Ordering::Relaxed);
+        // Gossip keeps naming a leader whose log has stopped, until another one is elected.
+        let denial = news.as_ref().and_then(|news| {
+            let has_stopped = news.leader == own && managers.group().is_none();
+            let own = has_stopped.then(|| "this manager led, but its log does not run".into());
+            own.or_else(|| self.monitor.denial(news))
+        });
+        let doubt = managers.doubt.load(Ordering::Relaxed) || denial.is_some();
         let state = match (&news, &leader) {
             (None, _) => LeaderState::Unformed,
             (Some(_), Some(_)) if !doubt => LeaderState::Led,
@@ -56,7 +62,10 @@ impl Handle {
                  --quorum\"",
                 news.voters.len()
             ),
-            (LeaderState::Electing, Some(_)) => "the managers are electing a leader".into(),
+            (LeaderState::Electing, Some(_)) => match denial {
+                Some(why) => format!("the managers are electing a leader: {why}"),
+                None => "the managers are electing a leader".into(),
+            },
             _ => lock(&managers.why).clone(),
         };
         Ok(LeaderStatus {

@@ -23,5 +23,5 @@ pub use dui_managers::manager::NotDone;
 pub(crate) use raft_service::RaftService;
 pub use recover::Recovered;
 pub(crate) use runner::Runner;
+pub(crate) use state::ManagersState;
 pub use state::{GroupInfo, LeaderState, LeaderStatus, Views};
-pub(crate) use state::{ManagersState, Waits};

@@ -110,7 +110,7 @@ pub(crate) struct ManagersState {
     pub(super) messages: mpsc::Sender<Message>,
     pub(super) group: Mutex<Option<Group>>,
     /// Why the group does not run, if its log is the reason.
-    pub(crate) log_fault: Mutex<Option<LogFault>>,
+    pub(super) log_fault: Mutex<Option<LogFault>>,
     pub(super) view_history: Mutex<ViewHistory>,
     pub(super) why: Mutex<String>,
     /// `true` if there is a leader according to gossip, but this manager's own Raft status
@@ -118,37 +118,10 @@ pub(crate) struct ManagersState {
     pub(super) doubt: AtomicBool,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
-    /// The conditions that must be true before this node is ready. The value is `None` without
-    /// `--expect`.
-    waits: Option<Waits>,
-}
-
-/// The settings that decide when a manager with `--expect` is ready.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Waits {
-    pub(crate) me: NodeId,
-    pub(crate) expect: u32,
-    pub(crate) ephemeral: bool,
-}
-
-impl Waits {
-    /// Whether the manager is ready. There must be a leader. If the manager has no data directory,
-    /// one more condition applies: this manager is a voter, or the cluster already has at least
-    /// `expect` voters. These conditions protect the majority during a rolling restart. In a
-    /// rolling restart, the next manager is stopped as soon as this manager is ready.
-    pub(crate) fn is_over(self, leader: &LeaderStatus) -> bool {
-        let voters = leader.news.iter().flat_map(|news| &news.voters);
-        let full = voters.clone().count() >= self.expect as usize;
-        let seated = voters.clone().any(|id| *id == self.me);
-        leader.state == LeaderState::Led && (!self.ephemeral || seated || full)
-    }
 }
 
 impl ManagersState {
-    pub(crate) fn new(
-        waits: Option<Waits>,
-        replica: Replica,
-    ) -> (Arc<Self>, mpsc::Receiver<Message>) {
+    pub(crate) fn new(replica: Replica) -> (Arc<Self>, mpsc::Receiver<Message>) {
         let (messages, received) = mpsc::channel(INPUTS_MAX);
         let managers = Self {
             messages,
@@ -158,7 +131,6 @@ impl ManagersState {
             why: Mutex::default(),
             doubt: AtomicBool::new(false),
             replica: Arc::new(replica),
-            waits,
         };
         (Arc::new(managers), received)
     }
@@ -174,8 +146,8 @@ impl ManagersState {
         self.replica.lose_group();
     }
 
-    pub(crate) fn waits_for(&self) -> Option<Waits> {
-        self.waits
+    pub(crate) fn log_fault(&self) -> Option<LogFault> {
+        lock(&self.log_fault).clone()
     }
 
     /// Sends a request to the manager, and returns its reply. Returns `None` if the node has
@@ -208,51 +180,4 @@ impl ManagersState {
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // A poisoned lock is safe to use: no code can panic while the data is partly updated.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn led(voters: u128) -> LeaderStatus {
-        LeaderStatus {
-            state: LeaderState::Led,
-            leader: None,
-            news: Some(LeaderNews {
-                cluster_id: 1,
-                revision: 9,
-                leader: NodeId(1),
-                term: 1,
-                elected_at: 2,
-                view: 1,
-                voters: (1..=voters).map(NodeId).collect(),
-                ephemeral: true,
-            }),
-            why: None,
-        }
-    }
-
-    #[test]
-    fn a_manager_without_a_disk_is_ready_when_it_votes_or_enough_others_vote() {
-        let waits = |me, ephemeral| Waits {
-            me: NodeId(me),
-            expect: 3,
-            ephemeral,
-        };
-        assert!(
-            waits(9, false).is_over(&led(1)),
-            "a manager with a disk waits for a leader alone"
-        );
-        assert!(
-            !waits(9, true).is_over(&led(2)),
-            "it may still become a voter"
-        );
-        assert!(waits(2, true).is_over(&led(2)));
-        assert!(waits(9, true).is_over(&led(3)), "it stands by");
-        let electing = LeaderStatus {
-            state: LeaderState::Electing,
-            ..led(3)
-        };
-        assert!(!waits(1, true).is_over(&electing));
-    }
 }

@@ -1,0 +1,204 @@
+//! Condition: the names, severities and remedies of everything that can be wrong with a node.
+//!
+//! Nodes send these types to one another as JSON, so the names of their fields never change.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The health of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Health {
+    /// Whether this node can take work. If a restarted voter is ready, the next voter may be
+    /// stopped.
+    pub ready: bool,
+    /// What is wrong, the most severe condition first.
+    pub conditions: Vec<Condition>,
+    /// The size of the consistent entries. `None` if no copy of them was at hand.
+    pub store: Option<StoreUse>,
+    /// The cluster version. `None` if no copy of the managers' state was at hand.
+    pub cluster_version: Option<u32>,
+}
+
+impl Health {
+    /// The conditions that keep a node from taking its part in the managers' log.
+    pub fn consensus_faults(&self) -> impl Iterator<Item = &Condition> {
+        let others = [Kind::Starting, Kind::Leaving, Kind::SyncingShared];
+        let unready = self.conditions.iter().filter(|it| it.unready);
+        unready.filter(move |it| !it.is_any(&others))
+    }
+}
+
+/// The size of the consistent entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoreUse {
+    /// The size of the entries with their history.
+    pub bytes: u64,
+    /// The quota that is in force.
+    pub quota_bytes: u64,
+}
+
+/// One thing that is wrong.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Condition {
+    /// A stable name from [`CONDITIONS`]. A newer node can report other names.
+    pub name: String,
+    /// The name of the node that reports the condition.
+    pub node: String,
+    /// How urgent the condition is.
+    pub severity: Severity,
+    /// Whether the condition makes that node unready.
+    pub unready: bool,
+    /// What the node has observed.
+    pub cause: String,
+    /// What an operator can do.
+    pub remedy: String,
+    /// For how long the node has observed the condition.
+    pub lasted: Duration,
+}
+
+impl Condition {
+    pub(super) fn is_any(&self, kinds: &[Kind]) -> bool {
+        kinds.iter().any(|kind| kind.name() == self.name)
+    }
+
+    pub(super) fn unready_if(self, unready: bool) -> Self {
+        Self { unready, ..self }
+    }
+
+    pub(super) fn unready(self) -> Self {
+        self.unready_if(true)
+    }
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}: {}", self.name, self.cause, self.remedy)
+    }
+}
+
+/// How urgent a condition is. The numbers are the values of the metric `dui_condition`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Severity {
+    /// Normal during a start, an election or an upgrade.
+    Info = 1,
+    /// Requests work, but an operator should look.
+    Warning = 2,
+    /// Requests fail, or the node cannot do its part.
+    #[serde(other)]
+    Critical = 3,
+}
+
+impl Severity {
+    /// The severity as a word: `info`, `warning` or `critical`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Info => "info",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        }
+    }
+}
+
+macro_rules! kinds {
+    ($($kind:ident = $name:literal, $remedy:literal;)+) => {
+        /// The names of all conditions that this version reports.
+        pub const CONDITIONS: &[&str] = &[$($name),+];
+
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(super) enum Kind {
+            $($kind),+
+        }
+
+        impl Kind {
+            fn name(self) -> &'static str {
+                CONDITIONS[self as usize]
+            }
+
+            fn remedy(self) -> &'static str {
+                [$($remedy),+][self as usize]
+            }
+        }
+    };
+}
+
+kinds! {
+    Starting = "starting", "wait a moment";
+    Leaving = "leaving", "send work to another node";
+    SyncingShared = "syncing_shared", "wait; if this lasts, run \"dui doctor\" on this node";
+    Joining = "joining",
+        "wait, and stop no other manager; if a voter is lost for good, run \"dui forget\" for it";
+    Loading = "loading", "wait, and stop no other manager";
+    CatchingUp = "catching_up",
+        "wait, and stop no other manager; if this lasts, check this node's disk and its link to \
+         the leader";
+    NotFollowing = "not_following",
+        "if this lasts, let TCP pass between the peer ports of the managers";
+    NoLeader = "no_leader",
+        "if this lasts, look at the conditions of the managers in \"dui status\"";
+    NoQuorum = "no_quorum",
+        "start, connect or repair the other voters. If they are lost for good, see \"dui recover \
+         --quorum\"";
+    VoterDown = "voter_down",
+        "start each of them again before you stop another manager, or run \"dui forget\" for it";
+    VoterUnreachable = "voter_unreachable",
+        "check that its process runs, and let TCP pass to its peer port";
+    WritesStalled = "writes_stalled",
+        "check the disks of the voters, and the links between them";
+    LeaderWithoutApi = "leader_without_api",
+        "if clients of other nodes need consistent entries, start a manager with \"dui run\"";
+    LogDamaged = "log_damaged",
+        "check the disk. A healthy majority sends a new copy; if there is none, see \"dui recover \
+         --quorum\"";
+    LogNewer = "log_newer", "run the newer version of dui on this node";
+    LogFailed = "log_failed",
+        "remove the cause; a log on a disk is opened again every 10 s, without a restart";
+    Repairing = "repairing", "wait, and stop no other manager; then check this node's disk";
+    Diverged = "diverged",
+        "keep the other voters running, and check the memory and the disk of this host";
+    CopiesDiffer = "copies_differ",
+        "start the missing voters, or run \"dui recover --quorum --force\" on the manager that you \
+         trust";
+    SnapshotFailing = "snapshot_failing", "free space on the disk, or enlarge it";
+    DiskHangs = "disk_hangs", "check the disk or its mount; a restart does not help";
+    DiskFull = "disk_full", "free space on the disk, or enlarge it";
+    NoSpace = "nospace",
+        "delete consistent entries and run \"dui compact\", or raise --quota-bytes and enlarge the \
+         voters' disks. If the alarm is manual, then run \"etcdctl alarm disarm\"";
+    StoreNearlyFull = "store_nearly_full",
+        "delete consistent entries and run \"dui compact\", or raise --quota-bytes and enlarge the \
+         voters' disks";
+    SharedFull = "shared_full",
+        "delete shared entries, or raise --shared-memory or --tombstone-memory on every node";
+    SharedNotStored = "shared_not_stored",
+        "remove the cause; the next successful write ends this condition";
+    SharedParted = "shared_parted", "decide which entries to keep: see \"dui recover --shared\"";
+    ClockAhead = "clock_ahead", "set the clock of this host";
+    CertificateExpiring = "certificate_expiring",
+        "replace the certificate and its key; no restart is needed";
+    CertificateExpired = "certificate_expired",
+        "replace the certificate and its key before you restart the node";
+    VersionHeldBack = "version_held_back",
+        "upgrade and start these managers, or run \"dui forget\" for them";
+}
+
+impl Kind {
+    /// A condition of this kind that leaves the node ready. The caller fills in the node's name.
+    pub(super) fn of(self, severity: Severity, cause: impl Into<String>) -> Condition {
+        Condition {
+            name: self.name().into(),
+            node: String::new(),
+            severity,
+            unready: false,
+            cause: cause.into(),
+            remedy: self.remedy().into(),
+            lasted: Duration::ZERO,
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Gather: collects the facts of a running node. Nothing here waits for the disk, the network or
+//! the manager's task, because any of them may be what hangs.
+
+use std::time::SystemTime;
+
+use dui_core::{Member, MemberState, NodeId, Now, Peer, Role};
+use dui_raft::group::{Fitness, Group};
+use dui_raft::repair::LogFault;
+
+use super::condition::{Health, StoreUse};
+use super::facts::{Disk, Facts, Log, Replica, Seat, Shared};
+use super::judge::{DESERTED, STUCK};
+use crate::clock;
+use crate::core_handle::HandleError;
+use crate::handle::Handle;
+use crate::options::Options;
+
+impl Handle {
+    /// Whether this node is ready, and what is wrong with it. See [`health`](crate::health).
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn health(&self) -> Result<Health, HandleError> {
+        let leader = self.leader().await?;
+        let voters = leader.news.map(|news| news.voters).unwrap_or_default();
+        let node = self.clone();
+        // Judge in the core's task, so that older facts are never judged after newer ones.
+        let judged = self.core.ask(move |peer, now| {
+            let mut facts = of_peer(peer, now, &node.kit.options, &voters);
+            facts.cluster.leaderless = leader.why;
+            node.add_notes(&mut facts);
+            if node.kit.options.role == Role::Manager {
+                node.add_manager(&mut facts, peer, &voters);
+            }
+            node.monitor.assess(&facts)
+        });
+        judged.await
+    }
+
+    /// Makes the node unready for good, because it will leave soon. The node keeps working.
+    pub fn begin_drain(&self) {
+        self.monitor.notes().draining = true;
+    }
+
+    /// Tells the node when the certificate of its client port expires.
+    pub fn set_certificate_expiry(&self, at: SystemTime) {
+        self.monitor.notes().certificate_expiry = Some(at);
+    }
+
+    fn add_notes(&self, facts: &mut Facts) {
+        let (notes, writer) = (self.monitor.notes(), &self.monitor.shared_writer);
+        let left = |at: SystemTime| at.duration_since(SystemTime::now()).unwrap_or_default();
+        let silent = notes
+            .disk_silent_since
+            .map(|since| clock::mono().saturating_sub(since));
+        facts.leaving |= notes.draining;
+        facts.certificate_left = notes.certificate_expiry.map(left);
+        facts.shared.write_error = writer.error();
+        facts.disk = Disk {
+            exists: self.data_dir().is_some(),
+            free_bytes: notes.free_bytes,
+            hangs: silent.max(writer.busy()).filter(|waited| *waited >= STUCK),
+        };
+    }
+
+    /// `voters` are the voters according to gossip.
+    fn add_manager(&self, facts: &mut Facts, peer: &Peer, voters: &[NodeId]) {
+        let me = peer.this().member.id;
+        let votes = voters.contains(&me) || voters.is_empty() && self.monitor.had_log;
+        facts.seat = if votes { Seat::Voter } else { Seat::StandBy };
+        facts.cluster.expect = self.kit.options.expect;
+        if let Some(group) = self.managers.group() {
+            self.add_group(facts, peer, &group);
+        }
+        facts.log = match self.managers.log_fault() {
+            Some(LogFault::Damaged(why)) => Log::Damaged(why),
+            Some(LogFault::Newer(why)) => Log::Newer(why),
+            Some(fault) => Log::Failed(fault.to_string()),
+            None => return,
+        };
+    }
+
+    fn add_group(&self, facts: &mut Facts, peer: &Peer, group: &Group) {
+        let (raft, fitness) = (group.watch_status().status(), group.fitness());
+        if facts.seat == Seat::StandBy {
+            // The log cannot tell: that of a new learner is empty, and that of a dismissed manager
+            // is out of date. But the leader sends nothing to a stand-by.
+            if !matches!(fitness, Fitness::Fit | Fitness::Behind { .. }) {
+                return;
+            }
+            facts.seat = if raft.leads {
+                Seat::Voter
+            } else {
+                Seat::Learner
+            };
+        }
+        facts.unfollowed = group.unfollowed();
+        let is_silent = raft.quorum_heard.unwrap_or(facts.unfollowed) > DESERTED;
+        facts.cluster.deserted = raft.leads && raft.voters.len() > 1 && is_silent;
+        facts.cluster.lacks_api = raft.leads && !self.desk.serves_api();
+        let metrics = group.store_metrics();
+        facts.log = match (fitness, metrics.failed) {
+            (Fitness::Diverged, _) => Log::Diverged,
+            (_, Some(why)) => Log::Failed(why),
+            (Fitness::Fit, _) => Log::Fit,
+            (Fitness::Unled, _) => Log::Unled,
+            (Fitness::Behind { records }, _) => Log::Behind(records),
+            (Fitness::Stalled, _) => Log::Stalled,
+            (Fitness::Repairing, _) => Log::Repairing,
+            _ => Log::Closed,
+        };
+        if let Fitness::DiskHangs { since } = fitness {
+            facts.disk.hangs = facts.disk.hangs.max(Some(since));
+        }
+        let names = |ids: Vec<NodeId>| ids.into_iter().map(|id| name_of(peer, id)).collect();
+        facts.replica = self.consistent().copy().map(|store| Replica {
+            store: StoreUse {
+                bytes: store.used_bytes(),
+                quota_bytes: store.quota_bytes(),
+            },
+            wanted_quota_bytes: self.kit.options.quota_bytes,
+            alarm: store.is_full(),
+            version: group.version().0,
+            held_back_by: names(group.holding_back()),
+            disputed_by: names(group.disputed_by()),
+            snapshot_error: metrics.snapshot.and_then(Result::err),
+        });
+    }
+}
+
+fn of_peer(peer: &mut Peer, now: Now, options: &Options, voters: &[NodeId]) -> Facts {
+    let (this, shared) = (peer.this(), peer.shared(now));
+    let mut facts = Facts {
+        name: this.member.name.to_string(),
+        searching: !peer.settled(now),
+        leaving: this.leaving,
+        shared: Shared {
+            syncing: !peer.sync_entries(now),
+            value_bytes: (shared.bytes, shared.bytes_max),
+            tombstone_bytes: (shared.tombstone_bytes, shared.tombstone_bytes_max),
+            parted: shared.parted.len(),
+            clock_ahead: shared
+                .clock_ahead
+                .filter(|it| *it > options.clock_ahead_max),
+            write_error: None,
+        },
+        ..Facts::default()
+    };
+    let down = voters
+        .iter()
+        .filter(|id| !peer.member(**id).is_some_and(|it| is_live(&it)));
+    facts.cluster.down = down.map(|id| name_of(peer, *id)).collect();
+    facts.cluster.voters = voters.len();
+    facts
+}
+
+pub(super) fn is_live(member: &Member) -> bool {
+    matches!(member.state, MemberState::Alive | MemberState::Suspect)
+}
+
+fn name_of(peer: &Peer, id: NodeId) -> String {
+    peer.member(id)
+        .map_or_else(|| id.to_string(), |member| member.name.to_string())
+}

@@ -1,0 +1,85 @@
+//! Monitor: the state of the health model that all handles of a node share.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+
+use dui_core::{LeaderNews, Mono};
+
+use super::condition::{Health, Severity};
+use super::facts::Facts;
+use super::memory::{Change, Memory};
+use crate::clock;
+use crate::entries::Progress;
+
+/// See the [module](self). No lock is held during I/O.
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    /// Whether this manager started with the log of an earlier run.
+    pub(super) had_log: bool,
+    pub(super) shared_writer: Progress,
+    memory: Mutex<Memory>,
+    notes: Mutex<Notes>,
+}
+
+/// Facts that cannot be read at any moment. Other tasks leave them here.
+#[derive(Debug, Default)]
+pub(super) struct Notes {
+    pub(super) draining: bool,
+    pub(super) certificate_expiry: Option<SystemTime>,
+    pub(super) free_bytes: Option<u64>,
+    /// Since when the disk has not told its free space.
+    pub(super) disk_silent_since: Option<Mono>,
+    /// When the leader was last asked whether it leads.
+    pub(super) leader_asked: Option<Mono>,
+    /// Leader news that the named leader has contradicted, and its reason.
+    pub(super) denial: Option<(LeaderNews, String)>,
+}
+
+impl Monitor {
+    /// `expects` says whether the node runs with `--expect`.
+    pub(crate) fn new(had_log: bool, expects: bool, shared_writer: Progress) -> Self {
+        Self {
+            had_log,
+            shared_writer,
+            memory: Mutex::new(Memory::new(clock::mono(), !had_log && !expects)),
+            notes: Mutex::default(),
+        }
+    }
+
+    /// The reason, if the leader in `news` has said that it does not lead.
+    pub(crate) fn denial(&self, news: &LeaderNews) -> Option<String> {
+        let notes = self.notes();
+        let (denied, why) = notes.denial.as_ref()?;
+        (denied == news).then(|| why.clone())
+    }
+
+    pub(super) fn notes(&self) -> MutexGuard<'_, Notes> {
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Judges these facts, and logs the conditions that have begun or ended.
+    pub(super) fn assess(&self, facts: &Facts) -> Health {
+        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let (health, changes) = memory.assess(clock::mono(), facts);
+        changes.into_iter().for_each(log);
+        health
+    }
+}
+
+fn log(change: Change) {
+    match change {
+        Change::Began(it) if it.severity == Severity::Info => tracing::info!(
+            target: "dui", event = "condition_began", condition = it.name,
+            severity = it.severity.as_str(), unready = it.unready, reason = it.cause,
+            remedy = it.remedy,
+        ),
+        Change::Began(it) => tracing::warn!(
+            target: "dui", event = "condition_began", condition = it.name,
+            severity = it.severity.as_str(), unready = it.unready, reason = it.cause,
+            remedy = it.remedy,
+        ),
+        Change::Ended(condition, lasted) => tracing::info!(
+            target: "dui", event = "condition_ended", condition, for_ms = lasted.as_millis() as u64,
+        ),
+    }
+}

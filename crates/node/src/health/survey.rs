@@ -1,0 +1,229 @@
+//! Survey: asks the voters for their health.
+//!
+//! Gossip tells every node which manager was elected, but not that its log has stopped since.
+//! A worker also has no copy in which it could see NOSPACE. So a node asks the voters, but only
+//! on demand: thousands of workers must not poll them.
+
+use std::cmp::Reverse;
+use std::pin::Pin;
+use std::time::Duration;
+
+use dui_core::{LeaderNews, Member, NodeId, Peer, Role};
+use dui_raft::group::{Fitness, Lane, Transport};
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+
+use super::condition::{Condition, Health, Kind, Severity};
+use super::gather::is_live;
+use super::judge::GRACE;
+use crate::buffer::Buffer;
+use crate::clock;
+use crate::core_handle::HandleError;
+use crate::handle::Handle;
+use crate::managers::LeaderStatus;
+use crate::rpc::Service;
+
+/// The request: an empty protobuf message in field 41. An older node refuses it.
+const REQUEST: [u8; 3] = [0xca, 0x02, 0x00];
+const SURVEY_MAX: Duration = Duration::from_millis(1_500);
+/// How long [`Handle::checked_leader`] waits for the leader, and how long the answer counts.
+const CHECK_MAX: Duration = Duration::from_millis(200);
+const CHECK_AGAIN: Duration = Duration::from_secs(2);
+/// How many managers a node asks if it does not know the voters.
+const MANAGERS_MAX: usize = 7;
+/// Conditions that many nodes report alike. One report is enough.
+const COMMON: [Kind; 6] = [
+    Kind::NoLeader,
+    Kind::NoQuorum,
+    Kind::VoterDown,
+    Kind::NoSpace,
+    Kind::StoreNearlyFull,
+    Kind::SharedFull,
+];
+
+/// The answer, as JSON.
+#[derive(Serialize, Deserialize)]
+struct Report {
+    leads: bool,
+    health: Health,
+}
+
+impl Handle {
+    /// The same as [`Handle::health`], with the conditions of the voters added. So every node can
+    /// tell why consistent writes fail. Waits at most 1.5 s for the voters.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn cluster_health(&self) -> Result<Health, HandleError> {
+        let known = self.core.ask(|peer, _| {
+            (
+                peer.this().member.name,
+                peer.leader_news().cloned(),
+                to_ask(peer),
+            )
+        });
+        let (own_name, news, members) = known.await?;
+        let mut asking = JoinSet::new();
+        for member in members {
+            let node = self.clone();
+            asking.spawn(async move { (node.report_of(member.id, SURVEY_MAX).await, member) });
+        }
+        let mut answers = Vec::new();
+        while let Some(answer) = asking.join_next().await {
+            // A task fails only if the runtime shuts down.
+            answers.extend(answer.ok());
+        }
+        let is_leader = |id| news.as_ref().is_some_and(|news| news.leader == id);
+        answers.sort_by_key(|(_, member)| (!is_leader(member.id), member.name.clone()));
+        if let (Some(news), Some((Ok(Some(report)), member))) = (&news, answers.first())
+            && is_leader(member.id)
+        {
+            self.note_report(news, member, report);
+        }
+        let mut health = self.health().await?;
+        for (answer, member) in answers {
+            match answer {
+                Ok(Some(report)) => merge(&mut health, report.health),
+                Err(why) if news.is_some() => health.conditions.push(Condition {
+                    node: own_name.to_string(),
+                    ..unreachable(&member, is_leader(member.id), &why)
+                }),
+                _ => {}
+            }
+        }
+        // A cluster of embedded nodes needs no API. But the clients of this node need it.
+        for condition in &mut health.conditions {
+            if condition.is_any(&[Kind::LeaderWithoutApi])
+                && self.desk.serves_api()
+                && condition.lasted >= GRACE
+            {
+                condition.severity = Severity::Critical;
+            }
+        }
+        health.conditions.sort_by_key(|it| Reverse(it.severity));
+        Ok(health)
+    }
+
+    /// The same as [`Handle::leader`]. But a node that does not follow the managers' log first
+    /// asks the leader whether it still leads. The node asks at most every 2 s, and waits at most
+    /// 200 ms.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn checked_leader(&self) -> Result<LeaderStatus, HandleError> {
+        let follows = self
+            .managers
+            .group()
+            .is_some_and(|it| it.fitness() == Fitness::Fit);
+        let now = clock::mono();
+        let is_due = !follows && {
+            let asked = &mut self.monitor.notes().leader_asked;
+            asked.take_if(|at| now >= *at + CHECK_AGAIN);
+            let is_due = asked.is_none();
+            asked.get_or_insert(now);
+            is_due
+        };
+        if is_due {
+            // The answer still counts for later calls if the link is slow.
+            let node = self.clone();
+            let asking = tokio::spawn(async move { node.ask_leader(SURVEY_MAX).await });
+            let _ = tokio::time::timeout(CHECK_MAX, asking).await;
+        }
+        self.leader().await
+    }
+
+    /// Asks the leader whether it still leads. Silence proves nothing, and changes nothing.
+    pub(super) async fn ask_leader(&self, limit: Duration) -> Result<(), HandleError> {
+        let known = self.core.ask(|peer, _| {
+            let news = peer.leader_news()?.clone();
+            let leader = peer.member(news.leader).filter(is_live)?;
+            (leader.id != peer.this().member.id).then_some((news, leader))
+        });
+        let Some((news, leader)) = known.await? else {
+            self.monitor.notes().denial = None;
+            return Ok(());
+        };
+        match self.report_of(leader.id, limit).await {
+            Ok(Some(report)) => self.note_report(&news, &leader, &report),
+            Ok(None) => self.monitor.notes().denial = None,
+            Err(_) => {}
+        }
+        Ok(())
+    }
+
+    fn note_report(&self, news: &LeaderNews, leader: &Member, report: &Report) {
+        let mut why = format!("{} no longer leads", leader.name);
+        if let Some(fault) = report.health.consensus_faults().next() {
+            why += &format!(" ({})", fault.name);
+        }
+        self.monitor.notes().denial = (!report.leads).then(|| (news.clone(), why));
+    }
+
+    /// Asks another node. The result is `Ok(None)` if that node is too old to report.
+    async fn report_of(&self, id: NodeId, limit: Duration) -> Result<Option<Report>, String> {
+        let rpc = self.rpc.as_ref().ok_or("this node only diagnoses")?;
+        let answer = rpc.call(id, Lane::Program, REQUEST.into(), limit).await;
+        Ok(serde_json::from_slice(&answer.map_err(|why| why.0)?).ok())
+    }
+}
+
+/// The other voters that are alive. If the voters are unknown, some managers.
+fn to_ask(peer: &Peer) -> Vec<Member> {
+    let me = peer.this().member.id;
+    let can_answer = |it: &Member| it.id != me && it.role == Role::Manager && is_live(it);
+    match peer.leader_news() {
+        Some(news) => {
+            let voters = news.voters.iter().filter_map(|id| peer.member(*id));
+            voters.filter(can_answer).collect()
+        }
+        None => {
+            let managers = peer.members().into_iter().filter(can_answer);
+            managers.take(MANAGERS_MAX).collect()
+        }
+    }
+}
+
+fn unreachable(voter: &Member, leads: bool, why: &str) -> Condition {
+    let (severity, part) = match leads {
+        true => (Severity::Critical, "leader"),
+        false => (Severity::Warning, "voter"),
+    };
+    let cause = format!("the {part} {} does not answer this node: {why}", voter.name);
+    Kind::VoterUnreachable.of(severity, cause)
+}
+
+fn merge(own: &mut Health, other: Health) {
+    own.store = own.store.or(other.store);
+    own.cluster_version = own.cluster_version.or(other.cluster_version);
+    for new in other.conditions {
+        let covers = |it: &Condition| it.name == new.name && it.severity >= new.severity;
+        if !(new.is_any(&COMMON) && own.conditions.iter().any(covers)) {
+            own.conditions.push(new);
+        }
+    }
+}
+
+/// Answers requests for this node's health, and passes all other requests to another service.
+pub(crate) struct HealthService<S> {
+    pub(crate) node: Handle,
+    pub(crate) rest: S,
+}
+
+impl<S: Service> Service for HealthService<S> {
+    fn answer(
+        &self,
+        from: NodeId,
+        request: Buffer,
+    ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
+        if request[..] != REQUEST {
+            return self.rest.answer(from, request);
+        }
+        let node = self.node.clone();
+        Box::pin(async move {
+            let health = node.health().await.ok()?;
+            let is_led = node.leader().await.ok()?.leader.is_some();
+            let leads = is_led && node.group().is_some_and(|group| group.status.leads);
+            serde_json::to_vec(&Report { leads, health }).ok()
+        })
+    }
+}

@@ -1,0 +1,230 @@
+//! Tests of the health model, with facts and times that the tests make up.
+
+use std::time::Duration;
+
+use super::condition::{CONDITIONS, StoreUse};
+use super::facts::{Facts, Log, Replica, Seat};
+use super::memory::{Change, Memory};
+
+/// A node that was started with `--expect` or with a log.
+struct Patient {
+    facts: Facts,
+    memory: Memory,
+    now: Duration,
+    log: Vec<String>,
+}
+
+impl Patient {
+    fn new(seat: Seat) -> Self {
+        let mut facts = Facts {
+            seat,
+            ..Facts::default()
+        };
+        facts.cluster.voters = 3;
+        facts.disk.exists = true;
+        let now = Duration::ZERO;
+        Self {
+            facts,
+            memory: Memory::new(now, false),
+            now,
+            log: Vec::new(),
+        }
+    }
+
+    fn ready_voter() -> Self {
+        let mut ann = Self::new(Seat::Voter);
+        ann.facts.log = Log::Fit;
+        assert_eq!(ann.after(60), "ready");
+        ann
+    }
+
+    fn replica(&mut self) -> &mut Replica {
+        self.facts.replica.get_or_insert(Replica {
+            store: StoreUse {
+                bytes: 0,
+                quota_bytes: 100,
+            },
+            wanted_quota_bytes: 100,
+            alarm: false,
+            version: 1,
+            held_back_by: Vec::new(),
+            disputed_by: Vec::new(),
+            snapshot_error: None,
+        })
+    }
+
+    /// The readiness and the names of the conditions, some seconds later.
+    fn after(&mut self, secs: u64) -> String {
+        self.now += Duration::from_secs(secs);
+        let (health, changes) = self.memory.assess(self.now, &self.facts);
+        self.log
+            .extend(changes.into_iter().map(|change| match change {
+                Change::Began(it) => format!("+{}", it.name),
+                Change::Ended(name, lasted) => format!("-{name} {lasted:?}"),
+            }));
+        let mut words = vec![if health.ready { "ready" } else { "unready" }];
+        words.extend(health.conditions.iter().map(|it| it.name.as_str()));
+        words.join(" ")
+    }
+}
+
+#[test]
+fn a_restarted_voter_is_ready_only_when_it_is_level_with_the_leader() {
+    let mut ann = Patient::new(Seat::Voter);
+    for (log, told) in [
+        (Log::Closed, "unready loading"),
+        (Log::Unled, "unready not_following"),
+        (Log::Behind(60), "unready catching_up"),
+        (Log::Stalled, "unready writes_stalled"),
+        (Log::Fit, "ready"),
+    ] {
+        ann.facts.log = log;
+        assert_eq!(ann.after(0), told);
+    }
+    assert_eq!(ann.log, [""; 0]);
+}
+
+#[test]
+fn a_short_election_changes_neither_readiness_nor_log_but_a_long_one_does() {
+    let mut ann = Patient::ready_voter();
+    for (secs, told) in [
+        (2, "ready no_leader"),
+        (2, "ready no_leader"),
+        (3, "unready no_leader"),
+    ] {
+        ann.facts.cluster.leaderless = Some("electing".into());
+        assert_eq!(ann.after(1), "ready no_leader");
+        assert_eq!(ann.after(secs), told);
+        assert_eq!(ann.after(0), told);
+        ann.facts.cluster.leaderless = None;
+        assert_eq!(ann.after(1), "ready");
+    }
+    assert_eq!(ann.log, ["+no_leader", "-no_leader 4s"]);
+}
+
+#[test]
+fn a_voter_that_was_paused_gets_no_grace() {
+    let mut ann = Patient::ready_voter();
+    (ann.facts.log, ann.facts.unfollowed) = (Log::Unled, Duration::from_secs(20));
+    assert_eq!(ann.after(20), "unready not_following");
+    ann.facts.log = Log::Behind(9);
+    assert_eq!(ann.after(0), "unready catching_up");
+}
+
+#[test]
+fn after_a_fault_of_its_log_a_manager_is_unready_until_it_votes_again() {
+    for (log, name) in [
+        (Log::Damaged("a bit".into()), "log_damaged"),
+        (Log::Newer("format 9".into()), "log_newer"),
+        (Log::Failed("EIO".into()), "log_failed"),
+        (Log::Diverged, "diverged"),
+        (Log::Repairing, "repairing"),
+    ] {
+        let mut ann = Patient::ready_voter();
+        ann.facts.log = log;
+        assert_eq!(ann.after(0), format!("unready {name}"));
+        (ann.facts.log, ann.facts.cluster.voters) = (Log::Fit, 2);
+        for seat in [Seat::StandBy, Seat::Learner] {
+            ann.facts.seat = seat;
+            assert_eq!(ann.after(0), "unready joining");
+        }
+        ann.facts.seat = Seat::Voter;
+        assert_eq!(ann.after(0), "ready");
+    }
+}
+
+#[test]
+fn without_a_quorum_voters_are_unready_and_workers_go_on() {
+    for (seat, expect, told) in [
+        (Seat::Voter, None, "unready no_quorum"),
+        (Seat::StandBy, Some(3), "unready no_quorum"),
+        (Seat::StandBy, None, "ready no_quorum"),
+        (Seat::Worker, None, "ready no_quorum"),
+    ] {
+        let mut ann = Patient::ready_voter();
+        (ann.facts.seat, ann.facts.cluster.expect) = (seat, expect);
+        ann.facts.cluster.down.push("bo".into());
+        assert_eq!(ann.after(1), "ready voter_down");
+        ann.facts.cluster.down.push("cy".into());
+        ann.facts.cluster.leaderless = Some(String::new());
+        assert_eq!(ann.after(0), told);
+    }
+}
+
+#[test]
+fn a_new_manager_is_ready_when_it_votes_or_enough_others_vote() {
+    for (has_disk, voters, down, told) in [
+        (true, 1, 0, "ready"),
+        (false, 1, 0, "unready joining"),
+        (false, 2, 0, "unready joining"),
+        (false, 3, 0, "ready"),
+        (true, 3, 1, "unready joining"),
+        (true, 5, 1, "ready"),
+    ] {
+        let mut ann = Patient::new(Seat::StandBy);
+        ann.facts.disk.exists = has_disk;
+        let cluster = &mut ann.facts.cluster;
+        (cluster.expect, cluster.voters) = (Some(3), voters);
+        cluster.down = vec!["bo".into(); down];
+        assert_eq!(ann.after(0), told, "{has_disk} {voters} {down}");
+    }
+}
+
+#[test]
+fn a_log_that_opens_again_on_a_full_disk_does_not_make_its_voter_ready() {
+    let mut ann = Patient::ready_voter();
+    ann.facts.disk.free_bytes = Some(0);
+    assert_eq!(ann.after(1), "ready disk_full", "deletes still work");
+    ann.facts.log = Log::Failed("no space".into());
+    assert_eq!(ann.after(1), "unready disk_full log_failed");
+    ann.facts.log = Log::Fit;
+    assert_eq!(ann.after(10), "unready disk_full");
+    ann.facts.disk.free_bytes = Some(1 << 30);
+    assert_eq!(ann.after(1), "ready");
+}
+
+#[test]
+fn what_all_nodes_can_have_at_once_leaves_them_ready() {
+    let check = |name: &str, change: fn(&mut Patient)| {
+        let mut ann = Patient::ready_voter();
+        change(&mut ann);
+        assert_eq!(ann.after(9), format!("ready {name}"));
+    };
+    check("leader_without_api", |it| it.facts.cluster.lacks_api = true);
+    check("nospace", |it| it.replica().alarm = true);
+    check("store_nearly_full", |it| it.replica().store.bytes = 81);
+    check("snapshot_failing", |it| {
+        it.replica().snapshot_error = Some("full".into())
+    });
+    check("copies_differ", |it| {
+        it.replica().disputed_by.push("bo".into())
+    });
+    check("version_held_back", |it| {
+        it.replica().held_back_by.push("bo".into())
+    });
+    check("shared_full", |it| it.facts.shared.value_bytes = (9, 10));
+    check("shared_full", |it| {
+        it.facts.shared.tombstone_bytes = (9, 10)
+    });
+    check("shared_not_stored", |it| {
+        it.facts.shared.write_error = Some("full".into())
+    });
+    check("shared_parted", |it| it.facts.shared.parted = 1);
+    check("clock_ahead", |it| {
+        it.facts.shared.clock_ahead = Some(it.now)
+    });
+    check("certificate_expiring", |it| {
+        it.facts.certificate_left = Some(it.now)
+    });
+    check("certificate_expired", |it| {
+        it.facts.certificate_left = Some(Duration::ZERO)
+    });
+}
+
+#[test]
+fn the_manual_lists_every_condition() {
+    let page = include_str!("../../../../docs/health.md");
+    let table = page.lines().skip_while(|line| *line != "## Conditions");
+    let names = table.filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0));
+    assert_eq!(names.collect::<Vec<_>>(), CONDITIONS);
+}
