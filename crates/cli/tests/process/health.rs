@@ -314,21 +314,23 @@ fn managers_whose_logs_have_stopped_on_full_disks_name_no_leader() {
     for filler in &fillers {
         std::fs::write(filler, vec![0; 64 << 20]).unwrap_err();
     }
-    // NOSPACE may come first. But it admits deletes, and their records need space too.
+    nodes
+        .iter()
+        .for_each(|node| is_unready_for(node, "disk_full"));
+    // NOSPACE admits deletes, and their records need space too.
     let delete = format!(r#"{{"key":"{}"}}"#, "AAAA".repeat(250_000));
-    eventually("the leader's log stops", || {
+    eventually("most logs stop", || {
         http(&wes, "client", "POST /v3/kv/deleterange", delete.as_bytes());
-        nodes[0].said("lead_lost").then_some(())
+        (nodes.iter().filter(|it| it.said("group_stopped")).count() > 1).then_some(())
     });
-    for node in &nodes {
-        reports(node, "disk_full");
-        eventually("it is unready", || (!is_ready(node)).then_some(()));
-    }
-    for node in nodes.iter().chain([&wes]) {
-        eventually("no leader is named", || {
-            leader(node).is_null().then_some(())
-        });
-    }
+    nodes[0].says("lead_lost", |_| true);
+    eventually("no leader is named", || {
+        nodes
+            .iter()
+            .chain([&wes])
+            .all(|node| json(node, "leader")["state"] == "electing")
+            .then_some(())
+    });
     explains(&wes, "disk_full");
     for filler in &fillers {
         std::fs::remove_file(filler).unwrap();

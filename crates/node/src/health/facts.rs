@@ -124,8 +124,6 @@ pub(super) struct Past {
     pub(super) is_new: bool,
     /// For how long [`Facts::is_unsettled`] has been true.
     pub(super) unsettled: Duration,
-    /// Whether the log has failed since the disk became full.
-    pub(super) failed_on_full_disk: bool,
 }
 
 impl Facts {
@@ -142,12 +140,5 @@ impl Log {
             self,
             Self::Closed | Self::Fit | Self::Unled | Self::Stalled | Self::Behind(_)
         )
-    }
-}
-
-impl Disk {
-    /// Whether even one large record might not fit.
-    pub(super) fn is_full(&self) -> bool {
-        self.free_bytes.is_some_and(|free| free < 2 << 20)
     }
 }

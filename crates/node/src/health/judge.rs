@@ -21,13 +21,15 @@ pub(super) const DESERTED: Duration = Duration::from_secs(2);
 pub(super) const STUCK: Duration = Duration::from_secs(5);
 /// After this time, a node that is still starting deserves a warning.
 const SLOW_START: Duration = Duration::from_secs(30);
+/// With less free space, even one large record does not fit.
+const FULL_BYTES: u64 = 1 << 20;
 const CERTIFICATE_NOTICE: Duration = Duration::from_secs(7 * 86_400);
 
 /// The conditions of a node, the most severe one first.
 pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     // Causes come before their effects, and the sort is stable.
     let mut found = Vec::new();
-    found.extend(disk(facts, past));
+    found.extend(disk(facts));
     found.extend(log(facts, past));
     found.extend(leader(facts, past));
     found.extend(seat(facts, past));
@@ -64,7 +66,7 @@ fn life(facts: &Facts, past: &Past) -> Option<Condition> {
     Some(found.unready())
 }
 
-fn disk(facts: &Facts, past: &Past) -> Option<Condition> {
+fn disk(facts: &Facts) -> Option<Condition> {
     if let Some(waited) = facts.disk.hangs {
         let cause = format!(
             "the disk of the data directory has not answered for {} s",
@@ -74,15 +76,16 @@ fn disk(facts: &Facts, past: &Past) -> Option<Condition> {
     }
     let free = facts.disk.free_bytes.filter(|free| *free < SPARE_BYTES)?;
     let cause = format!("the disk of the data directory has {} free", mib(free));
-    let severity = if facts.disk.is_full() {
-        Critical
-    } else {
-        Warning
-    };
-    // A failed log opens again on a full disk, and looks well until its next record. But while
-    // the log has not failed, deletes work, and must reach this node.
-    let unready = past.failed_on_full_disk && facts.seat == Seat::Voter;
-    Some(Kind::DiskFull.of(severity, cause).unready_if(unready))
+    if free >= FULL_BYTES {
+        return Some(Kind::DiskFull.of(Warning, cause));
+    }
+    // The log looks well until its next record. NOSPACE keeps the store from filling its own
+    // disk, so other files have filled it, and deleting entries is not the cure.
+    Some(
+        Kind::DiskFull
+            .of(Critical, cause)
+            .unready_if(facts.seat == Seat::Voter),
+    )
 }
 
 fn log(facts: &Facts, past: &Past) -> Option<Condition> {

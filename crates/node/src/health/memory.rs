@@ -63,8 +63,6 @@ impl Memory {
         if facts.log.is_faulty() || facts.disk.hangs.is_some() {
             (past.has_served, past.is_new) = (false, false);
         }
-        past.failed_on_full_disk |= matches!(facts.log, Log::Failed(_));
-        past.failed_on_full_disk &= facts.disk.is_full();
 
         // The log reports a lag only after a while. That time counts towards the grace.
         let began = match facts.log {

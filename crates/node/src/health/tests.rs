@@ -173,8 +173,9 @@ fn a_new_manager_is_ready_when_it_votes_or_enough_others_vote() {
 #[test]
 fn a_log_that_opens_again_on_a_full_disk_does_not_make_its_voter_ready() {
     let mut ann = Patient::ready_voter();
-    ann.facts.disk.free_bytes = Some(0);
+    ann.facts.disk.free_bytes = Some(4 << 20);
     assert_eq!(ann.after(1), "ready disk_full", "deletes still work");
+    ann.facts.disk.free_bytes = Some(0);
     ann.facts.log = Log::Failed("no space".into());
     assert_eq!(ann.after(1), "unready disk_full log_failed");
     ann.facts.log = Log::Fit;
