@@ -30,8 +30,8 @@ pub(crate) fn strike(world: &World, id: NodeId, disk: &Memory) {
     let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
     let at = world.below(used as u64 + 1) as usize;
     let (what, done) = match world.below(5) {
-        // A node that has lost all these files takes a new id.
-        0 if names.len() > 1 => (
+        // A log that nothing was appended to leaves no trace. A node then takes a new id.
+        0 if names.len() > 1 || !disk.contents("end").is_empty() => (
             "removed",
             disk.remove(name).and_then(|()| disk.sync_names()),
         ),
@@ -49,9 +49,10 @@ pub(crate) fn strike(world: &World, id: NodeId, disk: &Memory) {
 pub(crate) async fn repair(world: &Arc<World>, id: NodeId, disk: &Memory, why: &str) {
     world.tell(&format!("{} is damaged: {why}", id.0));
     if *world.damaged() != Some(id) {
-        world
-            .record()
-            .complain("repairs", format!("{} gives up a sound copy: {why}", id.0));
+        world.record().complain(
+            "repairs",
+            format!("{} gives up a copy that no fault has touched: {why}", id.0),
+        );
     }
     let wire = Wire {
         from: id,

@@ -10,11 +10,11 @@ use dui_disk::memory::Memory;
 use dui_kv::Change;
 use dui_managers::state::Command;
 use dui_raft::group::Fitness;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{self, KEYS};
 use crate::damage;
-use crate::process::Process;
+use crate::process::{KIND, Process};
 use crate::record::Broken;
 use crate::trial::{FOUNDERS, broken, until};
 use crate::world::{MANAGERS, World};
@@ -116,7 +116,11 @@ async fn all_fit(world: &World) -> Result<(), Broken> {
 /// Changes a value in the memory of one voter, and waits until it has a new copy. No client reads
 /// meanwhile: until the next check, the voter may serve that value.
 pub(crate) async fn corrupt(world: &World) -> Result<(), Broken> {
-    let [id, other] = [0; 2].map(|_| FOUNDERS[world.below(3) as usize]);
+    // The leader is the worst place for it, and gets more than its share.
+    let [id, other] = [0; 2].map(|_| match world.leader() {
+        Some(leader) if world.below(2) == 0 => leader.id,
+        _ => FOUNDERS[world.below(3) as usize],
+    });
     let (Some(process), Some(leader)) = (world.process(id), world.leader()) else {
         return Err(broken("processes", "a voter or the leader is gone".into()));
     };
@@ -131,6 +135,14 @@ pub(crate) async fn corrupt(world: &World) -> Result<(), Broken> {
         .await
         .and(leader.group.hand_over(other).await);
     done.map_err(|error| broken("processes", error.to_string()))?;
+    if other == leader.id && world.below(2) == 0 {
+        // The learner needs a snapshot, and must not get a wrong one. The leader may stop meanwhile.
+        let _ = timeout(
+            GAP_MAX,
+            leader.group.add_learners(&[(MANAGERS[4], KIND)].into()),
+        )
+        .await;
+    }
     let is_new = async || fit(world, id).is_some_and(|now| !Arc::ptr_eq(&now, &process));
     until("the wrong copy is replaced", is_new)
         .await

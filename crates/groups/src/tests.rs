@@ -112,3 +112,8 @@ fn a_leader_that_fills_the_disk_of_a_follower_is_found() {
 fn a_full_store_that_refuses_deletions_is_found() {
     is_found("refused-deletion", &["deletes"]);
 }
+
+#[test]
+fn a_wrong_copy_that_spreads_is_found() {
+    is_found("unchecked-snapshot", &["repairs"]);
+}

@@ -49,7 +49,7 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("leader-restore", Bug::LeaderRestore),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
@@ -57,6 +57,7 @@ impl Mistake {
         Self::Copy("trusted-tail", CopyBug::TrustedTail),
         Self::Copy("forgetful-vote", CopyBug::ForgetfulVote),
         Self::Copy("ignored-hash", CopyBug::IgnoredHash),
+        Self::Copy("unchecked-snapshot", CopyBug::UncheckedSnapshot),
         Self::Copy("hasty-readiness", CopyBug::HastyReadiness),
         Self::Copy("assumed-version", CopyBug::AssumedVersion),
         Self::Copy("ignored-disks", CopyBug::IgnoredDisks),

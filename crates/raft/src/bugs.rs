@@ -39,6 +39,8 @@ pub enum CopyBug {
     ForgetfulVote,
     /// A manager keeps a copy that a majority contradicts.
     IgnoredHash,
+    /// A leader sends its state without comparing it first.
+    UncheckedSnapshot,
     /// A manager is ready as soon as it hears a leader.
     HastyReadiness,
     /// A leader takes every manager for as new as itself.

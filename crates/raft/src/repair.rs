@@ -18,7 +18,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_disk::{Directory, Disk, SPARE_BYTES};
@@ -26,6 +25,7 @@ use dui_managers::ids::ClusterId;
 use dui_managers::state::State;
 use dui_managers::state::format::{BadRecord, version_in};
 use dui_managers::status::FullCopy;
+use dui_managers::version::ClusterVersion;
 use openraft::LogIdOptionExt;
 use tokio::time::Instant;
 
@@ -34,9 +34,6 @@ use crate::rpc::call::Question;
 use crate::state_machine::{Agreed, open_snapshot, read_state};
 use crate::store::{self, FILE_BYTES_MIN, Opened, Snapshots, StoreError, failed_at};
 use crate::types::LogId;
-
-/// How long a manager waits for the comparison at its barrier, before it asks for another.
-const COMPARE_MAX: Duration = Duration::from_secs(30);
 
 /// Why a manager cannot run its group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -79,6 +76,7 @@ impl From<&GroupError> for LogFault {
 #[derive(Debug)]
 pub struct Barrier {
     id: LogId,
+    version: ClusterVersion,
     /// The space that a new copy needs to work in.
     room_bytes: u64,
 }
@@ -95,7 +93,7 @@ impl Barrier {
         let reply = Question::Barrier.ask(transport, cluster, leader).await?;
         let id = reply.barrier()?;
         // A binary that is too old for the cluster would get no new copy.
-        version_in(reply.version).ok()?;
+        let version = version_in(reply.version).ok()??;
         let used = reply.report?.disk.unwrap_or_default();
         let used_bytes = used.snapshot_bytes.saturating_add(used.log_bytes);
         let room_bytes = used_bytes.saturating_mul(3).saturating_add(SPARE_BYTES);
@@ -105,8 +103,13 @@ impl Barrier {
                 .ask(transport, cluster, leader)
                 .await?
                 .digest?;
-            if digest.compared >= id.index || began.elapsed() > COMPARE_MAX {
-                return (digest.sound >= id.index).then_some(Self { id, room_bytes });
+            // A leader that has restarted meanwhile has begun no such comparison.
+            if digest.compared >= id.index || digest.begun < id.index {
+                return (digest.sound >= id.index).then_some(Self {
+                    id,
+                    version,
+                    room_bytes,
+                });
             }
             pause(began).await;
         }
@@ -131,7 +134,8 @@ impl Barrier {
     /// # Errors
     /// [`StoreError`].
     pub fn replace_on(self, disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
-        let kept = store::replace(disk, self.id, self.room_bytes).map_err(failed_at(dir))?;
+        let kept =
+            store::replace(disk, self.id, self.version, self.room_bytes).map_err(failed_at(dir))?;
         tracing::warn!(target: "dui", event = "copy_put_aside", dir = %dir.display(), kept);
         Ok(())
     }

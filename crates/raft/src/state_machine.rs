@@ -324,12 +324,15 @@ impl RaftStateMachine<Types> for StateMachine {
                 let effect = Effect::of(&entry);
                 is_news |= effect == Effect::Nothing;
                 most = most.max(effect);
-                if let EntryPayload::Normal(Proposal::Version(version)) = entry.payload {
-tracing::info!(target: "dui", event = "cluster_version_raised", version = version.0);
-}
-let is_blank = matches!(entry.payload, EntryPayload::Blank);
-outcomes.push(agreed.take(entry));
-if is_blank { self.checks.begin(agreed.clone()); }
+                if let EntryPayload::Normal(Proposal::Version(to)) = entry.payload {
+                    let version = to.0;
+                    tracing::info!(target: "dui", event = "cluster_version_raised", version);
+                }
+                let is_blank = matches!(entry.payload, EntryPayload::Blank);
+                outcomes.push(agreed.take(entry));
+                if is_blank {
+                    self.checks.begin(agreed.clone());
+                }
             }
             is_news
         });

@@ -126,7 +126,12 @@ impl Consistent {
 
     /// Whether [`Self::copy`] would return `Some`. This is faster than making a copy.
     pub fn has_copy(&self) -> bool {
-        self.replica().has_copy() && self.0.managers.group().is_some()
+        self.replica().has_copy()
+            && self
+                .0
+                .managers
+                .group()
+                .is_some_and(|group| !group.abstains())
     }
 
     /// Returns this manager's own copy of the entries, which may be stale. The copy is an immutable
@@ -139,7 +144,7 @@ impl Consistent {
     /// Returns the same copy as [`Self::copy`], together with the id of its cluster.
     pub fn copy_with_cluster(&self) -> Option<(ClusterId, Store)> {
         let group = self.0.managers.group();
-        let group = group.filter(|_| self.replica().has_copy())?;
+        let group = group.filter(|group| self.replica().has_copy() && !group.abstains())?;
         Some((group.cluster(), replica::entries_of(&group)))
     }
 
@@ -147,8 +152,7 @@ impl Consistent {
     /// notification may cover many log records. The receiver is also notified when this node loses
     /// its copy, or gets a copy again. Returns `None` if this node has no copy now.
     pub fn changes(&self) -> Option<watch::Receiver<()>> {
-        let replica = self.replica();
-        replica.has_copy().then(|| replica.changes())
+        self.has_copy().then(|| self.replica().changes())
     }
 
     // --- on the leader ---

@@ -2,7 +2,7 @@
 //!
 //! Each manager hashes its state as it is after a blank record, and asks the voters for their hash
 //! at the same record. A leader writes a blank record when it is elected, when a manager starts,
-//! and periodically. Blank records are as old as the log, so older managers pass over them.
+//! when it sends a snapshot, and periodically. Older managers know blank records, and pass over them.
 //!
 //! A manager gives up its copy only if a majority of the voters agrees on another hash.
 
@@ -15,7 +15,7 @@ use dui_managers::version::ClusterVersion;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use super::duties::{pause, until};
 use super::{Fitness, Group};
@@ -32,24 +32,32 @@ const EVERY: Duration = Duration::from_secs(60);
 /// A large state is checked less often: on average, a manager hashes at most this much a second.
 const BYTES_PER_S: u64 = 4 << 20;
 
+/// The longest pause before the check at the start is repeated.
+const AGAIN_MAX: Duration = Duration::from_secs(15);
+
 /// After this many unanswered questions, a comparison goes on without that voter.
 const SILENCES_MAX: u32 = 3;
+
+/// How long the last part of a snapshot waits for a blank record, and then for the comparison. The
+/// record may need the receiver to be committed. The receiver drops a transfer after 30 s.
+const COMMIT_MAX: Duration = Duration::from_millis(500);
+const VOUCH_MAX: Duration = Duration::from_secs(20);
 
 /// The checks of one manager.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
     progress: Mutex<Progress>,
     begun: Notify,
+    /// Asks the leader for a check before its time.
+    wanted: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Progress {
-    /// The index of the last blank record that was applied.
-    begun: u64,
-    /// The state after it, until it is hashed.
+    /// The state after the last blank record, until it is hashed.
     unhashed: Option<Agreed>,
     digest: Digest,
-    /// The voters with another hash, if no majority has decided.
+    /// The voters with another hash, until a majority confirms this manager's.
     differing: Vec<NodeId>,
 }
 
@@ -57,7 +65,7 @@ impl Checks {
     /// Takes the state after a blank record. A check that still waits is dropped.
     pub(crate) fn begin(&self, agreed: Agreed) {
         let mut progress = lock(&self.progress);
-        (progress.begun, progress.unhashed) = (agreed.index(), Some(agreed));
+        (progress.digest.begun, progress.unhashed) = (agreed.index(), Some(agreed));
         self.begun.notify_one();
     }
 
@@ -70,7 +78,24 @@ impl Checks {
     }
 
     fn begun(&self) -> u64 {
-        lock(&self.progress).begun
+        lock(&self.progress).digest.begun
+    }
+
+    /// Asks for a check, because this manager has begun to send its state.
+    pub(super) fn request(&self) {
+        self.wanted.notify_one();
+    }
+
+    /// Waits for a check after this record, and returns whether no voter contradicts this manager.
+    /// A snapshot of a wrong state would make a majority for it.
+    pub(super) async fn vouch(&self, index: u64) -> bool {
+        if timeout(COMMIT_MAX, until(|| self.begun() > index))
+            .await
+            .is_ok()
+        {
+            let _ = timeout(VOUCH_MAX, until(|| self.digest().compared > index)).await;
+        }
+        self.differing().is_empty()
     }
 }
 
@@ -103,7 +128,7 @@ impl Group {
     /// Only a leader runs this.
     pub(super) async fn check_periodically(&self) {
         loop {
-            sleep(self.check_interval()).await;
+            let _ = timeout(self.check_interval(), self.network.checks.wanted.notified()).await;
             if !self.others().is_empty() {
                 self.write_barrier().await;
             }
@@ -115,7 +140,7 @@ impl Group {
         EVERY.max(Duration::from_secs(bytes / BYTES_PER_S))
     }
 
-    /// Returns when this manager has compared its copy at a record that is later than its start.
+    /// Returns when this manager has found its copy sound at a record that is later than its start.
     pub(super) async fn check_at_start(&self) {
         let (checks, began) = (&self.network.checks, Instant::now());
         loop {
@@ -125,18 +150,35 @@ impl Group {
                 Some(leader) if leader.0 == self.me() => {
                     self.confirm().await.ok().map(|()| checks.begun())
                 }
-                Some(leader) => match self.ask(leader.0, Question::Barrier).await {
-                    // An older leader compares nothing.
-                    Some(reply) if reply.report.is_none() => return,
-                    reply => reply.and_then(|it| it.barrier()).map(|id| id.index),
-                },
+                Some(leader) => {
+                    match timeout(self.patience() * 2, self.ask(leader.0, Question::Barrier))
+                        .await
+                        .ok()
+                        .flatten()
+                    {
+                        // An older leader compares nothing.
+                        Some(reply) if reply.report.is_none() => return,
+                        reply => reply.and_then(|it| it.barrier()).map(|id| id.index),
+                    }
+                }
                 None => None,
             };
             if let Some(index) = barrier {
                 until(|| self.records() > index).await;
                 // If the record came within a snapshot, there is nothing to compare at it.
                 if checks.begun() >= index {
-                    return until(|| checks.digest().compared >= index).await;
+                    until(|| checks.digest().compared >= index).await;
+                    // Each attempt makes all managers hash, so the pauses grow.
+                    let is_sound = until(|| checks.digest().sound >= index);
+                    if timeout(began.elapsed().min(AGAIN_MAX), is_sound)
+                        .await
+                        .is_ok()
+                    {
+                        return;
+                    }
+                    if self.raft.is_leader() {
+                        checks.request();
+                    }
                 }
             }
             pause(began).await;
@@ -178,22 +220,25 @@ impl Group {
         while majority(configs, &hashes).is_none()
             && let Some(answer) = answers.next().await
         {
-            hashes.extend(answer);
+            let Some((id, hash)) = answer else {
+                continue;
+            };
+            let differing = &mut lock(&checks.progress).differing;
+            differing.retain(|other| *other != id);
+            differing.extend((hash != own).then_some(id));
+            hashes.insert(id, hash);
         }
 
-        let differing = hashes.iter().filter(|(_, hash)| **hash != own);
-        let differing: Vec<NodeId> = differing.map(|(id, _)| *id).collect();
         let mut progress = lock(&checks.progress);
         match majority(configs, &hashes) {
             Some(hash) if *hash != own && !CopyBug::IgnoredHash.is_made() => self.condemn(format!(
                 "after record {index}, this manager's copy differs from that of a majority"
             )),
             Some(_) => (progress.digest.sound, progress.differing) = (index, Vec::new()),
-            None if progress.begun > index => return None,
-            None if !differing.is_empty() => progress.differing = differing,
+            None if progress.digest.begun > index => return None,
             // Older managers have no hash. It must do that none contradicts.
-            None if version < ClusterVersion::ANNOUNCED => {
-                (progress.digest.sound, progress.differing) = (index, Vec::new())
+            None if version < ClusterVersion::ANNOUNCED && progress.differing.is_empty() => {
+                progress.digest.sound = index
             }
             None => {}
         }

@@ -48,8 +48,9 @@ impl Group {
         let _ = self.condemned.set(LogFault::Damaged(why));
     }
 
-    /// Whether this manager must stay out of elections, because it may have forgotten records.
-    pub(super) fn abstains(&self) -> bool {
+    /// Whether this manager's copy is wrong, or may lack records that it once had. It then stays out
+    /// of elections, and clients must not read from it.
+    pub fn abstains(&self) -> bool {
         self.condemned.initialized()
             || self.store.log.is_repairing() && !CopyBug::ForgetfulVote.is_made()
     }

@@ -144,7 +144,7 @@ impl Group {
         (records, *following)
     }
 
-    fn patience(&self) -> Duration {
+    pub(super) fn patience(&self) -> Duration {
         PATIENCE.max(self.election_timeout() * 2)
     }
 }

@@ -48,6 +48,8 @@ const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 /// hours.
 const NOT_SAVED_PAUSE: Duration = Duration::from_secs(5);
 
+const DISPUTED: &str = "the state of this manager is disputed";
+
 /// The result of a request to another manager.
 type RpcResult<T> = Result<T, RPCError<Types>>;
 /// The stream of responses to a stream of append requests.
@@ -251,6 +253,8 @@ impl Link {
         let head = empty.encode(self.network.cluster).len() + REST_BYTES;
         let mut room = REQUEST_BYTES.saturating_sub(head).max(REQUEST_BYTES / 2);
         let sending = self.network.sendings.fetch_add(1, Ordering::Relaxed);
+        let is_compared =
+            version >= ClusterVersion::ANNOUNCED && !CopyBug::UncheckedSnapshot.is_made();
         let mut offset = 0;
         let mut unsent = Unsent {
             bytes: pieces.next().unwrap_or_default(),
@@ -265,6 +269,10 @@ impl Link {
                 false => room,
             };
             let (bytes, rest) = unsent.split(most).await?;
+            let index = meta.last_log_id.map_or(0, |id| id.index);
+            if is_compared && rest.is_none() && !self.network.checks.vouch(index).await {
+                return Err(unreachable(DISPUTED));
+            }
             let end = offset + bytes.len() as u64;
             let call = if offset == 0 && rest.is_none() {
                 Request::Snapshot(vote, meta.clone(), bytes)
@@ -289,6 +297,9 @@ impl Link {
             match (answer, rest, call) {
                 (Response::Snapshot(answer), None, _) => return Ok(answer),
                 (Response::Other(rpc::Response::Done), Some(rest), _) => {
+                    if is_compared && offset == 0 {
+                        self.network.checks.request();
+                    }
                     (unsent, offset) = (rest, end);
                 }
                 (
@@ -422,8 +433,7 @@ impl RaftNetworkV2<Types> for Link {
             return Err(StreamingError::Unreachable(Unreachable::new(&loading)));
         };
         if !self.network.checks.differing().is_empty() {
-            // A copy of a wrong state would make a majority for it.
-            return Err(unreachable("the state of this manager is disputed").into());
+            return Err(unreachable(DISPUTED).into());
         }
         let version = state.state.version();
         let pieces = Box::new(pieces(&state));

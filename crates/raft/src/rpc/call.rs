@@ -116,7 +116,8 @@ pub(crate) enum Question {
 impl Question {
     pub(crate) const fn timeout(self) -> Duration {
         Duration::from_secs(match self {
-            Self::Barrier => 5,
+            // Four syncs of the slowest disk that elections allow for.
+            Self::Barrier => 20,
             _ => 1,
         })
     }
@@ -201,4 +202,7 @@ pub(crate) struct Digest {
     /// The last one at which its copy was found sound.
     #[prost(uint64, tag = "4")]
     pub(crate) sound: u64,
+    /// The last one that it has applied.
+    #[prost(uint64, tag = "5")]
+    pub(crate) begun: u64,
 }

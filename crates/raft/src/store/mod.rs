@@ -137,7 +137,8 @@ pub fn open_again<Snapshot: IntoIterator<Item = Vec<u8>>>(
     }
 }
 
-/// Whether this directory contains a Raft log. The log is the only record of the manager's votes.
+/// Whether this directory contains a Raft log, or what is left of a damaged one. The log is the
+/// only record of the manager's votes.
 ///
 /// # Errors
 /// An error of the file system. After such an error, it is unknown whether the log exists.
@@ -145,10 +146,20 @@ pub fn is_in(dir: &Path) -> io::Result<bool> {
     if !is_own_directory(dir)? {
         return Ok(false);
     }
-    let names = Directory::new(dir).list()?;
+    let directory = Directory::new(dir);
+    let names = directory.list()?;
     Ok(names
         .iter()
-        .any(|name| file::number_of(name).is_some() || name == CONDEMNED))
+        .any(|name| file::number_of(name).is_some() || name == CONDEMNED)
+        || trace_of_log(&directory, &names)?.is_some())
+}
+
+/// The name of a file that exists only after a log was written.
+fn trace_of_log(disk: &dyn Disk, names: &[String]) -> io::Result<Option<&'static str>> {
+    if names.iter().any(|name| name == snapshots::NAME) {
+        return Ok(Some(snapshots::NAME));
+    }
+    Ok(End::read(disk)?.map(|_| end::NAME))
 }
 
 fn make(directory: &Directory) -> io::Result<()> {
@@ -233,11 +244,9 @@ pub fn open_on(disk: Arc<dyn Disk>, dir: &Path, file_bytes_min: u64) -> Result<O
     }
     let mut log = if !files.is_empty() {
         Restored::read(&*disk, dir, &files)?
-    } else if names.iter().any(|name| name == snapshots::NAME) {
-        // There is a snapshot but no log. The log is always created before any snapshot, so
-        // the log must have been lost.
+    } else if let Some(name) = trace_of_log(&*disk, &names).map_err(failed_at(dir))? {
         return Err(StoreError::Damaged {
-            file: dir.join(snapshots::NAME),
+            file: dir.join(name),
             offset: 0,
             what: "the log that belongs to it is missing",
         });

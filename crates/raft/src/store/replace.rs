@@ -14,6 +14,7 @@ use std::io;
 use std::path::Path;
 
 use dui_disk::{Disk, put, read_whole};
+use dui_managers::version::ClusterVersion;
 use prost::Message;
 
 use super::error::{StoreError, failed_at};
@@ -29,32 +30,44 @@ pub(super) const CONDEMNED: &str = "condemned";
 pub(super) const BARRIER: &str = "barrier";
 pub(super) const ASIDE: &str = "damaged-";
 
-/// Makes every later attempt to open the store report damage.
+/// Makes every later attempt to open the store report damage. Removes the files that an earlier
+/// repair has put aside.
 pub(super) fn condemn(disk: &dyn Disk) -> io::Result<()> {
+    let names = disk.list()?;
+    if names.iter().any(|name| name == CONDEMNED) {
+        return disk.sync_names();
+    }
+    for name in names.iter().filter(|name| name.starts_with(ASIDE)) {
+        disk.remove(name)?;
+    }
     // An empty file fits on a full disk.
     put(disk, CONDEMNED, &[]).map(drop)
 }
 
-/// Replaces the files of a closed store. The files of an earlier repair are removed. The present
-/// ones are kept if `room_bytes` are free beside them. Returns whether they are.
-pub(crate) fn replace(disk: &dyn Disk, barrier: LogId, room_bytes: u64) -> io::Result<bool> {
+/// Replaces the files of a closed store. They are kept if `room_bytes` are free beside them.
+/// Returns whether they are.
+pub(crate) fn replace(
+    disk: &dyn Disk,
+    barrier: LogId,
+    version: ClusterVersion,
+    room_bytes: u64,
+) -> io::Result<bool> {
     condemn(disk)?;
     let names = disk.list()?;
-    for name in names.iter().filter(|name| name.starts_with(ASIDE)) {
-        disk.remove(name)?;
-    }
     let keeps = disk.free_bytes()? >= room_bytes;
     for name in &names {
         if file::number_of(name).is_some() || name == snapshots::NAME || name == end::NAME {
-            match keeps {
-                true => disk.rename(name, &format!("{ASIDE}{name}"))?,
+            // If the name is taken, this file is from an attempt that was cut short.
+            let aside = format!("{ASIDE}{name}");
+            match keeps && !names.contains(&aside) {
+                true => disk.rename(name, &aside)?,
                 false => disk.remove(name)?,
             }
         }
     }
     write_barrier(disk, barrier)?;
     let bodies = bodies_of(&Held::behind(barrier));
-    Prepared::write(disk, &StoreFormat::default(), WHOLE, 1, &bodies)?.publish(disk)?;
+    Prepared::write(disk, &StoreFormat::of(version.0), WHOLE, 1, &bodies)?.publish(disk)?;
     disk.remove(CONDEMNED)?;
     disk.sync_names()?;
     // An operator may remove the old files at any time.

@@ -286,6 +286,7 @@ impl Manager {
             return self.return_to_old_group(by, NotDone::new("not_done", why));
         }
         self.recovery.abandons = None;
+        self.group.not_before = self.now.mono;
         self.group.written = Some(new_cluster.cluster);
         let outputs = self.bootstrap.continue_as(new_cluster.cluster);
         self.carry_out(outputs);

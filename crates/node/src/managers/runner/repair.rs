@@ -17,8 +17,10 @@ use crate::managers::state::lock;
 /// How often a damaged manager looks for a leader.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// The pause after an attempt that has failed. Each attempt makes all managers hash their state.
-const AGAIN: Duration = Duration::from_secs(2);
+/// The pause after an attempt that has failed. It doubles up to the second value, because each
+/// attempt can make all managers hash their state.
+const AGAIN: Duration = Duration::from_millis(500);
+const AGAIN_MAX: Duration = Duration::from_secs(15);
 
 /// A damaged copy. Its group does not start until the copy is replaced.
 pub(super) struct Damage {
@@ -76,7 +78,7 @@ impl Runner {
                     None => LOOK,
                     Some(leader) => match Barrier::ask(&calls, cluster, leader).await {
                         Some(barrier) => return barrier,
-                        None => AGAIN,
+                        None => (pause * 2).clamp(AGAIN, AGAIN_MAX),
                     },
                 };
             }
@@ -109,7 +111,7 @@ impl Runner {
             Err(failed) => {
                 let failed = format!("{why}, and cannot be replaced: {failed}");
                 *lock(&self.managers.log_fault) = Some(LogFault::Failed(failed));
-                self.ask_for_barrier(cluster, why, AGAIN);
+                self.ask_for_barrier(cluster, why, AGAIN_MAX);
             }
         }
     }

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use dui_disk::memory::{Memory, dice};
 use dui_disk::{Disk, put};
+use dui_managers::version::ClusterVersion;
 
 use super::super::replace;
 use super::{StoreError, append, block_on, closed, entry, live, log_id, open, open_with, story};
 use crate::repair::salvage;
 
+const VERSION: ClusterVersion = ClusterVersion::NEWEST;
 const LOG: &str = "log-0000000001";
 
 fn after_kill(disk: &Memory) -> Memory {
@@ -44,16 +46,21 @@ fn a_crash_during_a_repair_never_leaves_an_empty_log_that_votes() {
     for (calls, seed) in (0..30).flat_map(|calls| (0..8).map(move |seed| (calls, seed))) {
         let disk = after_kill(&old);
         disk.crash_after(Some(calls));
-        let is_done = replace(&disk, barrier, 0).is_ok();
+        let is_done = replace(&disk, barrier, VERSION, 0).is_ok();
         assert!(is_done || calls < 29, "every step is tried");
-        match open(&disk.after_crash(dice(seed))) {
+        let disk = disk.after_crash(dice(seed));
+        match open(&disk) {
             Ok(opened) if opened.log.is_repairing() => assert_eq!(
                 opened.log.position().0.unwrap().leader_id,
                 barrier.leader_id
             ),
             _ if is_done => panic!("a finished replacement is lost"),
             Ok(opened) => assert_eq!(opened.log.position().1, history.now().last()),
-            Err(error) => assert!(matches!(error, StoreError::Damaged { .. }), "{error}"),
+            Err(error) => {
+                assert!(matches!(error, StoreError::Damaged { .. }), "{error}");
+                replace(&disk, barrier, VERSION, 0).unwrap();
+                assert_eq!(disk.contents("damaged-log-0000000001"), old.contents(LOG));
+            }
         }
     }
 }
@@ -63,9 +70,9 @@ fn damaged_files_are_kept_unless_the_new_copy_needs_their_space() {
     let (disk, _) = closed();
     let bytes = disk.contents(LOG);
     disk.room(Some(1 << 20));
-    assert!(replace(&disk, log_id(9, 90), 1 << 10).unwrap());
+    assert!(replace(&disk, log_id(9, 90), VERSION, 1 << 10).unwrap());
     assert_eq!(disk.contents("damaged-log-0000000001"), bytes);
-    assert!(!replace(&disk, log_id(9, 91), 1 << 20).unwrap());
+    assert!(!replace(&disk, log_id(9, 91), VERSION, 1 << 20).unwrap());
     assert_eq!(disk.names(), ["barrier", LOG]);
 }
 
