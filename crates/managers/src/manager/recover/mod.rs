@@ -159,6 +159,11 @@ impl Manager {
             return Err(NotDone::new("no_copy", self.why_no_copy()));
         };
         if copy.state.decision() != Some(Decision::Created) {
+            if runs.is_none() {
+                let why = "this manager's copy cannot be read now, because it is damaged at its \
+                           beginning: run the command on another voter, or restore a backup";
+                return Err(NotDone::new("no_copy", why));
+            }
             let why = "this manager has no copy of the agreed state yet: run the command on \
                        another voter (\"dui managers\")";
             return Err(NotDone::new("no_copy", why));
