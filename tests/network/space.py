@@ -53,7 +53,7 @@ class Space(Story):
         """Returns the keys that were accepted."""
         with concurrent.futures.ThreadPoolExecutor(24) as pool:
             results = pool.map(lambda key: self.put(key, size), keys)
-            return [key for key, is_stored in zip(keys, results) if is_stored]
+            return [key for key, is_stored in zip(keys, results, strict=True) if is_stored]
 
     def has_alarm(self):
         return "NOSPACE" in json.dumps(self.nodes[0].post("/v3/maintenance/alarm", b"{}"))
