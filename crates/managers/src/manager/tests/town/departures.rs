@@ -5,7 +5,8 @@ use std::time::Duration;
 use dui_core::{MemberState, NodeId};
 
 use super::super::super::Input;
-use super::{CALM, End, Town};
+use super::{CALM, End, Node, Town};
+use crate::ids::ClusterId;
 
 /// How long a real node waits for another manager to replace it as a voter.
 pub(super) const PREPARE_MAX: Duration = Duration::from_millis(750);
@@ -40,8 +41,47 @@ impl Town {
         self.wrong.map_or(Ok(End::Led), Err)
     }
 
+    /// Lets a random manager leave. The manager first gives up its vote, if possible. If it
+    /// is the only voter, another manager becomes a voter first.
+    pub(super) fn leave(&mut self) {
+        let Some(id) = self.somebody() else {
+            return;
+        };
+        if self.chance(2) == 0 {
+            return self.depart(id);
+        }
+        if let Some(cluster) = self.runs_what(id)
+            && self.works(cluster)
+        {
+            let belongs = |node: &Node| node.manager.record().member == Some(cluster);
+            let others = self.nodes.iter().filter(|(other, _)| **other != id);
+            let successors: Vec<NodeId> = others
+                .filter(|(_, node)| belongs(node))
+                .map(|(other, _)| *other)
+                .collect();
+            let successor = self.pick(&successors);
+            let group = self.groups.get_mut(&cluster).unwrap();
+            if let Some(successor) = successor.filter(|_| group.voters.len() == 1) {
+                group.voters.insert(successor);
+                self.give(successor, Input::Wanted(cluster));
+            }
+            self.give_up_vote(cluster, id);
+        }
+        self.end(id, MemberState::Left, false);
+    }
+
+    fn give_up_vote(&mut self, cluster: ClusterId, id: NodeId) {
+        let group = self.groups.get_mut(&cluster).unwrap();
+        if group.voters.len() > 1 {
+            group.voters.remove(&id);
+            group.state.note_voters();
+            let leader = group.leader.unwrap_or(id);
+            self.spread(cluster, leader);
+        }
+    }
+
     /// Asks a manager to leave.
-    pub(super) fn depart(&mut self, id: NodeId) {
+    fn depart(&mut self, id: NodeId) {
         self.tell(format!("{} begins to leave", id.0));
         self.departures.insert(id, self.now);
         self.tickets += 1;

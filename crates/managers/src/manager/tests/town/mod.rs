@@ -319,45 +319,6 @@ impl Town {
         self.end(id, MemberState::Failed, !self.loopback && !lost);
     }
 
-    /// Lets a random manager leave. The manager first gives up its vote, if possible. If it
-    /// is the only voter, another manager becomes a voter first.
-    fn leave(&mut self) {
-        let Some(id) = self.somebody() else {
-            return;
-        };
-        if self.chance(2) == 0 {
-            return self.depart(id);
-        }
-        if let Some(cluster) = self.runs_what(id)
-            && self.works(cluster)
-        {
-            let belongs = |node: &Node| node.manager.record().member == Some(cluster);
-            let others = self.nodes.iter().filter(|(other, _)| **other != id);
-            let successors: Vec<NodeId> = others
-                .filter(|(_, node)| belongs(node))
-                .map(|(other, _)| *other)
-                .collect();
-            let successor = self.pick(&successors);
-            let group = self.groups.get_mut(&cluster).unwrap();
-            if let Some(successor) = successor.filter(|_| group.voters.len() == 1) {
-                group.voters.insert(successor);
-                self.give(successor, Input::Wanted(cluster));
-            }
-            self.give_up_vote(cluster, id);
-        }
-        self.end(id, MemberState::Left, false);
-    }
-
-    fn give_up_vote(&mut self, cluster: ClusterId, id: NodeId) {
-        let group = self.groups.get_mut(&cluster).unwrap();
-        if group.voters.len() > 1 {
-            group.voters.remove(&id);
-            group.state.note_voters();
-            let leader = group.leader.unwrap_or(id);
-            self.spread(cluster, leader);
-        }
-    }
-
     fn end(&mut self, id: NodeId, how: MemberState, keeps_disk: bool) {
         self.tell(format!("{} is gone: {how:?}, disk {keeps_disk}", id.0));
         let Some(mut node) = self.nodes.remove(&id) else {
