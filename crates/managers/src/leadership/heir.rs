@@ -1,7 +1,7 @@
 //! Heir: the manager that takes over from a leader that serves no API.
 //!
 //! All nodes forward the requests of their clients to the leader, but a node inside another
-//! program may not answer them. Such a leader hands over to a manager that does. It never hands
+//! program might not answer them. Such a leader hands over to a manager that does. It never hands
 //! over to one that does not, so leadership cannot go round in a circle.
 //!
 //! If no voter serves, a stand-by becomes an extra voter first. As the next leader, it removes the
