@@ -17,20 +17,12 @@ use crate::theme::Theme;
 use crate::trial::{broken, until};
 use crate::world::World;
 
-/// The sizes of the small disks. The first manager always votes, as a leader or as a follower.
-const DISKS: [(NodeId, usize); 2] = [(NodeId(1), 1_024 << 10), (NodeId(2), 1_280 << 10)];
 const WRITERS: usize = 4;
 /// All keys together do not fit onto a small disk.
 const KEYS: u64 = 200;
 const VALUE_BYTES_MAX: u64 = 16 << 10;
 /// The longest pause of a client between two writes.
 const THINK_MS: u64 = 200;
-
-/// The size of this manager's disk, if it has a limit.
-pub(crate) fn size_of_disk(world: &World, id: NodeId) -> Option<usize> {
-    let (_, bytes) = DISKS.into_iter().find(|(small, _)| *small == id)?;
-    (world.theme == Theme::SmallDisk).then_some(bytes)
-}
 
 /// Checks the rule `space` for the disk of one process.
 pub(crate) fn check(world: &World, id: NodeId, disk: &Memory) {

@@ -44,7 +44,7 @@ pub(crate) async fn supervise(world: Arc<World>, id: NodeId) {
         if world.is_troubled() && world.below(ONE_FAILS_OF) == 0 {
             disk.crash_after(Some(world.below(CALLS) as usize));
         }
-        disk.room(small_disk::size_of_disk(&world, id));
+        disk.room(world.theme.disk_bytes(id));
         let ended = run(&world, id, &disk).await;
         small_disk::check(&world, id, &disk);
         let earlier = world.trouble().earlier.take();

@@ -2,6 +2,8 @@
 //!
 //! Not all faults go together. For example, nothing can repair the only voter.
 
+use dui_core::NodeId;
+
 /// The faults of a trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Theme {
@@ -18,6 +20,16 @@ pub(crate) enum Theme {
 }
 
 impl Theme {
+    /// The size of this manager's disk, if it has a limit. The first manager always votes, as a
+    /// leader or as a follower.
+    pub(crate) fn disk_bytes(self, id: NodeId) -> Option<usize> {
+        match (self, id.0) {
+            (Self::SmallDisk, 1) => Some(1_024 << 10),
+            (Self::SmallDisk, 2) => Some(1_280 << 10),
+            _ => None,
+        }
+    }
+
     pub(crate) fn of(seed: u64) -> Self {
         const TURNS: &[Theme] = &[
             Theme::Plain,

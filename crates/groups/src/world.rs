@@ -13,7 +13,6 @@ use tokio::time::sleep;
 
 use crate::process::Process;
 use crate::record::Record;
-use crate::small_disk::size_of_disk;
 use crate::theme::Theme;
 
 /// All managers.
@@ -204,7 +203,7 @@ impl World {
         self.is_troubled.store(false, Ordering::Relaxed);
         *self.trouble() = Trouble::default();
         for process in self.processes() {
-            process.disk.room(size_of_disk(self, process.id));
+            process.disk.room(self.theme.disk_bytes(process.id));
             // Cancel the planned failure of the disk. Do not repair a disk that has already failed,
             // because the process that uses this disk must die.
             if !process.disk.has_crashed() {

@@ -81,7 +81,7 @@ fn disk_bytes(data_dir: &Path) -> io::Result<u64> {
     };
     for group in groups {
         let group = group?;
-        if group.file_type()?.is_dir() {
+        if group.metadata()?.file_type().is_dir() {
             bytes = bytes.saturating_add(Directory::new(group.path()).used_bytes(|_| true)?);
         }
     }

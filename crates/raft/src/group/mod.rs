@@ -69,6 +69,7 @@ use fitness::Following;
 use network::Network;
 use parts::Parts;
 pub use room::DiskUse;
+use room::Room;
 pub use status::StatusWatch;
 pub use transport::{Lane, ResponseFuture, Transport, Unreached};
 
@@ -333,6 +334,10 @@ impl Group {
     /// consistent entries causes no notification.
     pub fn agreed(&self) -> watch::Receiver<Agreed> {
         self.agreed.clone()
+    }
+
+    pub(crate) fn room(&self) -> Room<'_> {
+        Room::of(&self.raft, &self.store, &self.agreed)
     }
 
     /// The metrics of the group's store.

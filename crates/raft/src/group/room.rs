@@ -7,7 +7,6 @@
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
-use super::Group;
 use crate::state_machine::{Agreed, Raft};
 use crate::store::Opened;
 
@@ -33,12 +32,6 @@ pub(crate) struct Room<'a> {
     disk: DiskUse,
     /// An upper bound for the size of the consistent entries in the next snapshot.
     pub(super) state_bytes: u64,
-}
-
-impl Group {
-    pub(crate) fn room(&self) -> Room<'_> {
-        Room::of(&self.raft, &self.store, &self.agreed)
-    }
 }
 
 impl<'a> Room<'a> {
