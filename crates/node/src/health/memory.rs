@@ -9,6 +9,17 @@ use super::condition::{Condition, Health, Kind, Severity};
 use super::facts::{Facts, Log, Past};
 use super::judge::{GRACE, judge};
 
+/// A voter passes through these conditions when an outage ends. They get a line in the log only
+/// if they last for [`STEP_MAX`].
+const STEPS: [Kind; 5] = [
+    Kind::NoLeader,
+    Kind::Loading,
+    Kind::NotFollowing,
+    Kind::CatchingUp,
+    Kind::WritesStalled,
+];
+const STEP_MAX: Duration = Duration::from_secs(1);
+
 /// What a node remembers between two judgements of its health.
 #[derive(Debug)]
 pub(super) struct Memory {
@@ -82,8 +93,10 @@ impl Memory {
             let (since, mut logged) = before.remove(&condition.name).unwrap_or((now, None));
             condition.lasted = now.saturating_sub(since);
             // A normal start or election needs no line, and leaving has a line of its own.
-            let matters = condition.severity > Severity::Info
-                || condition.lasted >= GRACE && !condition.is_any(&[Kind::Leaving]);
+            let matters = match condition.severity {
+                Severity::Info => condition.lasted >= GRACE && !condition.is_any(&[Kind::Leaving]),
+                _ => condition.lasted >= STEP_MAX || !condition.is_any(&STEPS),
+            };
             if matters && logged < Some(condition.severity) {
                 logged = Some(condition.severity);
                 changes.push(Change::Began(condition.clone()));

@@ -109,6 +109,8 @@ fn a_voter_that_was_paused_gets_no_grace() {
     assert_eq!(ann.after(20), "unready not_following");
     ann.facts.log = Log::Behind(9);
     assert_eq!(ann.after(0), "unready catching_up");
+    ann.after(1);
+    assert_eq!(ann.log, ["+catching_up"], "a short step has no line");
 }
 
 #[test]
