@@ -41,10 +41,12 @@ def play(show, fleet, load, options):
     stalls.start()
     for fault in schedule(options):
         show.say(f"     {time.strftime('%T', time.gmtime())} {fault}")
-        trials.ALL[fault](trials.Trials(fleet, load, stalls))
+        trial = trials.Trials(fleet, load, stalls)
+        trials.ALL[fault](trial)
         fleet.wait_whole()
         load.wait_all_write()
         load.check()
+        trial.check()
         stalls.check()
         require(identities(fleet) == before, f"the ids were {before}, and are {identities(fleet)}")
         count += 1

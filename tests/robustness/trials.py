@@ -39,6 +39,15 @@ class Trials:
     def __init__(self, fleet, load, examiner):
         self.fleet, self.load, self.stalls, self.chance = fleet, load, examiner, fleet.chance
         self.worker = fleet.hosts[-1]
+        # The host whose copy this trial has damaged.
+        self.damaged, self.began = None, time.time()
+
+    def check(self):
+        """A copy that nobody has damaged must need no repair. Otherwise a repair could hide a fault of dui."""
+        self.fleet.cluster.read()
+        for node in self.fleet.cluster.all:
+            found = [line for line in node.events("copy_damaged") if line["at"] > self.began]
+            require(node.host is self.damaged or not found, f"{node.log} reports damage without a cause: {found}")
 
     @trial
     def deep_txn(self):
@@ -61,7 +70,7 @@ class Trials:
 
     @trial
     def cut_log_after_kill(self):
-        host = self._victim()
+        host = self.damaged = self._victim()
         self.fleet.crash(host)
         self._writes_go_on()
         damage.cut_log(self.fleet.directory(host), self.chance)
@@ -70,7 +79,7 @@ class Trials:
 
     @trial
     def older_directory(self):
-        host = self._victim()
+        host = self.damaged = self._victim()
         self.fleet.stop(host)
         copy = shutil.copytree(self.fleet.directory(host), self.fleet.show.dir / "copy")
         self.fleet.start(host)
@@ -84,11 +93,13 @@ class Trials:
 
     @trial
     def changed_memory(self):
-        repair.diverge(self.fleet, self._victim(), is_elected=False)
+        self.damaged = self._victim()
+        repair.diverge(self.fleet, self.damaged, is_elected=False)
 
     @trial
     def changed_memory_then_lead(self):
-        repair.diverge(self.fleet, self.chance.choice(self.fleet.followers()), is_elected=True)
+        self.damaged = self.chance.choice(self.fleet.followers())
+        repair.diverge(self.fleet, self.damaged, is_elected=True)
 
     @trial
     def lagging_voter(self):
@@ -204,7 +215,7 @@ class Trials:
             lab.pause(self.chance.uniform(0, 5))
 
     def _damage_after_stop(self, change):
-        host = self._victim()
+        host = self.damaged = self._victim()
         self.fleet.stop(host)
         repair.start_damaged(self.fleet, host, change(self.fleet.directory(host), self.chance))
         self._stop_next(host)
