@@ -2,9 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::client::{Call, Client};
-use crate::error::Error;
-
 /// The response to a successful health probe. A failed probe gets an error response with
 /// status 503.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,14 +59,4 @@ pub struct StoreUse {
     pub bytes: u64,
     /// The quota that is in force, in bytes.
     pub quota_bytes: u64,
-}
-
-impl Client {
-    /// What is wrong with the node, and with the voters of its cluster. Uses the client port.
-    ///
-    /// # Errors
-    /// See [`Error`]. An older node answers with the code `unknown_path`.
-    pub async fn health_report(&self) -> Result<HealthReport, Error> {
-        self.json(Call::get("/v1/health"), self.timeout).await
-    }
 }

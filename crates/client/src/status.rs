@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::client::{Call, Client};
 use crate::discovery::ProviderInfo;
 use crate::error::Error;
+use crate::health::HealthReport;
 use crate::leader::Leader;
 use crate::member::{MemberState, Role};
 
@@ -89,6 +90,14 @@ pub struct DiskUse {
 }
 
 impl Client {
+    /// What is wrong with the node, and with the voters of its cluster. Uses the client port.
+    ///
+    /// # Errors
+    /// See [`Error`]. An older node answers with the code `unknown_path`.
+    pub async fn health_report(&self) -> Result<HealthReport, Error> {
+        self.json(Call::get("/v1/health"), self.timeout).await
+    }
+
     /// The state of the node, and its view of the cluster.
     ///
     /// # Errors
