@@ -34,6 +34,8 @@ WORDS = (
     (BEFORE + r"(?:\d{3,}" + BEHIND + r"|\d+$)", "N"),
     (r"\b\d+(?= found\b)", "N"),
     (r"^\d+(?= bytes in )", "N"),
+    # The size of the store includes keys with the id of a lease.
+    (r'(?:(?<=^store      )|(?<="store":\{"bytes":))\d+', "N"),
 )
 # Changing fields in JSON. All fractions also change.
 FIELDS = {
