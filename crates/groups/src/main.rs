@@ -10,6 +10,7 @@ mod faults;
 mod lessee;
 mod life;
 mod process;
+mod readiness;
 mod record;
 mod rolling;
 mod small_disk;
@@ -20,6 +21,7 @@ mod theme;
 mod time;
 mod trial;
 mod upgrade;
+mod waiting;
 mod wire;
 mod world;
 

@@ -11,13 +11,14 @@ use dui_core::NodeId;
 use dui_disk::memory::Memory;
 use dui_kv::{Change, LeaseIds, Response, Store};
 use dui_managers::ids::{ClusterId, ManagerKind};
+use dui_managers::rpc;
 use dui_managers::state::Command;
 use dui_managers::status::RaftStatus;
 use dui_managers::version::ClusterVersion;
 use dui_raft::group::{Group, GroupError, Transport};
 use dui_raft::repair::LogFault;
-use dui_raft::rpc::Call;
-use dui_raft::simulation::spawn;
+use dui_raft::rpc::{Call, Request};
+use dui_raft::simulation::{spawn, version_of};
 use dui_raft::space::Admission;
 use dui_raft::store::{LogStore, open_on};
 use tokio::time::{sleep, timeout};
@@ -25,8 +26,6 @@ use tokio::time::{sleep, timeout};
 use crate::life::Life;
 use crate::theme::Theme;
 use crate::time::AgreedTime;
-use crate::upgrade;
-use crate::world::World;
 
 pub(crate) const CLUSTER: ClusterId = ClusterId(7);
 pub(crate) const KIND: ManagerKind = ManagerKind { ephemeral: false };
@@ -68,14 +67,13 @@ impl Process {
     /// Starts the manager with the data on its disk. `sync_time` returns how
     /// long the next sync takes.
     pub(crate) async fn start(
-        world: &World,
+        (theme, binary, owed): (Theme, ClusterVersion, i64),
         id: NodeId,
         disk: Memory,
         life: Arc<Life>,
         transport: Arc<dyn Transport>,
         sync_time: impl Fn() -> Duration + Send + 'static,
     ) -> Result<Self, LogFault> {
-        let (binary, owed) = (world.binary(id), world.record().revision());
         let opened = open_on(Arc::new(disk.clone()), Path::new("raft"), FILE_BYTES)
             .map_err(|error| LogFault::from(&error))?;
         spawn(write(opened.log.clone(), life.clone(), sync_time));
@@ -97,7 +95,7 @@ impl Process {
             owed,
             life,
             time,
-            admission: (world.theme == Theme::SmallDisk).then(|| Admission::new(0, false, true)),
+            admission: (theme == Theme::SmallDisk).then(|| Admission::new(0, false, true)),
         })
     }
 
@@ -203,7 +201,7 @@ impl Process {
         if self.binary < ClusterVersion::NEWEST {
             return self
                 .life
-                .within(upgrade::answer(self, from, &call, request))
+                .within(answer_as_older(self, from, &call, request))
                 .await;
         }
         self.life.within(self.group.serve(from, call)).await
@@ -269,5 +267,15 @@ async fn write(log: LogStore, life: Arc<Life>, sync_time: impl Fn() -> Duration)
         if !log.write_changes() {
             return life.end();
         }
+    }
+}
+
+/// Answers as an older binary.
+async fn answer_as_older(process: &Process, from: NodeId, call: &Call, bytes: &[u8]) -> Vec<u8> {
+    match Request::decode(bytes) {
+        Ok(Some((_, request))) if version_of(call) <= process.binary => {
+            process.group.answer(from, request).await.encode()
+        }
+        _ => rpc::Response::refused("bad_call", "unknown").encode(),
     }
 }

@@ -16,24 +16,12 @@ use crate::client::{self, KEYS};
 use crate::damage;
 use crate::process::{KIND, Process};
 use crate::record::Broken;
-use crate::trial::{FOUNDERS, broken, until};
-use crate::world::{MANAGERS, World};
+use crate::waiting::{broken, until};
+use crate::world::{FOUNDERS, MANAGERS, World};
 
 /// The longest time without a write after a voter is taken out. It allows for noticing a disk that
 /// hangs, and for two elections.
 const GAP_MAX: Duration = Duration::from_secs(8);
-
-/// A fit manager has every write that a client saw before the manager's start.
-pub(crate) fn judge(world: &World, process: &Process) {
-    let (has, owed) = (process.revision(), process.owed);
-    if has < owed && process.group.fitness() == Fitness::Fit {
-        let what = format!(
-            "{} is fit at revision {has}, and started at {owed}",
-            process.id.0
-        );
-        world.record().complain("readiness", what);
-    }
-}
 
 pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
     all_fit(world).await?;

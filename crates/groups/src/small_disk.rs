@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use crate::process::Failure;
 use crate::record::Broken;
 use crate::theme::Theme;
-use crate::trial::{broken, until};
+use crate::waiting::{broken, until};
 use crate::world::World;
 
 const WRITERS: usize = 4;

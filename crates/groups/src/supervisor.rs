@@ -108,8 +108,9 @@ async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) -> End {
             world.record().complain("processes", what);
         }
     };
+    let setting = (world.theme, world.binary(id), world.record().revision());
     let starting = Process::start(
-        world,
+        setting,
         id,
         disk.clone(),
         life.clone(),

@@ -15,7 +15,7 @@ use dui_raft::group::Fitness;
 use dui_raft::simulation::{Bug, CopyBug, seeded, spawn};
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::client::{self, KEYS, Wish};
 use crate::faults::{self, CHANGE_MAX};
@@ -23,20 +23,14 @@ use crate::process::{KIND, Process};
 use crate::record::Broken;
 use crate::supervisor::supervise;
 use crate::theme::Theme;
-use crate::world::{MANAGERS, World};
+use crate::waiting::{broken, until};
+use crate::world::{FOUNDERS, MANAGERS, World};
 use crate::{lessee, rolling, small_disk, upgrade};
 
-/// These managers create the group.
-pub(crate) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const CLIENTS: usize = 4;
 const LESSEES: i64 = 2;
 /// The number of lease ids that are reserved for each client that takes leases (*lessee*).
 const LEASES_EACH: i64 = 1_000;
-/// The longest time that a trial waits for a condition, such as the election of a leader.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// The time between two checks while a trial waits for a condition.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
-
 /// A bug that can be injected into the managers on purpose. The command line selects it by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
@@ -190,21 +184,6 @@ fn start_clients(world: &Arc<World>) -> Vec<JoinHandle<()>> {
 }
 
 // --- after the faults ---
-
-/// Waits until a condition holds.
-pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Result<(), Broken> {
-    let holding = async {
-        while !holds().await {
-            sleep(LOOK_EVERY).await;
-        }
-    };
-    let held = timeout(PATIENCE, holding).await;
-    held.map_err(|_| broken("recovery", format!("never: {what}")))
-}
-
-pub(crate) fn broken(rule: &'static str, what: String) -> Broken {
-    Broken { rule, what }
-}
 
 /// Finishes an incomplete membership change. In a real cluster, a new leader does the same. Returns
 /// whether the leader can serve reads.

@@ -5,15 +5,10 @@
 
 use std::sync::Arc;
 
-use dui_core::NodeId;
-use dui_managers::rpc::Response;
 use dui_managers::version::ClusterVersion;
-use dui_raft::rpc::{Call, Request};
-use dui_raft::simulation::version_of;
 
 use crate::process::Process;
-use crate::trial::FOUNDERS;
-use crate::world::{MANAGERS, World};
+use crate::world::{FOUNDERS, MANAGERS, World};
 
 /// The longest pause between two changes of a binary, in ms.
 const EVERY_MS: u64 = 2_500;
@@ -43,16 +38,6 @@ pub(crate) async fn happen(world: Arc<World>) {
         if let Some(process) = world.process(id) {
             process.kill();
         }
-    }
-}
-
-/// Answers as an older binary.
-pub(crate) async fn answer(process: &Process, from: NodeId, call: &Call, bytes: &[u8]) -> Vec<u8> {
-    match Request::decode(bytes) {
-        Ok(Some((_, request))) if version_of(call) <= process.binary => {
-            process.group.answer(from, request).await.encode()
-        }
-        _ => Response::refused("bad_call", "unknown").encode(),
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::life::Life;
 use crate::theme::Theme;
 use crate::world::World;
-use crate::{rolling, upgrade};
+use crate::{readiness, upgrade};
 
 /// The longest normal delay of a heartbeat, in ms. Heartbeats are deliberately faster than requests
 /// with records. So in some trials, a majority acknowledges a leader's heartbeat before it
@@ -61,7 +61,7 @@ impl Wire {
         match world.theme {
             // An older leader writes no record for a manager that starts.
             Theme::Upgrade => upgrade::judge(&world, &process),
-            _ => rolling::judge(&world, &process),
+            _ => readiness::judge(&world, &process),
         }
         world.travel(to, self.from, usual_ms).await;
         Some(answer)

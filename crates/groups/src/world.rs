@@ -18,6 +18,9 @@ use crate::theme::Theme;
 /// All managers.
 pub(crate) const MANAGERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
 
+/// These managers create the group.
+pub(crate) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
 /// The longest delay of a late message, in ms.
 const LATE_MS: u64 = 300;
 /// The longest duration of a sync on a normal disk, in ms. A sync is often slower than the delivery

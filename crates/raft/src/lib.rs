@@ -26,6 +26,7 @@ pub mod space;
 pub mod state_machine;
 pub mod store;
 mod types;
+mod waiting;
 
 #[cfg(feature = "simulation")]
 use simulation as runtime;

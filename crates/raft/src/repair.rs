@@ -23,45 +23,19 @@ use dui_core::NodeId;
 use dui_disk::{Directory, Disk, SPARE_BYTES};
 use dui_managers::ids::ClusterId;
 use dui_managers::state::State;
-use dui_managers::state::format::{BadRecord, version_in};
+use dui_managers::state::format::version_in;
 use dui_managers::status::FullCopy;
 use dui_managers::version::ClusterVersion;
 use openraft::LogIdOptionExt;
 use tokio::time::Instant;
 
-use crate::group::{GroupError, Transport, pause};
+use crate::group::{GroupError, Transport};
 use crate::rpc::call::Question;
 use crate::state_machine::{Agreed, open_snapshot, read_state};
+pub use crate::store::LogFault;
 use crate::store::{self, FILE_BYTES_MIN, Opened, Snapshots, StoreError, failed_at};
 use crate::types::LogId;
-
-/// Why a manager cannot run its group.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum LogFault {
-    /// Its copy is wrong. A repair helps.
-    #[error("{0}")]
-    Damaged(String),
-    /// A newer dui has written its files. They must stay as they are.
-    #[error("{0}")]
-    Newer(String),
-    /// Its disk has failed or is full.
-    #[error("{0}")]
-    Failed(String),
-}
-
-impl From<&StoreError> for LogFault {
-    fn from(error: &StoreError) -> Self {
-        let why = error.to_string();
-        match error {
-            StoreError::Damaged { what, .. } if BadRecord(what) != BadRecord::UNKNOWN => {
-                Self::Damaged(why)
-            }
-            StoreError::Damaged { .. } | StoreError::Newer { .. } => Self::Newer(why),
-            StoreError::Io { .. } | StoreError::Gone { .. } => Self::Failed(why),
-        }
-    }
-}
+use crate::waiting::pause;
 
 impl From<&GroupError> for LogFault {
     fn from(error: &GroupError) -> Self {

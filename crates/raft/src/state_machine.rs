@@ -30,7 +30,7 @@ use prost::Message;
 use tokio::sync::watch;
 
 use crate::codec::{log_id_in, log_id_out, proto, stored_membership_in, stored_membership_out};
-use crate::group::Checks;
+use crate::group::{Checkpoint, Checks};
 use crate::repair::LogFault;
 use crate::rpc::fields;
 use crate::runtime::spawn_blocking;
@@ -331,7 +331,11 @@ impl RaftStateMachine<Types> for StateMachine {
                 let is_blank = matches!(entry.payload, EntryPayload::Blank);
                 outcomes.push(agreed.take(entry));
                 if is_blank {
-                    self.checks.begin(agreed.clone());
+                    self.checks.begin(Checkpoint {
+                        index: agreed.index(),
+                        state: agreed.state.clone(),
+                        membership: agreed.membership.membership().clone(),
+                    });
                 }
             }
             is_news

@@ -7,24 +7,24 @@
 //! A manager gives up its copy only if a majority of the voters agrees on another hash.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_managers::state::State;
 use dui_managers::version::ClusterVersion;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use super::duties::{pause, until};
+use super::checkpoints::Checkpoint;
 use super::{Fitness, Group};
 use crate::bugs::CopyBug;
 use crate::lock::lock;
-use crate::rpc::call::{Digest, Question};
+use crate::rpc::call::Question;
 use crate::runtime::spawn_blocking;
-use crate::state_machine::Agreed;
 use crate::types::{LogId, RaftId};
+use crate::waiting::{pause, until};
 
 /// The shortest time between two periodic checks.
 const EVERY: Duration = Duration::from_secs(60);
@@ -37,67 +37,6 @@ const AGAIN_MAX: Duration = Duration::from_secs(15);
 
 /// After this many unanswered questions, a comparison goes on without that voter.
 const SILENCES_MAX: u32 = 3;
-
-/// How long the last part of a snapshot waits for a blank record, and then for the comparison. The
-/// record may need the receiver to be committed. The receiver drops a transfer after 30 s.
-const COMMIT_MAX: Duration = Duration::from_millis(500);
-const VOUCH_MAX: Duration = Duration::from_secs(20);
-
-/// The checks of one manager.
-#[derive(Debug, Default)]
-pub(crate) struct Checks {
-    progress: Mutex<Progress>,
-    begun: Notify,
-    /// Asks the leader for a check before its time.
-    wanted: Notify,
-}
-
-#[derive(Debug, Default)]
-struct Progress {
-    /// The state after the last blank record, until it is hashed.
-    unhashed: Option<Agreed>,
-    digest: Digest,
-    /// The voters with another hash, until a majority confirms this manager's.
-    differing: Vec<NodeId>,
-}
-
-impl Checks {
-    /// Takes the state after a blank record. A check that still waits is dropped.
-    pub(crate) fn begin(&self, agreed: Agreed) {
-        let mut progress = lock(&self.progress);
-        (progress.digest.begun, progress.unhashed) = (agreed.index(), Some(agreed));
-        self.begun.notify_one();
-    }
-
-    pub(super) fn digest(&self) -> Digest {
-        lock(&self.progress).digest.clone()
-    }
-
-    pub(super) fn differing(&self) -> Vec<NodeId> {
-        lock(&self.progress).differing.clone()
-    }
-
-    fn begun(&self) -> u64 {
-        lock(&self.progress).digest.begun
-    }
-
-    /// Asks for a check, because this manager has begun to send its state.
-    pub(super) fn request(&self) {
-        self.wanted.notify_one();
-    }
-
-    /// Waits for a check after this record, and returns whether no voter contradicts this manager.
-    /// A snapshot of a wrong state would make a majority for it.
-    pub(super) async fn vouch(&self, index: u64) -> bool {
-        if timeout(COMMIT_MAX, until(|| self.begun() > index))
-            .await
-            .is_ok()
-        {
-            let _ = timeout(VOUCH_MAX, until(|| self.digest().compared > index)).await;
-        }
-        self.differing().is_empty()
-    }
-}
 
 /// The hash that a majority of each set of voters has.
 fn majority<'a>(
@@ -191,22 +130,23 @@ impl Group {
         loop {
             let unhashed = lock(&checks.progress).unhashed.take();
             match unhashed {
-                Some(agreed) => drop(self.compare(agreed).await),
+                Some(checkpoint) => drop(self.compare(checkpoint).await),
                 None => checks.begun.notified().await,
             }
         }
     }
 
     /// Returns `None` if the comparison is cut short.
-    async fn compare(&self, agreed: Agreed) -> Option<()> {
-        let (me, index, checks) = (self.me(), agreed.index(), &self.network.checks);
-        let (version, membership) = (
-            agreed.state.version(),
-            agreed.membership.membership().clone(),
-        );
+    async fn compare(&self, checkpoint: Checkpoint) -> Option<()> {
+        let Checkpoint {
+            index,
+            state,
+            membership,
+        } = checkpoint;
+        let (me, version, checks) = (self.me(), state.version(), &self.network.checks);
         let own = match membership.nodes().count() {
             0 | 1 => Vec::new(),
-            _ => self.hash(agreed).await?,
+            _ => self.hash(state).await?,
         };
         {
             let digest = &mut lock(&checks.progress).digest;
@@ -247,11 +187,11 @@ impl Group {
     }
 
     /// Hashes the bytes of a snapshot, so these may change only with the cluster version.
-    async fn hash(&self, agreed: Agreed) -> Option<Vec<u8>> {
+    async fn hash(&self, state: Arc<State>) -> Option<Vec<u8>> {
         let snapshots = self.store.snapshots.clone();
         let hashing = spawn_blocking(move || {
             let mut hasher = blake3::Hasher::new();
-            for piece in agreed.state.pieces() {
+            for piece in state.pieces() {
                 if snapshots.is_closing() {
                     return None;
                 }

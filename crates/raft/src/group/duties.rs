@@ -6,32 +6,17 @@ use std::time::Duration;
 use futures_util::future::join3;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::{Fitness, Group};
 use crate::bugs::CopyBug;
 use crate::lock::lock;
 use crate::repair::LogFault;
 use crate::runtime::spawn_blocking;
-
-/// The shortest and the longest pause between two looks at a condition.
-const LOOK_MIN: Duration = Duration::from_millis(2);
-const LOOK_MAX: Duration = Duration::from_millis(300);
+use crate::waiting::{LOOK_MAX, pause, until};
 
 /// How long a leader that must go waits for its successor.
 const HAND_OVER_MAX: Duration = Duration::from_secs(1);
-
-/// Pauses between two looks: the longer the wait has lasted, the longer the pause.
-pub(crate) async fn pause(began: Instant) {
-    sleep((began.elapsed() / 2).clamp(LOOK_MIN, LOOK_MAX)).await;
-}
-
-pub(super) async fn until(holds: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        pause(began).await;
-    }
-}
 
 impl Group {
     /// Why this manager cannot use its copy. The group then stops by itself.

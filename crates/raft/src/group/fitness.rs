@@ -15,6 +15,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
 use super::Group;
+use super::following::Following;
 use crate::bugs::CopyBug;
 use crate::lock::lock;
 
@@ -48,42 +49,6 @@ pub enum Fitness {
     Repairing,
     /// Its copy has turned out to be wrong. The group stops; see [`Group::fault`].
     Diverged,
-}
-
-/// At this moment, the leader had this many records.
-type Mark = (Instant, u64);
-
-/// How closely this manager follows the leader's log.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Following {
-    started: Instant,
-    /// The oldest mark that is not reached yet.
-    pursued: Option<Mark>,
-    latest: Option<Mark>,
-    followed: Option<Instant>,
-    /// Whether the check at the start is over.
-    pub(super) is_checked: bool,
-}
-
-impl Following {
-    pub(super) fn new() -> Self {
-        Self {
-            started: Instant::now(),
-            pursued: None,
-            latest: None,
-            followed: None,
-            is_checked: false,
-        }
-    }
-
-    fn reach(&mut self, records: u64) {
-        let is_reached = |mark: &Mark| mark.1 <= records;
-        if let Some((at, _)) = self.latest.filter(is_reached) {
-            (self.followed, self.pursued) = (Some(at), None);
-        } else if let Some((at, _)) = self.pursued.filter(is_reached) {
-            (self.followed, self.pursued) = (Some(at), self.latest);
-        }
-    }
 }
 
 impl Group {

@@ -13,17 +13,20 @@
 //! see `election_timeout`.
 
 mod answer;
+mod checkpoints;
 mod checks;
 mod commits;
 mod compaction;
 mod config;
 mod duties;
 mod fitness;
+mod following;
 mod heartbeat;
 mod network;
 mod parts;
 mod peers;
 mod probes;
+mod reports;
 mod room;
 #[cfg(feature = "simulation")]
 mod simulated;
@@ -55,20 +58,18 @@ use crate::bugs::Bug;
 use crate::lock::lock;
 use crate::past::{Past, StoppedGroup};
 use crate::repair::LogFault;
-pub use crate::rpc::call::Report;
+pub use crate::rpc::call::{DiskUse, Report};
 use crate::rpc::call::{Question, Reply};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{Agreed, KvObserver, Loaded, Raft, StateMachine};
 use crate::store::{self, Opened, StoreError};
 use crate::types::{Proposal, RaftId, Types};
-pub(crate) use checks::Checks;
+pub(crate) use checkpoints::{Checkpoint, Checks};
 use config::config;
-pub(crate) use duties::pause;
 pub use fitness::Fitness;
-use fitness::Following;
+use following::Following;
 use network::Network;
 use parts::Parts;
-pub use room::DiskUse;
 use room::Room;
 pub use status::StatusWatch;
 pub use transport::{Lane, ResponseFuture, Transport, Unreached};

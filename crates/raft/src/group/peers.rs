@@ -9,16 +9,9 @@ use dui_core::NodeId;
 use dui_managers::version::ClusterVersion;
 use tokio::time::Instant;
 
-use super::{DiskUse, Fitness, Group};
-use crate::bugs::CopyBug;
 use crate::lock::lock;
 use crate::rpc::call::{Note, Report};
 use crate::types::Vote;
-
-/// An older report says nothing about the present.
-const FRESH: Duration = Duration::from_secs(3);
-/// A disk counts for longer, so that the entries do not outgrow it while its manager restarts.
-const DISK_FRESH: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct Peers {
@@ -45,6 +38,16 @@ impl Peers {
 
     pub(super) fn newest(&self, id: NodeId) -> Option<ClusterVersion> {
         self.with(id, |peer| peer.newest)
+    }
+
+    /// The latest reports, if they are younger than this.
+    pub(super) fn reports(&self, age_max: Duration) -> Vec<(NodeId, Report)> {
+        let all = lock(&self.all);
+        let recent = all.iter().filter_map(|(id, peer)| {
+            let (at, report) = peer.report?;
+            (at.elapsed() < age_max).then_some((*id, report))
+        });
+        recent.collect()
     }
 
     pub(super) fn note_for(&self, id: NodeId, vote: Vote) -> Note {
@@ -80,40 +83,5 @@ impl Peers {
 
     pub(super) fn retain(&self, is_member: impl Fn(NodeId) -> bool) {
         lock(&self.all).retain(|id, _| is_member(*id));
-    }
-}
-
-impl Group {
-    /// The report of this manager, and the recent ones of others. Only a leader hears from all.
-    pub fn reports(&self) -> Vec<(NodeId, Report)> {
-        let own = (self.me(), self.report());
-        let all = lock(&self.network.peers.all);
-        let others = all.iter().filter_map(|(id, peer)| {
-            let (at, report) = peer.report?;
-            (at.elapsed() < FRESH).then_some((*id, report))
-        });
-        [own].into_iter().chain(others).collect()
-    }
-
-    /// The disk of this manager, and those that others have reported within the last minute.
-    pub fn disks(&self) -> Vec<(NodeId, DiskUse)> {
-        let own = (self.me(), DiskUse::of(&self.store));
-        let all = lock(&self.network.peers.all);
-        let others = all.iter().filter_map(|(id, peer)| {
-            let (at, report) = peer.report?;
-            let counts = at.elapsed() < DISK_FRESH && !CopyBug::IgnoredDisks.is_made();
-            counts.then_some((*id, report.disk?))
-        });
-        [own].into_iter().chain(others).collect()
-    }
-
-    pub(super) fn report(&self) -> Report {
-        let fitness = self.fitness();
-        Report {
-            newest: ClusterVersion::NEWEST.0,
-            is_fit: fitness == Fitness::Fit,
-            disk_hangs: matches!(fitness, Fitness::DiskHangs { .. }),
-            disk: Some(DiskUse::of(&self.store)),
-        }
     }
 }

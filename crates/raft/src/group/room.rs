@@ -7,23 +7,9 @@
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
+use crate::rpc::call::DiskUse;
 use crate::state_machine::{Agreed, Raft};
 use crate::store::Opened;
-
-/// How a manager uses its disk.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-#[non_exhaustive]
-pub struct DiskUse {
-    /// The space beside the log and the snapshot. [`u64::MAX`] if there is no known limit.
-    #[prost(uint64, tag = "1")]
-    pub free_bytes: u64,
-    /// The size of the records in the log.
-    #[prost(uint64, tag = "2")]
-    pub log_bytes: u64,
-    /// The size of the latest snapshot.
-    #[prost(uint64, tag = "3")]
-    pub snapshot_bytes: u64,
-}
 
 /// The room on this manager's disk at one moment.
 pub(crate) struct Room<'a> {

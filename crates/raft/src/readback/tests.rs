@@ -1,4 +1,4 @@
-//! What a leader admits comes back whole. What a manager cannot read whole, it refuses.
+//! An admitted request comes back whole. A manager refuses all that it cannot read whole.
 
 #![allow(clippy::unwrap_used)]
 

@@ -13,7 +13,7 @@ use prost::{Enumeration, Message};
 
 use super::{Request, Response};
 use crate::codec::{log_id_in, proto};
-use crate::group::{DiskUse, Lane, Transport};
+use crate::group::{Lane, Transport};
 use crate::types::LogId;
 
 /// Any request that a group answers. See [`Group::serve`](crate::group::Group::serve).
@@ -205,4 +205,19 @@ pub(crate) struct Digest {
     /// The last one that it has applied.
     #[prost(uint64, tag = "5")]
     pub(crate) begun: u64,
+}
+
+/// How a manager uses its disk.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct DiskUse {
+    /// The space beside the log and the snapshot. [`u64::MAX`] if there is no known limit.
+    #[prost(uint64, tag = "1")]
+    pub free_bytes: u64,
+    /// The size of the records in the log.
+    #[prost(uint64, tag = "2")]
+    pub log_bytes: u64,
+    /// The size of the latest snapshot.
+    #[prost(uint64, tag = "3")]
+    pub snapshot_bytes: u64,
 }

@@ -97,3 +97,31 @@ pub(super) fn remedy(error: &io::Error) -> &'static str {
         _ => "look at the disk",
     }
 }
+
+/// Why a manager cannot run its group.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum LogFault {
+    /// Its copy is wrong. A repair helps.
+    #[error("{0}")]
+    Damaged(String),
+    /// A newer dui has written its files. They must stay as they are.
+    #[error("{0}")]
+    Newer(String),
+    /// Its disk has failed or is full.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<&StoreError> for LogFault {
+    fn from(error: &StoreError) -> Self {
+        let why = error.to_string();
+        match error {
+            StoreError::Damaged { what, .. } if BadRecord(what) != BadRecord::UNKNOWN => {
+                Self::Damaged(why)
+            }
+            StoreError::Damaged { .. } | StoreError::Newer { .. } => Self::Newer(why),
+            StoreError::Io { .. } | StoreError::Gone { .. } => Self::Failed(why),
+        }
+    }
+}

@@ -15,6 +15,7 @@
 //! When the log is closed, an extra frame is appended, so that a valid frame follows the last real
 //! frame. After a crash there is no extra frame. Then only the [end](super::end) shows damage there.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 use std::{io, thread};
@@ -175,6 +176,13 @@ pub(super) fn number_of(name: &str) -> Option<u64> {
     let name = name.strip_suffix(FOLLOWED).unwrap_or(name);
     let number = name.strip_prefix("log-")?.parse().ok()?;
     (name_of(number) == name).then_some(number)
+}
+
+/// The names of the log's files, by sequence number.
+pub(super) fn files_in(names: &[String]) -> BTreeMap<u64, &str> {
+    let files = names.iter().map(String::as_str);
+    let files = files.filter_map(|name| Some((number_of(name)?, name)));
+    files.collect()
 }
 
 /// Whether the name has the suffix `FOLLOWED`, which means that a newer file exists.

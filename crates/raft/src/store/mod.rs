@@ -46,7 +46,6 @@ mod snapshots;
 mod tests;
 mod writer;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -59,9 +58,9 @@ use tokio::time::Instant;
 
 use crate::types::LogId;
 use end::End;
-pub use error::StoreError;
 pub(crate) use error::failed_at;
-use file::Prepared;
+pub use error::{LogFault, StoreError};
+use file::{Prepared, files_in};
 use held::Held;
 pub use log::LogStore;
 pub(crate) use replace::replace;
@@ -257,13 +256,6 @@ pub fn open_on(disk: Arc<dyn Disk>, dir: &Path, file_bytes_min: u64) -> Result<O
         log.held.barrier = Some(replace::read_barrier(&*disk, dir)?);
     }
     go_on(disk, dir, &names, log, file_bytes_min)
-}
-
-/// The names of the log's files, by sequence number.
-fn files_in(names: &[String]) -> BTreeMap<u64, &str> {
-    let files = names.iter().map(String::as_str);
-    let files = files.filter_map(|name| Some((file::number_of(name)?, name)));
-    files.collect()
 }
 
 /// Opens the store with a log that has already been read. `names` lists the files in the directory.

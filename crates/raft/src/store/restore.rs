@@ -121,7 +121,7 @@ impl Restored {
 /// to be committed. Each file is read up to its first damage, so the records can have gaps.
 pub(crate) fn remains(disk: &dyn Disk) -> std::io::Result<(BTreeMap<u64, Arc<Entry>>, u64)> {
     let (mut records, mut committed) = (BTreeMap::new(), 0);
-    for name in super::files_in(&disk.list()?).values() {
+    for name in file::files_in(&disk.list()?).values() {
         let mut take = |change, _| {
             match change {
                 Change::Append(entry) => drop(records.insert(entry.log_id.index, entry)),

@@ -7,6 +7,7 @@
 
 mod act;
 mod ask;
+mod damage;
 mod files;
 mod groups;
 mod repair;
@@ -51,7 +52,7 @@ pub(crate) struct Runner {
     events: EventStream,
     loopback_lock: Option<LoopbackLock>,
     groups: Groups,
-    damage: Option<repair::Damage>,
+    damage: Option<damage::Damage>,
     /// The reply channels of the requests that the manager has not answered yet.
     open: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: Ticket,
@@ -121,7 +122,7 @@ impl Runner {
                 Some(message) = self.messages.recv() => self.take_message(message).await,
                 agreed = self.groups.changed() => self.take_change(agreed).await,
                 event = self.events.next_event() => self.take_event(event).await,
-                Some(barrier) = repair::barrier(&mut self.damage) => self.replace_copy(barrier).await,
+                Some(barrier) = damage::barrier(&mut self.damage) => self.replace_copy(barrier).await,
                 () = sleep_until(self.files_at), if durable => self.look_for_files().await,
                 () = sleep_until(at.unwrap_or_else(Instant::now)), if at.is_some() => {
                     self.take(Input::Time).await;

@@ -12,6 +12,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
 use super::Runner;
+use super::damage::Damage;
 use crate::managers::state::lock;
 
 /// How often a damaged manager looks for a leader.
@@ -21,19 +22,6 @@ const LOOK: Duration = Duration::from_millis(100);
 /// attempt can make all managers hash their state.
 const AGAIN: Duration = Duration::from_millis(500);
 const AGAIN_MAX: Duration = Duration::from_secs(15);
-
-/// A damaged copy. Its group does not start until the copy is replaced.
-pub(super) struct Damage {
-    pub(super) cluster: ClusterId,
-    pub(super) why: String,
-    /// The task that asks for a barrier. It ends when this is dropped.
-    asking: JoinSet<Barrier>,
-}
-
-/// Waits until a damaged copy may be replaced.
-pub(super) async fn barrier(damage: &mut Option<Damage>) -> Option<Barrier> {
-    damage.as_mut()?.asking.join_next().await?.ok()
-}
 
 impl Runner {
     /// Notes why the group has stopped or has not started. Returns the reason.
