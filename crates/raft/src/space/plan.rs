@@ -120,11 +120,12 @@ impl Plan<'_> {
                 .iter()
                 .filter_map(|&(id, disk)| Some((id, disk?)))
         };
-        // If other files have filled a disk completely, no quota saves its manager. It counts as
-        // failed, and a failed minority must not stop the writes.
-        let full = disks().filter(|(_, disk)| disk.free_bytes == 0).count();
+        // If other files have left no more than the reserve, no quota saves that manager. It counts
+        // as failed, and a failed minority must not stop the writes.
+        let is_full = |disk: &DiskUse| disk.quota_bytes_max(0) == 0;
+        let full = disks().filter(|(_, disk)| is_full(disk)).count();
         let are_needed = 2 * full >= self.disks.len();
-        let counted = disks().filter(|(_, disk)| disk.free_bytes > 0 || are_needed);
+        let counted = disks().filter(|(_, disk)| !is_full(disk) || are_needed);
         let answer_bytes = self.store.answer_bytes();
         let limits = counted.map(|(id, disk)| (disk.quota_bytes_max(answer_bytes), id));
         limits.min()

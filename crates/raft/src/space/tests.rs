@@ -165,6 +165,15 @@ fn full_disks_stop_the_writes_only_if_the_others_are_no_majority() {
 }
 
 #[test]
+fn one_disk_that_no_deletion_could_save_does_not_stop_the_writes() {
+    let mut leader = Leader::with_quota(32 * MIB);
+    let mut report = disk(5 * MIB).unwrap();
+    report.snapshot_bytes = 30 * MIB;
+    leader.disks[0].1 = Some(report);
+    assert!(leader.write(put("a", 100)));
+}
+
+#[test]
 fn a_log_that_no_snapshot_shortens_stops_the_writes_while_a_snapshot_fits() {
     let mut leader = Leader::with_quota(32 * MIB);
     let mut report = disk(17 * MIB).unwrap();
