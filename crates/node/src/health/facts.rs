@@ -46,6 +46,8 @@ pub(super) struct Cluster {
     pub(super) voters: usize,
     /// The names of the voters that are not alive.
     pub(super) down: Vec<String>,
+    /// Whether a voter has the name of this node, but another id.
+    pub(super) has_namesake: bool,
     /// Whether this manager was elected, and a majority has stopped answering it.
     pub(super) deserted: bool,
     /// Whether this manager leads, and its program answers no forwarded requests.

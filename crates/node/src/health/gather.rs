@@ -151,6 +151,9 @@ fn of_peer(peer: &mut Peer, now: Now, options: &Options, voters: &[NodeId]) -> F
         .filter(|id| !peer.member(**id).is_some_and(|it| is_live(&it)));
     facts.cluster.down = down.map(|id| name_of(peer, *id)).collect();
     facts.cluster.voters = voters.len();
+    let mut known = voters.iter().filter_map(|id| peer.member(*id));
+    facts.cluster.has_namesake =
+        known.any(|it| it.name == this.member.name && it.id != this.member.id);
     facts
 }
 

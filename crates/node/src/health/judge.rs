@@ -158,12 +158,23 @@ fn leader(facts: &Facts, past: &Past) -> Option<Condition> {
     Some(Kind::NoQuorum.of(severity, cause).unready_if(needs_leader))
 }
 
+/// Within this time, the members notice that a host has vanished.
+const DETECTION: Duration = Duration::from_secs(15);
+
 /// A manager that comes back with a new id or a new log has no vote at first. If it were ready,
 /// a rolling restart would stop the second of three voters.
 fn seat(facts: &Facts, past: &Past) -> Option<Condition> {
     let cluster = &facts.cluster;
-    let (voters, down) = (cluster.voters, cluster.down.len());
-    if past.has_served || voters == 0 || facts.log.is_faulty() {
+    // The voter that this manager replaces counts as alive until its failure is detected.
+    let is_early = facts.seat == Seat::StandBy && past.uptime < DETECTION;
+    let (voters, down) = (
+        cluster.voters,
+        cluster
+            .down
+            .len()
+            .max(usize::from(is_early && cluster.has_namesake)),
+    );
+    if past.has_served && !is_early || voters == 0 || facts.log.is_faulty() {
         return None;
     }
     let has_no_spare = down > 0 && voters - down <= voters / 2 + 1;

@@ -231,3 +231,15 @@ fn the_manual_lists_every_condition() {
     let names = table.filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0));
     assert_eq!(names.collect::<Vec<_>>(), CONDITIONS);
 }
+
+#[test]
+fn a_manager_is_not_ready_beside_the_voter_that_it_replaces() {
+    let mut ann = Patient::new(Seat::StandBy);
+    (ann.facts.cluster.voters, ann.facts.cluster.has_namesake) = (3, true);
+    assert_eq!(ann.after(0), "unready joining");
+    // Under another name, it learns this only when that voter has failed.
+    ann.facts.cluster.has_namesake = false;
+    assert_eq!(ann.after(0), "ready");
+    ann.facts.cluster.down.push("bo".into());
+    assert_eq!(ann.after(0), "unready joining");
+}
