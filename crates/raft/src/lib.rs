@@ -30,3 +30,4 @@ mod waiting;
 
 #[cfg(feature = "simulation")]
 use simulation as runtime;
+pub use types::Proposal;

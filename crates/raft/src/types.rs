@@ -38,6 +38,7 @@ impl From<u64> for RaftId {
 
 /// What a leader proposes in a record of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Proposal {
     /// Changes the agreed state.
     Command(Command),
