@@ -10,8 +10,11 @@ CHART = REPO / "deploy/helm/dui"
 RELEASE = "dui"
 
 
-def rendered(values, release=RELEASE):
-    """The rendered text of each template, by its name. Empty results are omitted."""
+def rendered(values, release=RELEASE, running=None):
+    """The rendered text of each template, by its name. Empty results are omitted.
+
+    `running` has the objects that are in the cluster already, by their kind and name.
+    """
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     dot = {
         "Values": merged(yaml.safe_load((CHART / "values.yaml").read_text()), values),
@@ -20,7 +23,8 @@ def rendered(values, release=RELEASE):
     }
     # There is no cluster, so these functions return fixed values. `helm template` does the same.
     made = {
-        "lookup": lambda *_: {}, "randAlphaNum": lambda length: "a" * length,
+        "lookup": lambda _version, kind, _namespace, name: (running or {}).get((kind, name), {}),
+        "randAlphaNum": lambda length: "a" * length,
         "randBytes": lambda _: "a2V5", "sha256sum": lambda _: "0" * 64,
     }
     templates = gotemplate.Templates(made)

@@ -69,6 +69,13 @@ class Sizes(unittest.TestCase):
         for quota, memory in shipped:
             self.assertGreaterEqual(mib(memory), 4 * mib(quota) + 768)
 
+    def test_an_upgrade_sets_no_limit_on_a_release_that_runs_without_one(self):
+        for size, is_limited in (("1Gi", True), ("20Gi", False)):
+            running = objects(managers={"persistence": {"size": size}})
+            running = {key: one for key, one in running.items() if key[0] == "StatefulSet"}
+            text = "".join(charts.rendered({}, running=running).values())
+            self.assertEqual(("DUI_QUOTA_BYTES" in text, "memory: 2Gi" in text), (is_limited, is_limited))
+
     def test_an_upgrade_keeps_the_volume_and_the_sizes_that_a_release_has_chosen(self):
         self.assertEqual(self.sizes(), ("256MiB", "2Gi", "1Gi"))
         self.assertEqual(self.sizes(managers={"persistence": {"size": "20Gi"}}), (None, None, "20Gi"))

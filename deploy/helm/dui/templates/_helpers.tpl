@@ -49,9 +49,11 @@ manager or worker, and `of` has the values of this role.
 {{- end -}}
 {{- /*
 The default volume gets a quota and a memory limit that fit it. Other releases get neither, because
-they may already store more.
+they may already store more. That includes a release that runs without a quota.
 */ -}}
-{{- $isDefault := and (eq .role "manager") $managers.persistence.enabled (eq $managers.persistence.size "1Gi") (not $settings.DUI_QUOTA_BYTES) -}}
+{{- $running := lookup "apps/v1" "StatefulSet" $root.Release.Namespace (printf "%v-manager" (include "dui.name" $root)) -}}
+{{- $isUnlimited := and $running (not (contains "DUI_QUOTA_BYTES" (toYaml $running))) -}}
+{{- $isDefault := and (eq .role "manager") $managers.persistence.enabled (eq $managers.persistence.size "1Gi") (not $settings.DUI_QUOTA_BYTES) (not $isUnlimited) -}}
 {{- $resources := .of.resources | default (dict) -}}
 {{- $requests := $resources.requests | default (dict) -}}
 {{- $hasOwnMemory := or $resources.limits (not (eq (printf "%v" $requests.memory) "64Mi")) $settings.DUI_SHARED_MEMORY $settings.DUI_TOMBSTONE_MEMORY $settings.DUI_REQUEST_MEMORY -}}
