@@ -1,7 +1,7 @@
 //! Group: runs one manager as a member of its cluster's Raft group.
 //!
 //! The Raft library makes the decisions. This module provides the library with timeouts, storage
-//! and a network. It also passes the [`Request`]s of other managers to the library.
+//! and a network. It also passes the requests of other managers to the library.
 //!
 //! A leader sends heartbeats every 300 ms, which causes little traffic. If a follower gets no
 //! heartbeat for 700 ms, it waits another 600 to 700 ms. Then the follower asks the other voters
