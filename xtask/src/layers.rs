@@ -42,12 +42,11 @@ const CRATES: &[(&str, &[&str])] = &[
     ("dui-etcd", &["dui-node", "dui-kv"]),
     ("dui-api", &["dui-etcd", "dui-node", "dui-client", "dui-kv"]),
     ("dui-cli", &["dui-api", "dui-node", "dui-client", "dui-sim"]),
-    ("base2histogram", &[]),
     ("xtask", &[]),
 ];
 
-/// Crates that are allowed to use the Raft library. The vendored crates belong to this library.
-const RAFT: &[&str] = &["crates/raft/", "vendor/"];
+/// Crates that are allowed to use the Raft library.
+const RAFT: &[&str] = &["crates/raft/"];
 
 /// The modules of `dui-core` that must not use membership, gossip, discovery or entries.
 const FOUNDATION: &[&str] = &[
