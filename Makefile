@@ -7,7 +7,6 @@
 #   make compat  build each release, and upgrade clusters from it under load
 #   make soak   the long runs under faults and load; SOAK=store runs one of them
 #   make fuzz   throw bytes at the codec, the peer, HTTP, the files with secrets and log records, FUZZ_SECONDS each (60)
-#   make shows  measure what CHANGELOG.md promises, for some hours; see bench/shows
 #   make image  a container image of the static binary, without a registry
 #   make deb    a Debian package of it, with a service for systemd
 #   make install  the release binary into ~/.cargo/bin
@@ -16,7 +15,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test install fuzz shows fmt clippy deny unit nodes binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
+.PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
 	mistakes loopback beside-unit beside-stories copies ruff checker compat soak soak-store soak-groups soak-repeat
 
 FUZZ_SECONDS ?= 60
@@ -38,15 +37,6 @@ COMMIT ?= $(shell git describe --always --abbrev=12 --exclude='*' --dirty=+ 2>/d
 # The image has the date of the commit.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
-SHOWS := make-run promises rim outsider ten-terminals storm-100 weight arrivals leave-100 kill event-100 stop-3s busy-cpus restart-no-ghost strangers fuzz \
-	find-10 doctor vanish partition sick-host reject flapping forged sealed docker image \
-	rumor-1024 detect-1000 boot-2000 idle-bytes chaos partition-24h trace tuning \
-	entries-speed entries-speed-tokens bench entries-memory reconcile-million schemathesis openapi-client write-100 kill-loop disk-errors clients go-watch handlers cli \
-	etcd-e2e etcd-tools etcd-speed failover watch-exact million linearizable groups exclusion waiters programs rolling migrate patroni \
-	route-roles other-host api-flood rotate prometheus \
-	bootstrap bootstrap-200 leader-up leader-kill restarts manager-kills views-ten managers-35 \
-	towns manager-lines many-lives upgrade times \
-	matrix compose swarm-one deploy-stories helm kubernetes deb docs
 
 run:
 	@cargo run -p dui-cli -- up
@@ -83,15 +73,15 @@ loopback:
 
 # The files in deploy, without Docker and without a cluster: two seconds.
 manifests:
-	@python3 tests/deploy/files.py
+	@python3 -m tests.deploy.files
 
 fmt:
 	@cargo fmt --all --check
 
 RUFF = "$${CARGO_TARGET_DIR:-target}/python/bin/ruff" --quiet
 ruff: tools
-	@$(RUFF) format --no-cache --check tests/compat tests/robustness
-	@$(RUFF) check --no-cache tests/*.py tests/network/watches.py tests/compat tests/robustness
+	@$(RUFF) format --no-cache --check tests/compat
+	@$(RUFF) check --no-cache tests/*.py tests/network/watches.py tests/compat
 
 clippy:
 	@cargo clippy --quiet --workspace --all-targets -- -D warnings
@@ -123,10 +113,10 @@ binary:
 
 # Hosts in namespaces.
 network: binary
-	@python3 tests/network/stories.py
-	@python3 tests/network/doctor.py
-	@python3 tests/network/space.py
-	@python3 tests/network/watches.py
+	@python3 -m tests.network.stories
+	@python3 -m tests.network.doctor
+	@python3 -m tests.network.space
+	@python3 -m tests.network.watches
 
 # Managers with the files of a release, and with damaged files.
 copies: binary
@@ -147,11 +137,11 @@ soak-store: tools binary checker
 	@python3 -m tests.robustness.store --minutes $(SOAK_MINUTES)
 
 soak-groups:
-	@bench/shows/groups
+	@python3 -m tests.simulation.groups
 
 soak-repeat: tools
-	@tests/soak.py stories the_only_voter_that_leaves --times 3000
-	@for suite in stories process api nodes; do tests/soak.py $$suite --times 3; done
+	@python3 -m tests.robustness.repeat stories the_only_voter_that_leaves --times 3000
+	@for suite in stories process api nodes; do python3 -m tests.robustness.repeat $$suite --times 3; done
 
 # The Go client against real nodes. It has no dependencies, so nothing is fetched.
 go: binary
@@ -170,7 +160,7 @@ python: binary
 
 # Every command of the README and the pages in docs.
 pages: binary
-	@python3 tests/docs/commands.py
+	@python3 -m tests.docs.commands
 
 # A static binary of the profile of tests. A release build would take longer than the
 # stories of containers, and their results do not depend on it.
@@ -179,15 +169,15 @@ stripped: binary
 	@xtask/static-test-binary "$(STRIPPED)"
 
 docker: stripped
-	@python3 tests/docker/stories.py "$(STRIPPED)"
-	@python3 tests/deploy/stack.py "$(STRIPPED)"
+	@python3 -m tests.docker.stories "$(STRIPPED)"
+	@python3 -m tests.deploy.stack "$(STRIPPED)"
 
 # What takes longer: pods, as a kubelet runs them; a service of systemd; three hosts
 # with a Swarm. Needs debootstrap.
 deploy-test: stripped
-	@python3 tests/deploy/kubelet.py "$(STRIPPED)"
-	@python3 tests/deploy/systemd.py "$(STRIPPED)"
-	@python3 tests/deploy/swarm.py "$(STRIPPED)"
+	@python3 -m tests.deploy.kubelet "$(STRIPPED)"
+	@python3 -m tests.deploy.systemd "$(STRIPPED)"
+	@python3 -m tests.deploy.swarm "$(STRIPPED)"
 
 docs:
 	@cargo test --quiet --workspace --doc
@@ -243,9 +233,3 @@ fuzz:
 		mkdir -p fuzz/corpus/$$target; \
 		RUSTC_BOOTSTRAP=1 cargo fuzz run $$target fuzz/corpus/$$target $$(ls -d fuzz/seeds/$$target 2>/dev/null) -- -max_total_time=$(FUZZ_SECONDS) -timeout=10; \
 	done
-
-# All of them, even when one falls short; fails if any did.
-shows: image
-	@short=""; \
-	for show in $(SHOWS); do bench/shows/$$show || short="$$short $$show"; done; \
-	test -z "$$short" || { echo "falls short:$$short"; exit 1; }

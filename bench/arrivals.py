@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Many workers start as fast as possible. This measures what each start costs the other nodes.
 
 Nothing reads the logs of the workers in this time. The CPU time for a worker's own
@@ -11,8 +10,7 @@ for the time hold for each run.
 
 import statistics
 
-import crowd
-import lab
+from tests.harness import crowd, lab, verdict
 
 ROUNDS = 5
 # The number of runs for each size in a round. A small cluster is complete within a second.
@@ -110,9 +108,10 @@ def needs_serf(show):
     main(show)
 
 
-lab.run("arrivals", needs_serf, limits=[
-    f"N = {', '.join(map(str, SIZES))}: at most {COST_US} us of CPU for each node and arrival, "
-    f"the largest at most {SPREAD} times the smallest",
-    ", ".join(f"all see all {count} within {limit} s" for count, limit in WITHIN_S.items())
-    + " of the first start; nobody called failed",
-])
+if __name__ == "__main__":
+    verdict.run("arrivals", needs_serf, limits=[
+        f"N = {', '.join(map(str, SIZES))}: at most {COST_US} us of CPU for each node and arrival, "
+        f"the largest at most {SPREAD} times the smallest",
+        ", ".join(f"all see all {count} within {limit} s" for count, limit in WITHIN_S.items())
+        + " of the first start; nobody called failed",
+    ])

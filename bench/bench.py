@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """`dui bench` beside wrk: puts per second of one node, and what a stopped node does to latencies.
 
 Both programs put values of the same size, over as many connections, in turn. The next
@@ -15,8 +14,8 @@ import signal
 import statistics
 import subprocess
 
-import lab
-import wrk
+from bench import wrk
+from tests.harness import lab, verdict
 
 ROUNDS = 9
 DIFFERENCE_MAX = 0.10
@@ -88,9 +87,10 @@ def with_pause(show, node, *flags):
     return result(bench)["all"]["latency_ms"]
 
 
-lab.run("bench", main, limits=[
-    f"{wrk.CONNECTIONS} connections, values of {wrk.VALUE} bytes, medians of {ROUNDS} alternating rounds: "
-    f"dui bench and wrk count the same puts per second, at most {DIFFERENCE_MAX:.0%} apart",
-    f"node stopped for {STOP_S} s of {RUN_S}, {RATE:,} requests a second: 99 % within {P99_MS[0]} to {P99_MS[1]} ms",
-    "no entry of dui bench is left",
-])
+if __name__ == "__main__":
+    verdict.run("bench", main, limits=[
+        f"{wrk.CONNECTIONS} connections, values of {wrk.VALUE} bytes, medians of {ROUNDS} alternating rounds: "
+        f"dui bench and wrk count the same puts per second, at most {DIFFERENCE_MAX:.0%} apart",
+        f"node stopped for {STOP_S} s of {RUN_S}, {RATE:,} requests a second: 99 % within {P99_MS[0]} to {P99_MS[1]} ms",
+        "no entry of dui bench is left",
+    ])

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """2,000 simulated nodes start together and join through one node. How long until all see all?"""
 
-import lab
-import sim
+from bench import sim
+from tests.harness import verdict
 
 NODES, LIMIT_MS = 2_000, 2_000
 SEEDS = (1, 2, 3, 4, 5)
@@ -16,7 +15,8 @@ def main(show):
         show.must(boot["false_failed"] == 0, f"called failed meanwhile: {boot['false_failed']}")
 
 
-lab.run("boot-2000", main, limits=[
-    f"{NODES} nodes start at once through one seed, {len(SEEDS)} times: all see all within {LIMIT_MS} ms of virtual time",
-    "with 20 µs of CPU for each member merged, 5 µs for each packet, and sockets that hold 208 KiB",
-])
+if __name__ == "__main__":
+    verdict.run("boot-2000", main, limits=[
+        f"{NODES} nodes start at once through one seed, {len(SEEDS)} times: all see all within {LIMIT_MS} ms of virtual time",
+        "with 20 µs of CPU for each member merged, 5 µs for each packet, and sockets that hold 208 KiB",
+    ])

@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 """One of 1,000 simulated hosts vanishes, at 5 % packet loss. How long until all nodes know that?"""
 
 import math
 
-import lab
-import sim
+from bench import sim
+from tests.harness import verdict
 
 NODES, LOSS, KILLS = 1_000, 5, 20
 KNOWN_MS = 6_000
@@ -43,8 +42,9 @@ def main(show):
                  f"{other['false_suspected']} and {other['stalled_suspected']} suspected")
 
 
-lab.run("detect-1000", main, limits=[
-    f"N = {NODES}, {LOSS} % loss, one host vanishes: 99 % of the others know within {KNOWN_MS} ms",
-    "nobody is called failed in an hour of virtual time, which takes less than an hour",
-    f"with {STALLED} overloaded nodes no healthy one is called failed",
-])
+if __name__ == "__main__":
+    verdict.run("detect-1000", main, limits=[
+        f"N = {NODES}, {LOSS} % loss, one host vanishes: 99 % of the others know within {KNOWN_MS} ms",
+        "nobody is called failed in an hour of virtual time, which takes less than an hour",
+        f"with {STALLED} overloaded nodes no healthy one is called failed",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A million shared entries: memory for each entry, time to load them, and time to join.
 
 An entry has a key of 32 bytes and a value of 64 bytes. The memory is that of the
@@ -9,7 +8,7 @@ import json
 import pathlib
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 COUNT = 1_000_000
 BYTES_MAX = 350
@@ -80,7 +79,8 @@ def rss_anon(node):
     return int(line.split()[1]) * 1_024
 
 
-lab.run("entries-memory", main, limits=[
-    f"{COUNT:,} entries, keys of 32 and values of 64 bytes: at most {BYTES_MAX} bytes of own memory each",
-    f"a node starts with them in at most {START_S_MAX} s, and gives them to a fresh one in at most {JOIN_S_MAX} s",
-])
+if __name__ == "__main__":
+    verdict.run("entries-memory", main, limits=[
+        f"{COUNT:,} entries, keys of 32 and values of 64 bytes: at most {BYTES_MAX} bytes of own memory each",
+        f"a node starts with them in at most {START_S_MAX} s, and gives them to a fresh one in at most {JOIN_S_MAX} s",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Shared entries: requests per second of one node on loopback, with 64 open connections.
 
 The limits are relative to other programs, which run in turn with dui. For reads and for
@@ -14,9 +13,9 @@ import subprocess
 import time
 import urllib.request
 
-import lab
-from wrk import CONNECTIONS, KEYS, SECONDS, VALUE
-import wrk
+from bench import wrk
+from bench.wrk import CONNECTIONS, KEYS, SECONDS, VALUE
+from tests.harness import lab, verdict
 
 ROUNDS = 3
 ETCD_PORT = 12_379
@@ -53,7 +52,7 @@ def main(show):
     cluster.gone(memory)
 
     # Use the disk of the repository, because the show's own directory is in memory.
-    disk = lab.pathlib.Path(lab.tempfile.mkdtemp(prefix="entries-speed-", dir=lab.HERE / "out"))
+    disk = lab.pathlib.Path(lab.tempfile.mkdtemp(prefix="entries-speed-", dir=lab.out()))
     try:
         durable = cluster.start("--discovery", "none", "--data-dir", disk / "data")
         cluster.wait("the node is ready", lambda: durable.ready, 10)
@@ -141,8 +140,9 @@ def bare_syncs(path):
     return count / (time.monotonic() - began)
 
 
-lab.run("entries-speed", main, limits=[
-    f"{CONNECTIONS} connections, values of {VALUE} bytes, medians of {ROUNDS} rounds",
-    "writes in memory and reads: at least 0.5 of Redis; batches of 100: at least 2 times its SET",
-    "durable writes: at least 3 times etcd's",
-])
+if __name__ == "__main__":
+    verdict.run("entries-speed", main, limits=[
+        f"{CONNECTIONS} connections, values of {VALUE} bytes, medians of {ROUNDS} rounds",
+        "writes in memory and reads: at least 0.5 of Redis; batches of 100: at least 2 times its SET",
+        "durable writes: at least 3 times etcd's",
+    ])

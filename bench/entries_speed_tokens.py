@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The cost of a token, and of TLS: requests per second for shared entries, with and without each.
 
 Three nodes run side by side. Each is a cluster of its own. The first node has neither,
@@ -10,9 +9,9 @@ faster, that affects all nodes equally.
 import ssl
 import statistics
 
-import lab
-import wrk
-from nodes import ask
+from bench import wrk
+from tests.harness import lab, verdict
+from tests.harness.nodes import ask
 
 ROUNDS = 9
 KINDS = ("put", "get")
@@ -54,7 +53,8 @@ def main(show):
                       f"{plain:,.0f}/s without; at least {least}")
 
 
-lab.run("entries-speed-tokens", main, limits=[
-    f"{wrk.CONNECTIONS} connections, values of {wrk.VALUE} bytes, medians of {ROUNDS} alternating rounds",
-    *(f"with {what}: at least {least} of the requests per second without" for what, least in RATIO_MIN.items()),
-])
+if __name__ == "__main__":
+    verdict.run("entries-speed-tokens", main, limits=[
+        f"{wrk.CONNECTIONS} connections, values of {wrk.VALUE} bytes, medians of {ROUNDS} alternating rounds",
+        *(f"with {what}: at least {least} of the requests per second without" for what, least in RATIO_MIN.items()),
+    ])

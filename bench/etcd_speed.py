@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Consistent entries beside etcd 3.4 and 3.5: requests per second, delays of watches, CPU time and memory.
 
 All three run on the same disk, and are asked in turn. `h2load` makes the puts and gets: it needs the
@@ -16,11 +15,7 @@ import subprocess
 import tempfile
 import time
 
-import crowd
-import lab
-import nodes
-import scales
-import stores
+from tests.harness import crowd, lab, nodes, scales, stores, verdict
 
 ROUNDS = 3
 SECONDS = 4
@@ -47,7 +42,7 @@ def main(show):
     for name, message in (("put", field(1, KEY) + field(2, TEXT)), ("get", field(1, KEY))):
         (show.dir / name).write_bytes(b"\0" + len(message).to_bytes(4, "big") + message)
     # On the disk of the repository; the show's own directory is in memory.
-    disk = pathlib.Path(tempfile.mkdtemp(prefix="etcd-speed-", dir=lab.HERE / "out"))
+    disk = pathlib.Path(tempfile.mkdtemp(prefix="etcd-speed-", dir=lab.out()))
 
     def start(name, members):
         """A fresh cluster."""
@@ -183,11 +178,12 @@ def memory(show, names, start, loader):
     compare(show, samples, f"{KEYS:,} keys", " MiB", most=MEMORY_MAX)
 
 
-lab.run("etcd-speed", main, namespace=False, limits=[
-    f"values of {stores.VALUE} bytes, medians of {ROUNDS} rounds in turn, as multiples of etcd 3.4 and of etcd 3.5",
-    *(f"{members} members: puts at " + ", ".join(f"{clients} clients >= {least}" for clients, least in limits.items())
-      + f"; gets at {GET_CLIENTS} >= {GETS_MIN}" for members, limits in PUTS_MIN.items()),
-    f"put to event: median <= {DELAY_MAX['p50_ms']}, p99 <= {DELAY_MAX['p99_ms']}",
-    f"{WATCHES:,} watches and {WATCHES // 10:,} leases: CPU time <= {HOLD_CPU_MAX}; "
-    f"{KEYS:,} keys: resident memory <= {MEMORY_MAX}",
-])
+if __name__ == "__main__":
+    verdict.run("etcd-speed", main, namespace=False, limits=[
+        f"values of {stores.VALUE} bytes, medians of {ROUNDS} rounds in turn, as multiples of etcd 3.4 and of etcd 3.5",
+        *(f"{members} members: puts at " + ", ".join(f"{clients} clients >= {least}" for clients, least in limits.items())
+          + f"; gets at {GET_CLIENTS} >= {GETS_MIN}" for members, limits in PUTS_MIN.items()),
+        f"put to event: median <= {DELAY_MAX['p50_ms']}, p99 <= {DELAY_MAX['p99_ms']}",
+        f"{WATCHES:,} watches and {WATCHES // 10:,} leases: CPU time <= {HOLD_CPU_MAX}; "
+        f"{KEYS:,} keys: resident memory <= {MEMORY_MAX}",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A user event in a cluster of 100 nodes: the time until the last node has it.
 
 The time begins just before the HTTP request. For comparison, Serf needs 474 ms.
@@ -7,7 +6,7 @@ The time begins just before the HTTP request. For comparison, Serf needs 474 ms.
 import random
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 NODES = 100
 SAMPLES = 9
@@ -40,6 +39,7 @@ def main(show):
     cluster.confirm(show)
 
 
-lab.run("event-100", main, limits=[
-    f"median of {SAMPLES}: {NODES - 1} others show the event within {LIMIT_MS} ms of the request",
-])
+if __name__ == "__main__":
+    verdict.run("event-100", main, limits=[
+        f"median of {SAMPLES}: {NODES - 1} others show the event within {LIMIT_MS} ms of the request",
+    ])

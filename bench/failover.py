@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The leader of three managers dies or stops under load: the longest time without a successful put.
 
 Clients of dui and stock clients of etcd put at the same time, and report their longest gap after
@@ -9,8 +8,7 @@ longer gaps with dui.
 import signal
 import statistics
 
-import lab
-import stores
+from tests.harness import lab, stores, verdict
 
 CLIENTS = 8
 SAMPLES = 20
@@ -79,9 +77,10 @@ def after_end(store, end, clients):
     return told
 
 
-lab.run("failover", main, namespace=False, limits=[
-    f"the leader of 3 ends {SAMPLES} times each way; {CLIENTS} clients of dui and {CLIENTS} stock clients of etcd put",
-    "the longest time without a successful put of dui's clients, median: "
-    + ", ".join(f"{name} <= {MEDIAN_MS[end]} ms" for end, name in ENDS.items()) + "; no put fails",
-    "that of stock clients: at most what they have with etcd",
-])
+if __name__ == "__main__":
+    verdict.run("failover", main, namespace=False, limits=[
+        f"the leader of 3 ends {SAMPLES} times each way; {CLIENTS} clients of dui and {CLIENTS} stock clients of etcd put",
+        "the longest time without a successful put of dui's clients, median: "
+        + ", ".join(f"{name} <= {MEDIAN_MS[end]} ms" for end, name in ENDS.items()) + "; no put fails",
+        "that of stock clients: at most what they have with etcd",
+    ])

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """The traffic of an idle node in simulated clusters of 10 to 4,096 nodes, with encryption."""
 
-import lab
-import sim
+from bench import sim
+from tests.harness import verdict
 
 SIZES = (10, 100, 1_000, 4_096)
 SECONDS = 60
@@ -25,7 +24,8 @@ def main(show):
     show.must(growth <= GROWTH_MAX, f"at most {growth:.2f} times as many as at N = {SIZES[0]}; limit {GROWTH_MAX}")
 
 
-lab.run("idle-bytes", main, limits=[
-    f"an idle node sends at most {GROWTH_MAX} times as many bytes a second at N = {SIZES[-1]} as at N = {SIZES[0]}",
-    f"N = {SIZES[-1]} with full views takes at most {MEMORY_MIB} MiB, N = 1,000 less than real time",
-])
+if __name__ == "__main__":
+    verdict.run("idle-bytes", main, limits=[
+        f"an idle node sends at most {GROWTH_MAX} times as many bytes a second at N = {SIZES[-1]} as at N = {SIZES[0]}",
+        f"N = {SIZES[-1]} with full views takes at most {MEMORY_MIB} MiB, N = 1,000 less than real time",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The image of `make image`: its size, its digest, and the time until its container is ready.
 
 The image is built twice more, without a cache, from copies of the same files. Both builds
@@ -18,8 +17,8 @@ import statistics
 import subprocess
 import time
 
-import lab
-from containers import docker
+from tests.harness import lab, verdict
+from tests.harness.containers import docker
 
 SAMPLES = 9
 IMAGE_MB = 20
@@ -116,7 +115,8 @@ def ready_at(log):
     return None
 
 
-lab.run("image", main, namespace=False, limits=[
-    f"image <= {IMAGE_MB} MB; ready <= {READY_MS} ms (median) beyond an empty container's start",
-    "two builds from the same files have one digest",
-])
+if __name__ == "__main__":
+    verdict.run("image", main, namespace=False, limits=[
+        f"image <= {IMAGE_MB} MB; ready <= {READY_MS} ms (median) beyond an empty container's start",
+        "two builds from the same files have one digest",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """`kill -9` in clusters of 10, 30 and 100 nodes: the time until the last node reports
 the member as failed.
 
@@ -8,7 +7,7 @@ and 5.3, and Serf needs 5.9, 8.9 and 9.8.
 
 import random
 
-import lab
+from tests.harness import lab, verdict
 
 SIZES = (10, 30, 100)
 SAMPLES = 9
@@ -46,7 +45,8 @@ def kill_in(show, size):
     cluster.end()
 
 
-lab.run("kill", main, limits=[
-    f"N = {', '.join(map(str, SIZES))}, {SAMPLES} samples each: median <= {MEDIAN_MS} ms, worst <= {WORST_MS} ms",
-    "no `member_failed` about a node that was not killed",
-])
+if __name__ == "__main__":
+    verdict.run("kill", main, limits=[
+        f"N = {', '.join(map(str, SIZES))}, {SAMPLES} samples each: median <= {MEDIAN_MS} ms, worst <= {WORST_MS} ms",
+        "no `member_failed` about a node that was not killed",
+    ])

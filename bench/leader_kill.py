@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The leader of three managers is killed or stopped. How long until every node knows
 the next leader?
 
@@ -11,7 +10,7 @@ last node knew the new leader.
 
 import random
 
-import lab
+from tests.harness import lab, verdict
 
 MANAGERS = 3
 WORKERS = 3
@@ -93,7 +92,8 @@ def back(cluster, node):
     cluster.wait_all_see_all(30)
 
 
-lab.run("leader-kill", main, limits=[
-    f"kill -9 of the leader of {MANAGERS}, {SAMPLES} times: every node knows the new one, median <= {KILL_MEDIAN_MS} ms",
-    f"SIGTERM of the leader, {SAMPLES} times: no moment without a leader longer than {TERM_WORST_MS} ms",
-])
+if __name__ == "__main__":
+    verdict.run("leader-kill", main, limits=[
+        f"kill -9 of the leader of {MANAGERS}, {SAMPLES} times: every node knows the new one, median <= {KILL_MEDIAN_MS} ms",
+        f"SIGTERM of the leader, {SAMPLES} times: no moment without a leader longer than {TERM_WORST_MS} ms",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """`dui up`: the time from its start until every node knows the leader.
 
 The show asks each node for the leader every 5 ms. The sample is the time until all
@@ -9,7 +8,7 @@ import http.client
 import json
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 NODES = 3
 SAMPLES = 20
@@ -53,6 +52,7 @@ def ask(port):
     return leader["id"] if leader.get("state") == "led" else None
 
 
-lab.run("leader-up", main, limits=[
-    f"`dui up` with {NODES} nodes, {SAMPLES} times: all name the leader <= {WORST_MS} ms after the start",
-])
+if __name__ == "__main__":
+    verdict.run("leader-up", main, limits=[
+        f"`dui up` with {NODES} nodes, {SAMPLES} times: all name the leader <= {WORST_MS} ms after the start",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One of 100 nodes leaves. How long after SIGTERM does the last other node report that?
 
 For comparison, the crate memberlist needs 503 ms, and Serf needs 1,372 ms.
@@ -8,7 +7,7 @@ import random
 import signal
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 NODES = 100
 SAMPLES = 9
@@ -39,7 +38,8 @@ def main(show):
     cluster.confirm(show)
 
 
-lab.run("leave-100", main, limits=[
-    f"median of {SAMPLES}: {NODES - 1} others show `left` within {LIMIT_MS} ms of SIGTERM",
-    "exit 0; no `member_failed` at anybody",
-])
+if __name__ == "__main__":
+    verdict.run("leave-100", main, limits=[
+        f"median of {SAMPLES}: {NODES - 1} others show `left` within {LIMIT_MS} ms of SIGTERM",
+        "exit 0; no `member_failed` at anybody",
+    ])

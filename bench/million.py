@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A million consistent entries: memory, a fresh manager that catches up under load, and starts after kill -9.
 
 A manager has all entries when it has applied all records of the managers' log, as its metrics show.
@@ -10,10 +9,7 @@ import shutil
 import tempfile
 import time
 
-import lab
-import nodes
-import scales
-import stores
+from tests.harness import lab, nodes, scales, stores, verdict
 
 KEYS = 1_000_000
 CLIENTS = 4
@@ -32,7 +28,7 @@ def main(show):
     show.binary = lab.binary()
     lab.enter_namespace()
     # On the disk of the repository; the show's own directory is in memory.
-    disk = pathlib.Path(tempfile.mkdtemp(prefix="million-", dir=lab.HERE / "out"))
+    disk = pathlib.Path(tempfile.mkdtemp(prefix="million-", dir=lab.out()))
     try:
         dui = stores.Dui(show, 3, disk / "dui", 20_000)
         dui.leader()
@@ -117,9 +113,10 @@ def applied(dui, number):
     return int(found[1]) if found else 0
 
 
-lab.run("million", main, namespace=False, limits=[
-    f"{KEYS:,} keys with {stores.VALUE} bytes each",
-    f"a fresh manager has them within {CATCH_UP_S_MAX} s; meanwhile the p99 of puts is at most {P99_TIMES_MAX} times "
-    f"that before, none takes over {PUT_MS_MAX} ms, and nobody is suspected",
-    f"after kill -9, a manager has them again within {START_S_MAX} s",
-])
+if __name__ == "__main__":
+    verdict.run("million", main, namespace=False, limits=[
+        f"{KEYS:,} keys with {stores.VALUE} bytes each",
+        f"a fresh manager has them within {CATCH_UP_S_MAX} s; meanwhile the p99 of puts is at most {P99_TIMES_MAX} times "
+        f"that before, none takes over {PUT_MS_MAX} ms, and nobody is suspected",
+        f"after kill -9, a manager has them again within {START_S_MAX} s",
+    ])

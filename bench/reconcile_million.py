@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Two nodes have a million entries each, and differ in ten. This measures the time
 until they are equal, and the traffic.
 
@@ -14,8 +13,7 @@ stores by probes.
 import json
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 COUNT, EACH = 1_000_000, 5
 SAMPLES = 5
@@ -107,7 +105,8 @@ def count(node):
     return int(line.split()[1])
 
 
-lab.run("reconcile-million", main, limits=[
-    f"{COUNT:,} entries each, {2 * EACH} different: equal within {EQUAL_S_MAX} s of meeting, at most {BYTES_MAX} bytes on the cable",
-    f"equal stores: at most {EXCHANGE_BYTES_MAX} bytes for each exchange",
-])
+if __name__ == "__main__":
+    verdict.run("reconcile-million", main, limits=[
+        f"{COUNT:,} entries each, {2 * EACH} different: equal within {EQUAL_S_MAX} s of meeting, at most {BYTES_MAX} bytes on the cable",
+        f"equal stores: at most {EXCHANGE_BYTES_MAX} bytes for each exchange",
+    ])

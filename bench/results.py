@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Results: updates the table in RESULTS.md with the outputs of the latest runs.
 
 Each show stores its whole output in `out/NAME.txt`. Its row in the table has the
@@ -8,6 +7,8 @@ there is no output of a show, its row stays as it is.
 
 import pathlib
 import re
+
+from tests.harness import lab
 
 HERE = pathlib.Path(__file__).resolve().parent
 TABLE = HERE / "RESULTS.md"
@@ -43,7 +44,7 @@ def cut(text):
 def main():
     """Replaces or adds the row of each output."""
     text = TABLE.read_text(encoding="utf-8")
-    for path in sorted((HERE / "out").glob("*.txt")):
+    for path in sorted(lab.out().glob("*.txt")):
         new = row(path)
         if new is None:
             continue

@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 """An event in a simulated cluster of 1,024 nodes: the time until the last node has it,
 and its cost.
 """
 
-import lab
-import sim
+from bench import sim
+from tests.harness import verdict
 
 NODES, EVENTS, LOSSY_EVENTS = 1_024, 1_000, 300
 LAST_MS, SENDS = 12, 6
@@ -32,8 +31,9 @@ def main(show):
                  f"{other['sends_max']} sends of a node at most")
 
 
-lab.run("rumor-1024", main, limits=[
-    f"N = {NODES}, 1 ms, no loss: the last node has it within {LAST_MS} ms in each of {EVENTS} events",
-    f"at most {SENDS} full sends and {SENDS} packets of ids of each node",
-    f"25 % loss: 99 % of the events are at the last node within {LOSSY_P99_MS} ms, all within {LOSSY_LAST_MS} ms",
-])
+if __name__ == "__main__":
+    verdict.run("rumor-1024", main, limits=[
+        f"N = {NODES}, 1 ms, no loss: the last node has it within {LAST_MS} ms in each of {EVENTS} events",
+        f"at most {SENDS} full sends and {SENDS} packets of ids of each node",
+        f"25 % loss: 99 % of the events are at the last node within {LOSSY_P99_MS} ms, all within {LOSSY_LAST_MS} ms",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """100 workers start together and join through one node. Then the show measures the cost
 of an idle node.
 
@@ -12,8 +11,8 @@ import pathlib
 import socket
 import statistics
 
-import lab
-from scales import memory_mib
+from tests.harness import lab, verdict
+from tests.harness.scales import memory_mib
 
 WORKERS = 100
 SAMPLES = 9
@@ -125,8 +124,9 @@ class Wire:
         raise lab.CannotRun("/proc/net/dev has no lo")
 
 
-lab.run("storm-100", main, limits=[
-    f"median of {SAMPLES}: all {WORKERS} workers and the seed see all within {STORM_MS} ms of the last start",
-    f"idle, any node: RssAnon <= {RSS_ANON_MIB} MiB, RSS <= {RSS_MIB} MiB",
-    f"idle, mean of the nodes: CPU <= {CPU_PERCENT} % of a core, <= {BYTES_PER_S} bytes/s on the wire, sealed",
-])
+if __name__ == "__main__":
+    verdict.run("storm-100", main, limits=[
+        f"median of {SAMPLES}: all {WORKERS} workers and the seed see all within {STORM_MS} ms of the last start",
+        f"idle, any node: RssAnon <= {RSS_ANON_MIB} MiB, RSS <= {RSS_MIB} MiB",
+        f"idle, mean of the nodes: CPU <= {CPU_PERCENT} % of a core, <= {BYTES_PER_S} bytes/s on the wire, sealed",
+    ])

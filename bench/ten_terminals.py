@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """`dui run` in ten terminals, without flags: all must see all within 300 ms of the last start.
 
 The nodes have no address to join, no key and no name. They find one another by
@@ -6,7 +5,7 @@ multicast on loopback. Their only flag is the log format, which the show needs. 
 comparison, programs with an address to join need longer: Serf 403 ms, and foca 429 ms.
 """
 
-import lab
+from tests.harness import lab, verdict
 
 TERMINALS = 10
 SAMPLES = 9
@@ -29,6 +28,7 @@ def main(show):
     show.judge("all ten see all ten after the last start", samples, "ms", median_max=LIMIT_MS)
 
 
-lab.run("ten-terminals", main, limits=[
-    f"median of {SAMPLES}: all {TERMINALS} see all {TERMINALS} within {LIMIT_MS} ms of the last start",
-])
+if __name__ == "__main__":
+    verdict.run("ten-terminals", main, limits=[
+        f"median of {SAMPLES}: all {TERMINALS} see all {TERMINALS} within {LIMIT_MS} ms of the last start",
+    ])

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Sweeps the constants of the protocol in the simulator: the tables and plots of docs/tuning.md.
 
-    bench/tuning          all sweeps, some minutes
-    bench/tuning NAME...  only these
+    python3 -m bench.tuning          all sweeps, some minutes
+    python3 -m bench.tuning NAME...  only these
 
 Prints a table of each, and writes docs/tuning/NAME.svg. `DUI_BIN` names
 another binary than the release build.
@@ -12,12 +11,10 @@ import math
 import pathlib
 import sys
 
+from bench import sim
+from tests.harness import lab
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE / "shows"))
-
-import lab  # noqa: E402
-import sim  # noqa: E402
-
 OUT = HERE.parent / "docs" / "tuning"
 NODES = 200
 QUIET = dict(nodes=NODES, acquainted=True, events=0, kill=0, leave=0, join=0, idle="0s")

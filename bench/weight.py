@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The memory of a worker, a single manager and a manager that has joined, compared with
 an agent of Serf.
 
@@ -7,8 +6,7 @@ is alone. Then more managers and a worker join it. RSS also contains the pages o
 binary that a process has used, although all nodes of a host share them.
 """
 
-import lab
-import scales
+from tests.harness import lab, scales, verdict
 
 SAMPLES = 9
 
@@ -24,8 +22,9 @@ def main(show):
     scales.tell(show, "Serf", agents)
 
 
-lab.run("weight", main, limits=[
-    f"medians of {SAMPLES}: RSS of a "
-    + ", ".join(f"{kind} <= {mib} MiB" for kind, mib in scales.RSS_MIB_MAX.items()),
-    f"CPU time of each from its start until `ready` <= {scales.CPU_MS_MAX} ms",
-])
+if __name__ == "__main__":
+    verdict.run("weight", main, limits=[
+        f"medians of {SAMPLES}: RSS of a "
+        + ", ".join(f"{kind} <= {mib} MiB" for kind, mib in scales.RSS_MIB_MAX.items()),
+        f"CPU time of each from its start until `ready` <= {scales.CPU_MS_MAX} ms",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A write of a shared entry in a cluster of 100 nodes: the time until the last node has it.
 
 The show watches every other node (`/v1/watch?shared=`). The time begins just before the
@@ -12,7 +11,7 @@ import selectors
 import socket
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 NODES = 100
 SAMPLES = 15
@@ -71,6 +70,7 @@ def drain(watches):
             key.fileobj.recv(1 << 16)
 
 
-lab.run("write-100", main, limits=[
-    f"median of {SAMPLES}: {NODES - 1} others have the write within {LIMIT_MS} ms of the request",
-])
+if __name__ == "__main__":
+    verdict.run("write-100", main, limits=[
+        f"median of {SAMPLES}: {NODES - 1} others have the write within {LIMIT_MS} ms of the request",
+    ])

@@ -9,7 +9,7 @@ import json
 import re
 import subprocess
 
-import lab
+from tests.harness import lab
 
 CONNECTIONS = 64
 SECONDS = 4

@@ -2,8 +2,9 @@
 
 import pathlib
 
-import gotemplate
 import yaml
+
+from xtask import gotemplate
 
 REPO = pathlib.Path(__file__).resolve().parent.parent
 CHART = REPO / "deploy/helm/dui"

@@ -150,7 +150,7 @@ fn statuses(answers: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Adds `requests` to the count of answered requests. Logs the count periodically for the
-/// script `bench/shows/fuzz`.
+/// script `tests/security/fuzz.py`.
 fn count(requests: usize) {
     static ANSWERED: AtomicUsize = AtomicUsize::new(0);
     let before = ANSWERED.fetch_add(requests, Ordering::Relaxed);

@@ -11,11 +11,9 @@ import socket
 import struct
 import time
 
-from cases import case
-import lab
-import net
-import wire
-from scales import memory_mib
+from tests.harness import cases, lab, net, wire
+from tests.harness.cases import case
+from tests.harness.scales import memory_mib
 
 MIB = 1 << 20
 ALONE = ("--discovery", "none")
@@ -482,3 +480,7 @@ def any_host(stage):
     for host, wanted in (("127.0.0.1:8888", 200), ("localhost:8888", 200), ("evil.example:8888", 403)):
         status, _, _ = ask(to, "/metrics", host=host)
         stage.must(status == wanted, f"/metrics under {host} on the same host: {status}")
+
+
+if __name__ == "__main__":
+    cases.run("connections", __doc__)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A Python client generated from the OpenAPI document puts, gets and publishes.
 
 The generator is openapi-python-client from PyPI, without any configuration.
@@ -12,7 +11,7 @@ import shutil
 import subprocess
 import sys
 
-import lab
+from tests.harness import lab, verdict
 
 VALUE = b"\x00\xff bytes"
 
@@ -20,7 +19,7 @@ VALUE = b"\x00\xff bytes"
 def main(show):
     # Do not use the directory of the show. It is in memory, where programs are often not allowed
     # to run.
-    tools = lab.HERE / "out" / "openapi"
+    tools = lab.out() / "openapi"
     shutil.rmtree(tools, ignore_errors=True)
     lab.pip("install", "--target", tools, "openapi-python-client")
     show.binary = lab.binary()
@@ -60,4 +59,5 @@ def main(show):
     show.must([event.name for event in events] == ["deploy"], "listEvents has it")
 
 
-lab.run("openapi-client", main, namespace=False, limits=["a client is generated without configuration, and its calls work"])
+if __name__ == "__main__":
+    verdict.run("openapi-client", main, namespace=False, limits=["a client is generated without configuration, and its calls work"])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Valid and invalid requests, made from the OpenAPI document. No answer may be a 5xx
 status or undocumented.
 
@@ -8,7 +7,7 @@ from it. It does not send `POST /v1/leave`, because that would end the node.
 
 import subprocess
 
-import lab
+from tests.harness import lab, verdict
 
 EXAMPLES = 60
 # Some requests ask the node to wait for a change, at most for 60 s.
@@ -39,4 +38,5 @@ def main(show):
     show.must(bool(node.get("/v1/self")), "the node answers afterwards")
 
 
-lab.run("schemathesis", main, limits=["no 5xx, no answer that the document does not describe"])
+if __name__ == "__main__":
+    verdict.run("schemathesis", main, limits=["no 5xx, no answer that the document does not describe"])

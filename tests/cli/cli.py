@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Every command prints what its golden file says, to people and to programs, also for wrong input.
 
 Three nodes run. Each command is typed in a pipe, on a terminal with colour, with
@@ -6,7 +5,7 @@ NO_COLOR, on terminals of 40 and 200 columns, and with --json. Its file in
 `golden/cli` has what it printed, with fixed words for ids, times and ports; `steady`
 puts them there. The lines with `!` are those of stderr.
 
-    DUI_BLESS=1 bench/shows/cli
+    DUI_BLESS=1 make soak SOAK=cli
 
 writes the files anew. Read what has changed as prose before you commit it. Then run the
 show again without the variable: another run has to print the same.
@@ -21,14 +20,12 @@ import select
 import shlex
 import struct
 import subprocess
-import sys
 import termios
 
-import lab
-import net
-from steady import steady
+from tests.cli.steady import steady
+from tests.harness import lab, net, verdict
 
-GOLDEN = pathlib.Path(__file__).resolve().parent / "golden" / "cli"
+GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
 NAMES = ("ann", "bo", "cy")
 ROWS = 50
 # Each way to type a command: columns of the terminal, whether it may have colour, and a flag.
@@ -103,7 +100,7 @@ ONCE = ["compact 2", "tls self-signed --name dui.example", "leave --wait --addr 
 
 def main(show):
     if not (GOLDEN.is_dir() or os.environ.get("DUI_BLESS")):
-        raise lab.CannotRun(f"{GOLDEN} is missing: DUI_BLESS=1 {sys.argv[0]} writes it")
+        raise lab.CannotRun(f"{GOLDEN} is missing: DUI_BLESS=1 make soak SOAK=cli writes it")
     started = start(show)
     home = show.dir / "home"
     home.mkdir()
@@ -253,7 +250,8 @@ def judge(show, command, page):
     show.must(not differences, f"{command}: {len(page)} invocations print what golden/cli/{path.name} has")
 
 
-lab.run("cli", main, limits=[
-    "every command in a pipe, on terminals of 40, 80 and 200 columns, with NO_COLOR and as JSON, and each wrong input: "
-    "as its golden file says",
-])
+if __name__ == "__main__":
+    verdict.run("cli", main, limits=[
+        "every command in a pipe, on terminals of 40, 80 and 200 columns, with NO_COLOR and as JSON, and each wrong input: "
+        "as its golden file says",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """`dui doctor` must find why nodes cannot reach one another: each cause, and each pair of causes.
 
 Three hosts have the same key. Each cause is at the first host, or at a fourth host that
@@ -13,8 +12,7 @@ import json
 import subprocess
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 PEER_PORT = 7781
 CLOCK_OFF = "+10m"
@@ -216,8 +214,9 @@ def unforeseen(show, hosts, server, keys):
                   "it says what was ruled out")
 
 
-lab.run("doctor", main, limits=[
-    "each cause alone and every pair of them, on hosts in namespaces with a key: exactly these are named, exit 1",
-    "nothing is wrong: nothing is named, exit 0",
-    "something unforeseen: `unknown`, with what was ruled out",
-])
+if __name__ == "__main__":
+    verdict.run("doctor", main, limits=[
+        "each cause alone and every pair of them, on hosts in namespaces with a key: exactly these are named, exit 1",
+        "nothing is wrong: nothing is named, exit 0",
+        "something unforeseen: `unknown`, with what was ruled out",
+    ])

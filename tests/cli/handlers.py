@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Handlers answer queries in time although a node is stopped, and handle each event once although nodes are killed.
 
 Ten nodes answer queries by `dui run --handler`. Again and again one of them is
@@ -17,9 +16,7 @@ import itertools
 import json
 import signal
 
-import lab
-import net
-import nodes
+from tests.harness import lab, net, nodes, verdict
 
 NODES = 10
 QUERIES, TOGETHER = 100, 10
@@ -170,8 +167,9 @@ def judge(show, what, expected, told):
     show.must(replays >= len(KILLS), f"{what}: {replays} marked as replayed; at least one for each kill")
 
 
-lab.run("handlers", main, limits=[
-    f"{QUERIES} queries of {NODES} nodes with one stopped: {NODES - 1} answers to each within {DEADLINE_S} s",
-    f"{EVENTS:,} events and {CHANGES} changes of members through `dui watch --exec`, while its node is killed "
-    f"{len(KILLS)} times: each once or marked as replayed, in order",
-])
+if __name__ == "__main__":
+    verdict.run("handlers", main, limits=[
+        f"{QUERIES} queries of {NODES} nodes with one stopped: {NODES - 1} answers to each within {DEADLINE_S} s",
+        f"{EVENTS:,} events and {CHANGES} changes of members through `dui watch --exec`, while its node is killed "
+        f"{len(KILLS)} times: each once or marked as replayed, in order",
+    ])

@@ -4,8 +4,8 @@ import json
 import subprocess
 import time
 
-from cases import case
-import lab
+from tests.harness import cases, lab
+from tests.harness.cases import case
 
 
 class Town:
@@ -99,3 +99,7 @@ def prefixes(stage):
     code, _, err = town.ask("forget", new[:8])
     stage.must(code == 1 and "force" in err, f"forget PREFIX of a live one: only by force (exit {code}, {err})")
     stage.must(town.named("forget", new[:8], "--force") == new, "forget PREFIX --force")
+
+
+if __name__ == "__main__":
+    cases.run("names", __doc__)

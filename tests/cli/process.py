@@ -10,8 +10,8 @@ import signal
 import subprocess
 import time
 
-import lab
-from cases import case
+from tests.harness import cases, lab
+from tests.harness.cases import case
 
 NOBODY = 65534
 
@@ -441,3 +441,7 @@ def leave_drains(case):
     cluster.wait("ann saw it leave", lambda: ann.events("member_left"), 5)
     code, took = timed_end(bo.process, [signal.SIGTERM])
     case.must(code == 0 and took < 1, f"the signal after it ends the process: exit code {code} after {took * 1000:.0f} ms")
+
+
+if __name__ == "__main__":
+    cases.run("process", __doc__)

@@ -14,8 +14,8 @@ import termios
 import time
 import unicodedata
 
-import lab
-from cases import case
+from tests.harness import cases, lab
+from tests.harness.cases import case
 
 # This text would clear the screen, start a line of its own, reverse text, and hide characters.
 HOSTILE = "x\x1b[2J\r\nFORGED\t\x9b3J\u202e\u2066\u2028\u2029\u200b\ufeffy"
@@ -246,3 +246,7 @@ def low_terminal(stage):
     live = on_terminal(stage, "members", "--watch", *ask, rows=6, lasts=2)
     first = live.splitlines()[:5]
     stage.must(first[-1] == "… 11 more", f"members --watch on 6 lines: {len(first)} lines, the last is {first[-1]!r}")
+
+
+if __name__ == "__main__":
+    cases.run("words", __doc__)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Twenty calls in Rust, Go and Python and with curl: the same results; and all four go on while nodes are killed.
 
 The calls are the example `tour` of each client, which prints a line for each result.
@@ -11,7 +10,7 @@ import itertools
 import subprocess
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 CALLS = 20
 NAMES = ("ann", "bo", "cy")
@@ -98,7 +97,8 @@ def compare(show, results):
               f"{len(calls)} calls, {len(differ)} with different results{lab.listed(differ)}")
 
 
-lab.run("clients", main, namespace=False, limits=[
-    f"the same {CALLS} calls in Rust, Go and Python and with curl: the same results",
-    f"each changes an entry and watches it for {LASTS_S} s, while each of {len(NAMES)} nodes is killed: no error",
-])
+if __name__ == "__main__":
+    verdict.run("clients", main, namespace=False, limits=[
+        f"the same {CALLS} calls in Rust, Go and Python and with curl: the same results",
+        f"each changes an entry and watches it for {LASTS_S} s, while each of {len(NAMES)} nodes is killed: no error",
+    ])

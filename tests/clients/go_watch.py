@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The Go client: its tests with the race detector, and a watch of 10,000 changes while
 a node is killed.
 
@@ -15,7 +14,7 @@ import pathlib
 import shutil
 import subprocess
 
-import lab
+from tests.harness import lab, verdict
 
 CLIENT = pathlib.Path(__file__).resolve().parents[2] / "clients" / "go"
 ROUNDS = 3
@@ -39,7 +38,8 @@ def tests(show, what, *flags):
     show.must(done.returncode == 0, what)
 
 
-lab.run("go-watch", main, limits=[
-    "go test -race is green",
-    f"10,000 changes watched through a killed node, {ROUNDS} times: the same state, with one reset, and no change lost or told twice",
-])
+if __name__ == "__main__":
+    verdict.run("go-watch", main, limits=[
+        "go test -race is green",
+        f"10,000 changes watched through a killed node, {ROUNDS} times: the same state, with one reset, and no change lost or told twice",
+    ])

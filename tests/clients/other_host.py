@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Clients on another host use a cluster while its nodes are killed one after another.
 No client may see an error.
 
@@ -14,8 +13,7 @@ import subprocess
 import time
 import typing
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 NODES = 3
 LASTS_S = 60
@@ -143,7 +141,8 @@ def ask(calls, seconds, took, failed):
         time.sleep(0.1)
 
 
-lab.run("other-host", main, namespace=False, limits=[
-    f"curl, dui, the Rust and the Go client use {NODES} nodes from another host for {LASTS_S} s, "
-    "with a token and then with a certificate, while each node is killed: no error",
-])
+if __name__ == "__main__":
+    verdict.run("other-host", main, namespace=False, limits=[
+        f"curl, dui, the Rust and the Go client use {NODES} nodes from another host for {LASTS_S} s, "
+        "with a token and then with a certificate, while each node is killed: no error",
+    ])

@@ -8,9 +8,8 @@ from a snapshot. So in that case the cluster must refuse the requests by name, a
 import concurrent.futures
 import json
 
-import lab
-
 from tests.compat.rolling import raised
+from tests.harness import lab
 from tests.robustness.fleet import eventually, name
 
 PUTS = 12_000

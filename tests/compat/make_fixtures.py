@@ -9,12 +9,9 @@ import json
 import shutil
 import tarfile
 
-import faults
-import lab
-import net
-
 from tests.compat import contents
 from tests.compat.releases import FIXTURES, RELEASES
+from tests.harness import faults, lab, net
 from tests.robustness import nested, snapshots
 from tests.robustness.fleet import Fleet, require
 

@@ -4,8 +4,7 @@ import os
 import pathlib
 import typing
 
-import lab
-
+from tests.harness import lab
 from tests.robustness import snapshots
 
 FIXTURES = pathlib.Path(__file__).with_name("fixtures")

@@ -7,10 +7,8 @@ version rises. After the rise, the release refuses the files, and gets no copy.
 import hashlib
 import shutil
 
-import histories
-import lab
-
 from tests.compat import contents
+from tests.harness import histories, lab
 from tests.robustness import clients, damage, snapshots
 from tests.robustness.fleet import eventually, name, require
 from tests.robustness.load import Load

@@ -6,10 +6,9 @@ python3 -m tests.compat.stories [-k WORD]
 import json
 import unittest
 
-import net
-
 from tests.compat import contents
 from tests.compat.releases import FIXTURES, RELEASES
+from tests.harness import net
 from tests.robustness import snapshots
 from tests.robustness.story import Story
 

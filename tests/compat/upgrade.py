@@ -5,12 +5,10 @@
 
 import argparse
 
-import lab
-import net
-
 from tests.compat import early_writes
 from tests.compat.releases import RELEASES
 from tests.compat.rolling import Rolling
+from tests.harness import lab, net, verdict
 from tests.robustness.fleet import Fleet, binary
 
 WAYS = ["rolling", "early-writes"]
@@ -49,4 +47,4 @@ if __name__ == "__main__":
     parser.add_argument("--ways", nargs="+", choices=WAYS, default=WAYS)
     chosen = parser.parse_args()
     limits = ["after an upgrade under load, everything is equal; until the version rises, a manager can go back"]
-    lab.run("compat", lambda show: main(show, chosen), limits, namespace=False)
+    verdict.run("compat", lambda show: main(show, chosen), limits, namespace=False)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The Debian package on a fresh machine: a running service, upgrades, and nothing left after a purge.
 
 The machine is a container with systemd as PID 1, made by debootstrap. `make deb` builds
@@ -8,15 +7,9 @@ the package.
 import json
 import os
 import subprocess
-import sys
 
-import lab
-import net
-
-sys.path.insert(0, str(lab.REPO / "tests/deploy"))
-
-import machines  # noqa: E402
-import systemd  # noqa: E402
+from tests.deploy import machines, systemd
+from tests.harness import lab, net, verdict
 
 IMAGE = f"dui-deb-{os.getpid()}"
 
@@ -97,6 +90,7 @@ def votes(machine):
     return {one["id"] for one in alive if one["part"] != "standby"}
 
 
-lab.run("deb", main, namespace=False, limits=[
-    "a fresh machine: installed, it answers; upgraded, it keeps its id and its vote; purged, nothing is left",
-])
+if __name__ == "__main__":
+    verdict.run("deb", main, namespace=False, limits=[
+        "a fresh machine: installed, it answers; upgraded, it keeps its id and its vote; purged, nothing is left",
+    ])

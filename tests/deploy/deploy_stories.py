@@ -1,13 +1,11 @@
-#!/usr/bin/env python3
 """The stories of `make deploy-test` with the binary that is shipped.
 
 Pods are stopped in the order of a kubelet. A service of systemd stops, crashes, hangs and
 shuts down with its machine. Three nested hosts have a Swarm: one is drained, one is lost.
 """
 
-import sys
 
-import lab
+from tests.harness import lab, verdict
 
 STORIES = {
     "kubelet": "pods leave in time, and come back with their votes",
@@ -20,7 +18,8 @@ def main(show):
     lab.need("docker", "install Docker Engine")
     lab.need("debootstrap", "apt-get install debootstrap")
     for name, promise in STORIES.items():
-        show.passes(promise, sys.executable, lab.REPO / f"tests/deploy/{name}.py", lab.binary())
+        show.passes(promise, *lab.module(f"tests.deploy.{name}"), lab.binary())
 
 
-lab.run("deploy-stories", main, namespace=False, limits=list(STORIES.values()))
+if __name__ == "__main__":
+    verdict.run("deploy-stories", main, namespace=False, limits=list(STORIES.values()))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Stories of the files in deploy. They need neither Docker nor a cluster.
 
     files.py [TEST…]
@@ -11,16 +10,13 @@ import json
 import pathlib
 import re
 import subprocess
-import sys
 import unittest
 
 import yaml
 
-REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(REPO / "xtask"))
-import charts  # noqa: E402
-import gotemplate  # noqa: E402
+from xtask import charts, gotemplate
 
+REPO = pathlib.Path(__file__).resolve().parents[2]
 # Ten times as fast as the one in Python, where it is there.
 Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
@@ -87,7 +83,7 @@ class Sizes(unittest.TestCase):
 
 class Chart(unittest.TestCase):
     def test_the_files_for_kubectl_are_what_the_chart_gives(self):
-        done = subprocess.run([REPO / "xtask/chart", "--check"], capture_output=True, text=True)
+        done = subprocess.run(["python3", "-m", "xtask.chart", "--check"], cwd=REPO, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
 
     def test_every_combination_of_values_gives_valid_objects(self):

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The Helm chart by Helm itself: it has no mistakes, and gives the files for kubectl.
 
 Helm 4 and 3 come from PyPI, in packages for another purpose, since other places may not
@@ -16,8 +15,9 @@ import sys
 import tarfile
 import zipfile
 
-import lab
 import yaml
+
+from tests.harness import lab, verdict
 
 CHART = lab.REPO / "deploy/helm/dui"
 # Packages that contain Helm, and the major version in each.
@@ -38,7 +38,7 @@ REFUSED = ["stop.gracePeriod=45", "managers.replicas=2", "workers.kind=Job", "un
 
 def main(show):
     # Not in the directory of the show: programs in memory are often not allowed to run.
-    directory = lab.HERE / "out" / "helm"
+    directory = lab.out() / "helm"
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir()
     objects = {}
@@ -48,7 +48,7 @@ def main(show):
         show.must(version.startswith(f"v{major}."), f"Helm {version}")
         lint = run(helm, "lint", "--strict", CHART)
         show.must(lint.returncode == 0, f"{version}: lint --strict {lint.stdout.strip() if lint.returncode else ''}")
-        same = run(lab.REPO / "xtask/chart", "--check", "--helm", helm)
+        same = run(*lab.module("xtask.chart"), "--check", "--helm", helm)
         show.must(same.returncode == 0, f"{version}: deploy/kubernetes is what the chart gives {same.stderr.strip()}")
         for values in REFUSED:
             done = run(helm, "template", "dui", CHART, "--set", values)
@@ -129,9 +129,10 @@ def run(*argv, **options):
     return subprocess.run([str(argument) for argument in argv], capture_output=True, text=True, **options)
 
 
-lab.run("helm", main, namespace=False, limits=[
-    "Helm 4 and 3: lint --strict is clean, and deploy/kubernetes is what the chart gives",
-    "wrong values are refused; the ServiceMonitor selects the health port",
-    f"every combination of values is valid for Kubernetes {RELEASES[0]} to {RELEASES[-1]}",
-    "hadolint finds nothing in the Dockerfiles",
-])
+if __name__ == "__main__":
+    verdict.run("helm", main, namespace=False, limits=[
+        "Helm 4 and 3: lint --strict is clean, and deploy/kubernetes is what the chart gives",
+        "wrong values are refused; the ServiceMonitor selects the health port",
+        f"every combination of values is valid for Kubernetes {RELEASES[0]} to {RELEASES[-1]}",
+        "hadolint finds nothing in the Dockerfiles",
+    ])

@@ -14,9 +14,9 @@ import subprocess
 import tarfile
 import time
 
-import lab
-import machines
-from containers import docker
+from tests.deploy import machines
+from tests.harness import lab
+from tests.harness.containers import docker
 
 PACKAGES = ["kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "kubernetes-helm", "coredns"]
 HOST, ADDRESS, PODS, SERVICES = "host", "10.244.0.1", "10.244.0.0/24", "10.96.0.0/24"

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Stories of pods, without Kubernetes: containers that are started and stopped as a kubelet does it.
 
     kubelet.py BINARY [TEST…]
@@ -8,7 +7,7 @@ grace period. When a pod is deleted, these things happen in the order of the doc
 the Service loses the endpoint of the pod, the hook runs, and the process gets SIGTERM. The
 process gets SIGKILL when the grace period is over. This period begins with the deletion.
 
-The clients are those of `bench/shows/load`, and need Go.
+The clients are those of `tests/harness/load`, and need Go.
 
 Source: https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/
 """
@@ -29,16 +28,11 @@ import unittest
 
 import yaml
 
+from tests.harness import containers, lab, net, stops
+from tests.harness.containers import docker, state
+from xtask import charts
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(REPO / "bench/shows"), str(REPO / "xtask")]
-
-import charts  # noqa: E402
-import containers  # noqa: E402
-import lab  # noqa: E402
-import net  # noqa: E402
-import stops  # noqa: E402
-from containers import docker, state  # noqa: E402
-
 IMAGE = f"dui-kubelet-{os.getpid()}"
 BINARY = None
 

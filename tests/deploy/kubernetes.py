@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The commands of docs/operating/kubernetes.md work in a real Kubernetes cluster.
 
 The show takes the commands from the page, and does between them what the text says.
@@ -8,15 +7,11 @@ After each section, it checks the result. `tests/deploy/kube.py` has the cluster
 import json
 import os
 import subprocess
-import sys
 import time
 
-import lab
-
-sys.path[:0] = [str(lab.REPO / "tests" / name) for name in ("deploy", "docs")]
-
-import kube  # noqa: E402
-from commands import blocks  # noqa: E402
+from tests.deploy import kube
+from tests.docs.commands import blocks
+from tests.harness import lab, verdict
 
 PAGE = lab.REPO / "docs/operating/kubernetes.md"
 ASK = "kubectl exec dui-manager-0 -- /dui"
@@ -162,5 +157,6 @@ def without_helm(reader):
     reader.type("kubectl rollout status deployment/small", "kubectl exec deployment/small -- /dui leader")
 
 
-lab.run("kubernetes", main, namespace=False, limits=[
-    f"every command of {PAGE.relative_to(lab.REPO)} works in a real cluster, with the result that the page describes"])
+if __name__ == "__main__":
+    verdict.run("kubernetes", main, namespace=False, limits=[
+        f"every command of {PAGE.relative_to(lab.REPO)} works in a real cluster, with the result that the page describes"])

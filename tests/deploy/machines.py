@@ -8,8 +8,8 @@ import pathlib
 import subprocess
 import tempfile
 
-import lab
-from containers import docker
+from tests.harness import lab
+from tests.harness.containers import docker
 
 FLAGS = [
     "--cap-add", "ALL", "--cap-drop", "SYS_RESOURCE", "--security-opt", "seccomp=unconfined",

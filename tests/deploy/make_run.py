@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """In a new clone, `make run` shows three running nodes, `make install` works, and `make test` passes.
 
 The show clones the HEAD of this repository, so uncommitted changes do not count. `make
@@ -18,7 +17,7 @@ import subprocess
 import termios
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 BUILD_S = 1800
 VIEW_S = 10
@@ -128,6 +127,7 @@ def tests_are_green(show, clone, env):
     show.must(result.returncode == 0, f"`make test` passes ({time.time() - started:.0f} s)")
 
 
-lab.run("make-run", main, namespace=False, limits=[
-    "in a clean clone `make run` shows three nodes that see each other, `make install` works, and `make test` passes",
-])
+if __name__ == "__main__":
+    verdict.run("make-run", main, namespace=False, limits=[
+        "in a clean clone `make run` shows three nodes that see each other, `make install` works, and `make test` passes",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The examples in deploy/programs run in one container at a time, with Compose and with Kubernetes.
 
 The show starts the files as they are. Only their base image is another one: it has this machine's BusyBox.
@@ -12,17 +11,12 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
-import lab
-import net
-from containers import COMPOSE, Project, cluster_led, docker, need_image
-
-sys.path.insert(0, str(lab.REPO / "tests" / "deploy"))
-
-import kube  # noqa: E402
+from tests.deploy import kube
+from tests.harness import lab, net, verdict
+from tests.harness.containers import COMPOSE, Project, cluster_led, docker, need_image
 
 FILES = lab.REPO / "deploy" / "programs"
 BASE, IMAGE = (f"dui-{name}-{os.getpid()}" for name in ("busybox", "programs"))
@@ -138,7 +132,8 @@ def with_kubernetes(show, cluster):
     show.say(f"     Kubernetes, nightly: {JOB.search(cluster.until('kubectl logs job/now', JOB.search))[0]}")
 
 
-lab.run("programs", main, namespace=False, limits=[
-    "with Compose and with Kubernetes, one of two containers runs the worker, and one serves the port",
-    f"after its end, the other one does within {NEXT_S} s; the job runs with a token",
-])
+if __name__ == "__main__":
+    verdict.run("programs", main, namespace=False, limits=[
+        "with Compose and with Kubernetes, one of two containers runs the worker, and one serves the port",
+        f"after its end, the other one does within {NEXT_S} s; the job runs with a token",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Debian's Prometheus scrapes three managers: the dashboard has data, and each alert fires when its cause is played.
 
 `promtool` checks the metrics and the alerts. Then Prometheus loads the file of
@@ -14,8 +13,7 @@ import subprocess
 import time
 import urllib.parse
 
-import lab
-import nodes
+from tests.harness import lab, nodes, verdict
 
 MANAGERS = 3
 OBSERVABILITY = lab.REPO / "deploy/observability"
@@ -208,8 +206,9 @@ def until(what, condition, timeout_s):
         time.sleep(0.2)
 
 
-lab.run("prometheus", main, limits=[
-    "promtool finds nothing wrong in the metrics and the alerts",
-    f"every query of the dashboard has data from {MANAGERS} nodes",
-    f"no alert without its cause; with it, each fires within {MINUTE_S_MAX} s, and DuiNoLeader within {NO_LEADER_S_MAX} s",
-])
+if __name__ == "__main__":
+    verdict.run("prometheus", main, limits=[
+        "promtool finds nothing wrong in the metrics and the alerts",
+        f"every query of the dashboard has data from {MANAGERS} nodes",
+        f"no alert without its cause; with it, each fires within {MINUTE_S_MAX} s, and DuiNoLeader within {NO_LEADER_S_MAX} s",
+    ])

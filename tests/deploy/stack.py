@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Stories of the Swarm stack, on a Swarm of this one host.
 
     stack.py BINARY [TEST…]
@@ -22,15 +21,10 @@ import sys
 import time
 import unittest
 
+from tests.harness import containers, lab, net, stops
+from tests.harness.containers import docker
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(REPO / "bench" / "shows"))
-
-import containers  # noqa: E402
-import lab  # noqa: E402
-import net  # noqa: E402
-import stops  # noqa: E402
-from containers import docker  # noqa: E402
-
 NAME = f"dui-stack-{os.getpid()}"
 SCRIPTS = REPO / "deploy/swarm"
 BINARY = None

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Stories of a Swarm of three hosts, each a container with a Docker Engine of its own.
 
     swarm.py BINARY [TEST…]
@@ -17,15 +16,11 @@ import sys
 import time
 import unittest
 
+from tests.deploy import machines
+from tests.harness import containers, lab, net
+from tests.harness.containers import docker
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(REPO / "bench" / "shows"))
-
-import containers  # noqa: E402
-import lab  # noqa: E402
-import machines  # noqa: E402
-import net  # noqa: E402
-from containers import docker  # noqa: E402
-
 IMAGE = f"dui-swarm-{os.getpid()}"
 HOST = f"{IMAGE}-host"
 HOSTS = 3

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The Swarm stack on a Swarm of this one host: how long until there is a leader.
 
 All stories of tests/deploy/stack.py run first. The stack is scaled, updated, rolled back,
@@ -7,12 +6,10 @@ removed and deployed again, and it gets a new key. Nodes outside of the stack se
 
 import os
 import subprocess
-import sys
 import time
 
-import lab
-import net
-from containers import free_subnet, need_image, swarm, swarm_node
+from tests.harness import lab, net, verdict
+from tests.harness.containers import free_subnet, need_image, swarm, swarm_node
 
 SAMPLES = 5
 LEADER_S = 8
@@ -22,7 +19,7 @@ SCRIPTS = lab.REPO / "deploy/swarm"
 
 def main(show):
     need_image()
-    show.passes("the stories of the stack", sys.executable, lab.REPO / "tests/deploy/stack.py", lab.binary(),
+    show.passes("the stories of the stack", *lab.module("tests.deploy.stack"), lab.binary(),
                 "Stack", "Operations")
     os.environ.update({"DUI_STACK": NAME, "DUI_NETWORK": NAME, "DUI_SUBNET": f"{free_subnet()}.0/24"})
     samples = []
@@ -46,7 +43,8 @@ def deployed():
     return time.monotonic() - began
 
 
-lab.run("swarm-one", main, namespace=False, limits=[
-    "the stories of tests/deploy/stack.py hold",
-    f"{SAMPLES} stacks of one host: a leader <= {LEADER_S} s after the deployment began",
-])
+if __name__ == "__main__":
+    verdict.run("swarm-one", main, namespace=False, limits=[
+        "the stories of tests/deploy/stack.py hold",
+        f"{SAMPLES} stacks of one host: a leader <= {LEADER_S} s after the deployment began",
+    ])

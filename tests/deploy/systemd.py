@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Stories of the service: systemd as PID 1 of a container, and our unit.
 
     systemd.py BINARY [TEST…]
@@ -16,17 +15,12 @@ import sys
 import time
 import unittest
 
+from tests.deploy import machines
+from tests.harness import containers, lab, net, stops
+from tests.harness.containers import docker
+from tests.harness.nodes import Node
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(REPO / "bench" / "shows"))
-
-import containers  # noqa: E402
-import lab  # noqa: E402
-import machines  # noqa: E402
-import net  # noqa: E402
-import stops  # noqa: E402
-from containers import docker  # noqa: E402
-from nodes import Node  # noqa: E402
-
 IMAGE = f"dui-systemd-{os.getpid()}"
 MACHINE = f"{IMAGE}-machine"
 SYSTEMD = ["--tmpfs", "/run", "--tmpfs", "/run/lock", "--tmpfs", "/tmp", "--env", "container=docker",

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Docker Compose: a leader at once, workers that scale, and a roll that no client notices.
 
 The image is the one that `make image` builds. During the roll, `load` makes requests with
@@ -15,10 +14,19 @@ import subprocess
 import threading
 import time
 
-import lab
-import net
-from containers import COMPOSE, Found, Load, Project, cluster_led, docker, exit_codes, need_image, outsider
-from stops import Site, Table, Way
+from tests.harness import lab, net, verdict
+from tests.harness.containers import (
+    COMPOSE,
+    Found,
+    Load,
+    Project,
+    cluster_led,
+    docker,
+    exit_codes,
+    need_image,
+    outsider,
+)
+from tests.harness.stops import Site, Table, Way
 
 SAMPLES = 5
 LEADER_S = 2
@@ -181,9 +189,10 @@ class Gaps:
         self._thread.join()
 
 
-lab.run("compose", main, namespace=False, limits=[
-    f"{SAMPLES} starts: all managers know the leader <= {LEADER_S} s after the last container has started",
-    f"workers scale to {', '.join(map(str, SCALED))}, three times: the same managers vote",
-    f"roll of 3 managers and {WORKERS} workers at {RATE} requests/s: none fails; no leader for <= {LEADERLESS_MS} ms",
-    "the key is changed without a restart; `down`, idle and loaded: exit code 0, only `left`, only connections fail",
-])
+if __name__ == "__main__":
+    verdict.run("compose", main, namespace=False, limits=[
+        f"{SAMPLES} starts: all managers know the leader <= {LEADER_S} s after the last container has started",
+        f"workers scale to {', '.join(map(str, SCALED))}, three times: the same managers vote",
+        f"roll of 3 managers and {WORKERS} workers at {RATE} requests/s: none fails; no leader for <= {LEADERLESS_MS} ms",
+        "the key is changed without a restart; `down`, idle and loaded: exit code 0, only `left`, only connections fail",
+    ])

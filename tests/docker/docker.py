@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Containers on a separate network are stopped, killed, disconnected and connected again.
 
 The image is the one of `make image`. Each container runs `dui run` as PID 1, without an
@@ -8,8 +7,8 @@ They begin with the Docker command, so they include Docker's own work.
 
 import time
 
-import lab
-from containers import Town, docker, need_image, state
+from tests.harness import lab, verdict
+from tests.harness.containers import Town, docker, need_image, state
 
 NODES = 3
 SAMPLES = 9
@@ -76,7 +75,8 @@ def cut(show, town):
     show.judge("connect: the last of the others shows `alive`", alive, "ms", worst_max=ALIVE_MS)
 
 
-lab.run("docker", main, namespace=False, limits=[
-    f"{NODES} containers, {SAMPLES} samples each: stop: others show left <= {LEFT_MS} ms, exit 0, gone <= {GONE_MS} ms",
-    f"kill: failed <= {FAILED_MS} ms; disconnect: failed, connect: alive <= {ALIVE_MS} ms",
-])
+if __name__ == "__main__":
+    verdict.run("docker", main, namespace=False, limits=[
+        f"{NODES} containers, {SAMPLES} samples each: stop: others show left <= {LEFT_MS} ms, exit 0, gone <= {GONE_MS} ms",
+        f"kill: failed <= {FAILED_MS} ms; disconnect: failed, connect: alive <= {ALIVE_MS} ms",
+    ])

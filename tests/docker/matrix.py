@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Every way to stop a container: for each part that a node can have, and for all nodes at once.
 
 After SIGTERM, SIGINT, `dui leave`, `docker stop` and ^C, the other nodes show `left`, and
@@ -16,11 +15,10 @@ import subprocess
 import threading
 import time
 
-import lab
-import net
-from containers import USER, Town, docker, exit_codes, need_image, state, together
-from nodes import Node
-from stops import ALL, GONE_S, KILLED_S, PARTS, RATE, Site, Table, Way
+from tests.harness import lab, net, verdict
+from tests.harness.containers import USER, Town, docker, exit_codes, need_image, state, together
+from tests.harness.nodes import Node
+from tests.harness.stops import ALL, GONE_S, KILLED_S, PARTS, RATE, Site, Table, Way
 
 MANAGERS, WORKERS = 3, 2
 # This is long enough to send a second signal while the node drains.
@@ -178,9 +176,10 @@ def main(show):
         town.end()
 
 
-lab.run("matrix", main, namespace=False, limits=[
-    f"{len(WAYS)} ways x {', '.join(PARTS)}, {ALL} x idle, loaded: the right exit code; others show `left`, or know "
-    f"within {KILLED_S} s after SIGQUIT and a second signal",
-    f"at {RATE} requests/s no request fails; if all nodes stop at once, only connections fail (after "
-    "`dui leave`, a node may also refuse requests)",
-])
+if __name__ == "__main__":
+    verdict.run("matrix", main, namespace=False, limits=[
+        f"{len(WAYS)} ways x {', '.join(PARTS)}, {ALL} x idle, loaded: the right exit code; others show `left`, or know "
+        f"within {KILLED_S} s after SIGQUIT and a second signal",
+        f"at {RATE} requests/s no request fails; if all nodes stop at once, only connections fail (after "
+        "`dui leave`, a node may also refuse requests)",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests of containers, with the real Docker Engine, the real Dockerfile and separate networks.
 
     stories.py BINARY [TEST…]
@@ -24,14 +23,10 @@ import sys
 import time
 import unittest
 
+from tests.harness import containers, lab, net
+from tests.harness.containers import docker, state
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(REPO / "bench" / "shows"))
-
-import containers  # noqa: E402
-import lab  # noqa: E402
-import net  # noqa: E402
-from containers import docker, state  # noqa: E402
-
 IMAGE = f"dui-stories-{os.getpid()}"
 BINARY = None
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Commands: runs the commands of the README and of the pages in docs, as a reader would.
 
     commands.py [Pages.test_docs_tutorial …]
@@ -43,12 +42,10 @@ import time
 import unittest
 import zipfile
 
+from tests.docs.given import GIVEN
+from tests.harness.story import Story, binary, lab, net, setUpModule  # noqa: F401
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(REPO / "tests" / "network"))
-
-from given import GIVEN  # noqa: E402
-from story import Story, binary, lab, net, setUpModule  # noqa: E402, F401
-
 SUMMARY = REPO / "docs/SUMMARY.md"
 PAGES = [REPO / "README.md", *sorted(path for path in (REPO / "docs").rglob("*.md") if path != SUMMARY)]
 FENCE = re.compile(r"\s*```([^\s`]*) ?(.*)")
@@ -382,10 +379,9 @@ class Words(unittest.TestCase):
 
     def test_a_block_that_is_not_run_names_the_test_that_runs_its_commands(self):
         for place, reason in not_run():
-            tests = [f"bench/shows/{name}" for name in re.findall(r"the show ([\w-]+)", reason)]
-            tests += re.findall(r"[\w/-]*tests/[\w/-]+\.(?:py|rs)", reason)
+            tests = re.findall(r"[\w/-]*(?:tests|bench)/[\w/-]+\.(?:py|rs)", reason)
             with self.subTest(place):
-                self.assertTrue(tests, "run the block, or name the show or the test file that runs its commands")
+                self.assertTrue(tests, "run the block, or name the test file that runs its commands")
                 self.assertEqual([test for test in tests if not (REPO / test).is_file()], [])
 
     def test_the_site_has_every_page(self):

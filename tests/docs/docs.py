@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The documents: the commands of the README and the pages in docs work, and every link leads somewhere.
 
 This show runs each block of commands, unless another test or show runs the same
@@ -10,11 +9,10 @@ checks that the named tests exist. It does not run them.
 
 import os
 import pathlib
-import sys
 
-import lab
+from tests.harness import lab, verdict
 
-COMMANDS = lab.REPO / "tests/docs/commands.py"
+COMMANDS = lab.module("tests.docs.commands")
 LINKS = ["cargo", "test", "--quiet", "--workspace", "--test", "tidy", "links_in_documents_lead_somewhere"]
 
 
@@ -24,12 +22,13 @@ def main(show):
     for program in ("jq", "openssl", "etcdctl"):
         lab.need(program, "make tools")
     environment = dict(os.environ, DUI_BIN=str(pathlib.Path(show.binary).resolve()))
-    show.passes("the commands work", sys.executable, COMMANDS, env=environment)
-    show.passes("the blocks that did not run are listed", sys.executable, COMMANDS, "--list")
+    show.passes("the commands work", *COMMANDS, env=environment)
+    show.passes("the blocks that did not run are listed", *COMMANDS, "--list")
     show.passes("every link leads somewhere", *LINKS, cwd=lab.REPO)
 
 
-lab.run("docs", main, limits=[
-    "every block of commands in README.md and docs works here, or names another test or show that runs its commands",
-    "every link in a document leads somewhere",
-])
+if __name__ == "__main__":
+    verdict.run("docs", main, limits=[
+        "every block of commands in README.md and docs works here, or names another test or show that runs its commands",
+        "every link in a document leads somewhere",
+    ])

@@ -4,9 +4,8 @@ import json
 import os
 import time
 
-import lab
-import wire
-from cases import case
+from tests.harness import cases, lab, wire
+from tests.harness.cases import case
 
 DAY_MS = 86_400_000
 
@@ -177,3 +176,7 @@ def replayed(case):
     case.must(listed == is_, f"the list, too: {listed}")
     others = [line.get("replayed") for node in nodes[:2] for line in node.events("user_event")]
     case.must(others == [False] * 8, f"the other nodes mark no event as replayed: {others}")
+
+
+if __name__ == "__main__":
+    cases.run("clocks", __doc__)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Every 5 s, one of three nodes is killed. In between, hosts are cut off. No
 acknowledged write may be lost.
 
@@ -14,8 +13,7 @@ import random
 import threading
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 HOSTS = 3
 WRITES_PER_S = 2_000
@@ -121,7 +119,8 @@ def everything(node):
         cursor = f"&cursor={page['cursor']}"
 
 
-lab.run("kill-loop", main, limits=[
-    f"{HOSTS} nodes, {WRITES_PER_S:,} writes/s, kill -9 every {KILL_EVERY_S} s for {LASTS_S} s, cuts between",
-    f"no acknowledged write is lost; all nodes are equal within {EQUAL_S_MAX} s of the last write",
-])
+if __name__ == "__main__":
+    verdict.run("kill-loop", main, limits=[
+        f"{HOSTS} nodes, {WRITES_PER_S:,} writes/s, kill -9 every {KILL_EVERY_S} s for {LASTS_S} s, cuts between",
+        f"no acknowledged write is lost; all nodes are equal within {EQUAL_S_MAX} s of the last write",
+    ])

@@ -5,8 +5,8 @@ import json
 import pathlib
 import time
 
-from cases import case
-import lab
+from tests.harness import cases
+from tests.harness.cases import case
 
 ALONE = ("--discovery", "none")
 
@@ -139,3 +139,7 @@ def full(stage):
     status, _ = answer(again, "DELETE", f"/v1/shared/{key(13_998)}")
     stage.must(status == 200, f"with more room a delete is taken again: {status}")
     stage.must(metrics(again)["tombstones"] == held["tombstones"] + 2, "and nothing was forgotten")
+
+
+if __name__ == "__main__":
+    cases.run("tombstones", __doc__)

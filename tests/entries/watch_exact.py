@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A hundred watches must report each of 10,000 changes once and in order, through three
 leader changes and a compaction.
 
@@ -9,8 +8,7 @@ killed three times, and the history is compacted. `etcd-load/exact.go` compares 
 reported changes with the answers to the writes.
 """
 
-import lab
-import stores
+from tests.harness import lab, stores, verdict
 
 CHANGES = 10_000
 WORKERS = 3
@@ -59,7 +57,8 @@ def compact(place):
     return revision
 
 
-lab.run("watch-exact", main, namespace=False, limits=[
-    f"{CHANGES:,} changes through {LEADERS} ends of a leader and a compaction, on 100 watches at {3 + WORKERS} nodes:",
-    "each watch tells each change once, in order",
-])
+if __name__ == "__main__":
+    verdict.run("watch-exact", main, namespace=False, limits=[
+        f"{CHANGES:,} changes through {LEADERS} ends of a leader and a compaction, on 100 watches at {3 + WORKERS} nodes:",
+        "each watch tells each change once, in order",
+    ])

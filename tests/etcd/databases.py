@@ -17,9 +17,7 @@ import shutil
 import signal
 import typing
 
-import lab
-import net
-import nodes
+from tests.harness import lab, net, nodes
 
 PROGRAMS = pathlib.Path("/usr/lib/postgresql/15/bin")
 # PostgreSQL refuses to run as root.
@@ -57,7 +55,7 @@ class Database:
         self.start()
         file = directory / f"{self.name}.beats"
         file.touch()
-        self.beat = show.spawn(host.inside(lab.DEBIAN_PYTHON, lab.HERE / "beat.py", host.ip, file))
+        self.beat = show.spawn(host.inside(lab.DEBIAN_PYTHON, lab.REPO / "tests/etcd/beat.py", host.ip, file))
         self._file, self._beats = open(file, encoding="ascii"), []
 
     def start(self):

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Etcd's own end-to-end tests pass on dui. So do the tests of three clients that pass on etcd.
 
 Debian has the tests of etcd 3.4. They start dui by `etcd-shim/etcd`, with the number of
@@ -20,9 +19,8 @@ import sys
 import tarfile
 import time
 
-import lab
-import stores
-from suites import ETCD3GW, PASSED, PYTEST, Suite, compare, output
+from tests.etcd.suites import ETCD3GW, PASSED, PYTEST, Suite, compare, output
+from tests.harness import lab, stores, verdict
 
 TESTS = """
 TestCtlV3Alarm TestCtlV3Compact TestCtlV3CompactPhysical TestCtlV3Defrag TestCtlV3Elect TestCtlV3EndpointHealth
@@ -53,7 +51,7 @@ def main(show):
     lab.need("etcdctl", "apt-get install etcd-client")
     lab.need("b3sum", "apt-get install b3sum")
     lab.need("curl", "apt-get install curl")
-    directory = lab.HERE / "out" / "etcd-e2e"
+    directory = lab.out() / "etcd-e2e"
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
     program = etcds_tests()
@@ -69,7 +67,7 @@ def own(show, program):
     """Runs the tests of etcd. Each test has its own process namespace, which ends with it."""
     binaries = show.dir / "bin"
     binaries.mkdir()
-    (binaries / "etcd").symlink_to(lab.HERE / "etcd-shim" / "etcd")
+    (binaries / "etcd").symlink_to(lab.REPO / "tests/etcd/etcd-shim/etcd")
     (binaries / "etcdctl").symlink_to(shutil.which("etcdctl"))
     certificates = stores.GO_SOURCES / "src/go.etcd.io/etcd/integration/fixtures"
     environment = os.environ | {"DUI_BIN": str(pathlib.Path(show.binary).resolve()), "TMPDIR": str(show.dir)}
@@ -145,7 +143,8 @@ def etcd_client(show):
     return Suite("etcd-client", argv, r"^test (\w+) \.\.\. ok$", copy, without=ADMINISTRATION)
 
 
-lab.run("etcd-e2e", main, namespace=False, limits=[
-    f"{len(TESTS)} of etcd's own end-to-end tests pass, unchanged, on clusters of the size that each asks for",
-    "all tests of etcd3gw, python-etcd3 and etcd-client that pass on etcd pass on three managers, through a worker",
-])
+if __name__ == "__main__":
+    verdict.run("etcd-e2e", main, namespace=False, limits=[
+        f"{len(TESTS)} of etcd's own end-to-end tests pass, unchanged, on clusters of the size that each asks for",
+        "all tests of etcd3gw, python-etcd3 and etcd-client that pass on etcd pass on three managers, through a worker",
+    ])

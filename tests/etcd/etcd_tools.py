@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Etcd's own command and OpenStack's library tooz use locks and elections of dui as they use those of etcd.
 
 The stories with etcdctl 3.4 and 3.5 first run on three members of etcd, which proves that they are right. Then they
@@ -11,10 +10,8 @@ import signal
 import subprocess
 import sys
 
-import lab
-import net
-import stores
-from suites import ETCD3GW, ETCD_PORT, PASSED, PYTEST, Suite, compare
+from tests.etcd.suites import ETCD3GW, ETCD_PORT, PASSED, PYTEST, Suite, compare
+from tests.harness import lab, net, stores, verdict
 
 TOOZ = "tooz==9.2.0"
 WITHIN_S = 10
@@ -144,7 +141,7 @@ def mirror(source, copy, prefix):
 
 def tooz():
     """The tests of tooz for groups, leaders and locks, with its driver for etcd3gw."""
-    packages = lab.HERE / "out" / "etcd-tools"
+    packages = lab.out() / "etcd-tools"
     shutil.rmtree(packages, ignore_errors=True)
     # The tests import the drivers for other stores, too.
     others = "sysv_ipc", "pymemcache", "redis"
@@ -156,7 +153,8 @@ def tooz():
                  TOOZ_TEST_URL=f"etcd3+http://localhost:{ETCD_PORT}?api_version=v3")
 
 
-lab.run("etcd-tools", main, namespace=False, limits=[
-    "etcdctl 3.4 and 3.5: lock and elect work on dui as on etcd, and make-mirror works both ways",
-    "all tests of tooz that pass on etcd pass on three managers, through a worker",
-])
+if __name__ == "__main__":
+    verdict.run("etcd-tools", main, namespace=False, limits=[
+        "etcdctl 3.4 and 3.5: lock and elect work on dui as on etcd, and make-mirror works both ways",
+        "all tests of tooz that pass on etcd pass on three managers, through a worker",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A million keys move from etcd into dui, and back into another etcd, while programs write to them.
 
 `dui migrate` is killed once while it copies, and goes on where it was. When it follows the changes, the programs stop,
@@ -17,9 +16,7 @@ import tempfile
 import threading
 import time
 
-import lab
-import nodes
-import stores
+from tests.harness import lab, nodes, stores, verdict
 
 KEYS = 1_000_000
 WRITERS, PUTS_EACH, KEYS_EACH = 12, 50, 1_000
@@ -41,7 +38,7 @@ def main(show):
     show.binary = lab.binary()
     lab.enter_namespace()
     # On the disk of the repository; the show's own directory is in memory.
-    disk = pathlib.Path(tempfile.mkdtemp(prefix="migrate-", dir=lab.HERE / "out"))
+    disk = pathlib.Path(tempfile.mkdtemp(prefix="migrate-", dir=lab.out()))
     try:
         etcd = stores.Etcd(show, 1, disk / "etcd", 21_000)
         dui = stores.Dui(show, 3, disk / "dui", 20_000)
@@ -161,7 +158,8 @@ def coded(octets):
     return base64.b64encode(octets).decode()
 
 
-lab.run("migrate", main, namespace=False, limits=[
-    f"{KEYS:,} keys from etcd into dui and back, with at least {PUTS_MIN} puts a second: both sides are equal",
-    f"the programs that write pause for at most {PAUSE_S_MAX} s",
-])
+if __name__ == "__main__":
+    verdict.run("migrate", main, namespace=False, limits=[
+        f"{KEYS:,} keys from etcd into dui and back, with at least {PUTS_MIN} puts a second: both sides are equal",
+        f"the programs that write pause for at most {PAUSE_S_MAX} s",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Patroni keeps one primary of PostgreSQL with dui as it does with etcd.
 
 There are three hosts. On each one is a member of the store and a PostgreSQL with Patroni. The primary is killed again
@@ -25,15 +24,13 @@ import subprocess
 import tempfile
 import time
 
-import databases
-import lab
-import net
-import stores
+from tests.etcd import databases
+from tests.harness import lab, net, stores, verdict
 
 NEW = "4.1.5"
 HOSTS = 3
 STORE_PORT = 2_379
-KILLS, CUTS, SWITCHES = int(lab.amount("SHOW_KILLS", 20)), 5, 15
+KILLS, CUTS, SWITCHES = int(verdict.amount("SHOW_KILLS", 20)), 5, 15
 MEDIAN_TIMES_MAX, WORST_TIMES_MAX = 1.05, 1.25
 # Shorter times are those of the machine.
 PAUSE_S_MIN = 0.5
@@ -210,8 +207,9 @@ def compare(show, version, ours, theirs):
                       f"at most {times} times that")
 
 
-lab.run("patroni", main, namespace=False, limits=[
-    f"Debian's Patroni and {NEW}, {HOSTS} PostgreSQL 15 each; {KILLS} times kill -9 of the primary, and of the leader "
-    "of the store, and cuts: never two primaries",
-    f"the time without a primary: median <= {MEDIAN_TIMES_MAX} times that with etcd, worst <= {WORST_TIMES_MAX} times",
-])
+if __name__ == "__main__":
+    verdict.run("patroni", main, namespace=False, limits=[
+        f"Debian's Patroni and {NEW}, {HOSTS} PostgreSQL 15 each; {KILLS} times kill -9 of the primary, and of the leader "
+        "of the store, and cuts: never two primaries",
+        f"the time without a primary: median <= {MEDIAN_TIMES_MAX} times that with etcd, worst <= {WORST_TIMES_MAX} times",
+    ])

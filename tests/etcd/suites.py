@@ -4,8 +4,7 @@ import os
 import re
 import subprocess
 
-import lab
-import stores
+from tests.harness import lab, stores
 
 SUITE_S = 1_800
 ETCD_PORT = 2_379

@@ -21,8 +21,8 @@ import subprocess
 import tempfile
 import time
 
-import lab
-from nodes import FellShort, Node
+from tests.harness import lab
+from tests.harness.nodes import FellShort, Node
 
 # The user of the image. Only this user may read the key.
 USER = 65532
@@ -238,7 +238,7 @@ def load_program():
     lab.need("go", "apt-get install golang-go")
     # Do not put the program into the directory of the show. This directory
     # is in memory, where programs are often not allowed to run.
-    program = lab.HERE / "out" / "load"
+    program = lab.out() / "load"
     environment = {**os.environ, "CGO_ENABLED": "0", "GOPROXY": "off", "GOFLAGS": "-mod=mod"}
     subprocess.run(["go", "build", "-o", program, "."], cwd=lab.HERE / "load", env=environment, check=True)
     return program

@@ -9,7 +9,7 @@ import http.client
 import socket
 import time
 
-import lab
+from tests.harness import lab
 
 ASK_S = 10
 

@@ -14,8 +14,7 @@ import shutil
 import signal
 import time
 
-import lab
-import net
+from tests.harness import lab, net
 
 PORT = "7777"
 MANAGERS = 5

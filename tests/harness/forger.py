@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Forger: sends ICMP errors "port unreachable" with forged senders, from a host without the key.
 
     forger.py PER_SECOND FINGERPRINT VICTIM TARGET...

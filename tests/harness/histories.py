@@ -17,8 +17,7 @@ import subprocess
 import threading
 import time
 
-import lab
-import net
+from tests.harness import lab, net
 
 CLIENT_PORT = 7777
 CLIENTS_EACH = 2

@@ -8,29 +8,23 @@ sample, a show only checks the sizes of the files.
 
 Each show runs in its own network namespace, which ends with the show. So the show
 counts no other traffic, and its nodes find no other cluster.
-
-The exit code of a show is 0 if it passes, 1 if it fails, and 2 if it cannot run. Its
-whole output is stored in `bench/shows/out/NAME.txt`.
 """
 
 import base64
 import ctypes
-import datetime
 import fcntl
 import os
 import pathlib
-import platform
 import shutil
 import signal
 import socket
-import statistics
 import struct
 import subprocess
 import sys
 import tempfile
 import time
 
-from nodes import Cluster, FellShort, Process, listed
+from tests.harness.nodes import Cluster, FellShort, Process, listed
 
 HERE = pathlib.Path(__file__).resolve().parent
 REPO = HERE.parent.parent
@@ -40,8 +34,6 @@ ROLES = ("read", "write", "admin")
 CERTIFICATE_ROLE = "write"
 # Only this Python has the modules of Debian's packages.
 DEBIAN_PYTHON = "/usr/bin/python3"
-# The reasons why this run is only a trial. See `amount`.
-_trials = []
 
 
 class CannotRun(Exception):
@@ -103,124 +95,6 @@ class Stage:
             process.signal(signal.SIGKILL)
         for process in self.processes:
             process.wait(5)
-
-
-class Show(Stage):
-    """One run of a show: its output, its processes and its result."""
-
-    def __init__(self, name, limits):
-        super().__init__(name)
-        self.name = name
-        self.failures = []
-        out = HERE / "out"
-        out.mkdir(exist_ok=True)
-        self._file = open(out / f"{name}.txt", "w", encoding="utf-8")
-        now = datetime.datetime.now(datetime.timezone.utc)
-        self.say(f"# {name} · {now:%Y-%m-%d %H:%M:%S} UTC · commit {commit()}")
-        self.say(f"# {platform.system()} {platform.release()} {platform.machine()} · "
-                 f"{len(os.sched_getaffinity(0))} cores")
-        for limit in limits:
-            self.say(f"# limit: {limit}")
-
-    def say(self, text=""):
-        """Prints a line, and stores it."""
-        print(text, flush=True)
-        self._file.write(text + "\n")
-        self._file.flush()
-
-    def must(self, holds, text):
-        """Records whether a condition holds."""
-        self.say(f"{'ok  ' if holds else 'SHORT'} {text}")
-        if not holds:
-            self.failures.append(text)
-
-    def passes(self, what, *argv, **options):
-        """Runs tests, which must pass. Prints each line of their output at once."""
-        tests = subprocess.Popen([str(arg) for arg in argv], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                 stderr=subprocess.STDOUT, text=True, **options)
-        try:
-            for line in tests.stdout:
-                self.say(f"     {line.rstrip()}")
-        except KeyboardInterrupt:
-            # The tests then end the processes that they have started.
-            tests.terminate()
-            raise
-        finally:
-            tests.wait()
-        self.must(tests.returncode == 0, what)
-
-    def judge(self, what, samples, unit, median_max=None, worst_max=None):
-        """Prints every sample. Checks that the median and the largest sample
-        are within their limits.
-        """
-        self.say(f"     {what}: " + " ".join(f"{sample:.1f}" for sample in samples) + f" {unit}")
-        median, worst = statistics.median(samples), max(samples)
-        summary = f"{what}: median {median:.1f}, worst {worst:.1f} {unit} of {len(samples)}"
-        if median_max is not None:
-            self.must(median <= median_max, f"{summary}; limit of the median {median_max} {unit}")
-        if worst_max is not None:
-            self.must(worst <= worst_max, f"{summary}; limit of the worst {worst_max} {unit}")
-
-    def cluster(self, **options):
-        """Creates an empty cluster (see `Cluster`)."""
-        return Cluster(self, **options)
-
-    def grown(self, workers, cluster=None):
-        """Starts an encrypted cluster with this number of workers. Waits until all see one another.
-        """
-        cluster = cluster or self.cluster(key=self.key_file())
-        seed = cluster.start()
-        cluster.wait("the seed is ready", lambda: seed.ready, 10)
-        for _ in range(workers - 1):
-            cluster.start("--join", seed.peer)
-        cluster.wait_all_see_all(60)
-        return cluster
-
-    def end(self):
-        """Ends every process of the show. Keeps the logs only if the show has failed."""
-        self.end_processes()
-        if self.failures:
-            self.say(f"     logs are kept in {self.dir}")
-        else:
-            shutil.rmtree(self.dir, ignore_errors=True)
-
-
-def run(name, main, limits, namespace=True):
-    """Runs a show, prints its result, and exits.
-
-    With `namespace`, the show gets the release binary and its own network.
-    """
-    # Treat SIGTERM like Ctrl-C. So the nodes of the show always end with it.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    show = Show(name, limits)
-    try:
-        if namespace:
-            show.binary = binary()
-            enter_namespace()
-        main(show)
-        for trial in _trials:
-            show.must(False, trial)
-    except FellShort as short:
-        show.must(False, str(short))
-    except KeyboardInterrupt:
-        show.must(False, "interrupted before the end")
-    except (CannotRun, OSError, subprocess.CalledProcessError) as missing:
-        show.say(f"cannot run: {missing}")
-        sys.exit(2)
-    finally:
-        show.end()
-    show.say(f"{name}: " + ("FALLS SHORT" if show.failures else "holds"))
-    sys.exit(1 if show.failures else 0)
-
-
-def amount(variable, full):
-    """How much a show does: `full`, or the value of this variable. If the value is lower than
-    `full`, the run is only a trial, and the show does not hold.
-    """
-    value = float(os.environ.get(variable, full))
-    if value < full:
-        _trials.append(f"{variable}={value:g} makes this a trial: {full:g} count")
-    return value
 
 
 def binary():
@@ -286,6 +160,13 @@ def target():
     return pathlib.Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
 
 
+def out() -> pathlib.Path:
+    """The directory for the output of programs, and for the tools that they fetch or build."""
+    path = target().resolve() / "out"
+    path.mkdir(parents=True, exist_ok=True)
+    return path
+
+
 def example(name):
     """Builds an example of a crate."""
     return test_build() / "examples" / name
@@ -316,6 +197,11 @@ def pip(*arguments):
         raise CannotRun(f"pip: {done.stderr.strip()[-300:]}")
 
 
+def module(name: str) -> list[str]:
+    """The command that runs a module of this repository, from any directory."""
+    return ["/usr/bin/env", f"PYTHONPATH={REPO}", sys.executable, "-m", name]
+
+
 def bearer(token_file):
     """The header for a request with the token in this file."""
     return {"Authorization": f"Bearer {token_file.read_text().strip()}"}
@@ -331,14 +217,6 @@ def debian_modules(*modules, remedy):
     """Fails if Debian's Python lacks one of these modules."""
     if subprocess.run([DEBIAN_PYTHON, "-c", f"import {', '.join(modules)}"], capture_output=True).returncode != 0:
         raise CannotRun(f"modules of {DEBIAN_PYTHON} are missing: {remedy}")
-
-
-def commit():
-    """The current commit. Also says whether files differ from it."""
-    def git(*args):
-        return subprocess.run(["git", *args], cwd=REPO, capture_output=True, text=True).stdout.strip()
-    changed = git("status", "--porcelain", "--untracked-files=no", "--", ":!bench/shows/out")
-    return (git("rev-parse", "--short=12", "HEAD") or "unknown") + (" with changes" if changed else "")
 
 
 def enter_namespace():

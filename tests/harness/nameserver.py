@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A name server with one name: `nameserver.py ADDRESS NAME ADDRESS…`.
 
 Over UDP, it sends up to 512 bytes, and marks longer answers as truncated. Over TCP, it

@@ -24,8 +24,8 @@ import subprocess
 import threading
 import time
 
-import lab
-from nodes import Cluster, Node
+from tests.harness import lab
+from tests.harness.nodes import Cluster, Node
 
 BRIDGE = "br0"
 NEW_NET = 0x40000000

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Relay: a cable with delay, jitter and reordering, for kernels without netem.
 
     relay.py ONE OTHER SEED DELAY_MS JITTER_MS REORDER DUPLICATE

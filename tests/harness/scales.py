@@ -17,7 +17,7 @@ import statistics
 import time
 import urllib.request
 
-from nodes import FellShort
+from tests.harness.nodes import FellShort
 
 # The time from the start of a process to its measurement. The process then has no more work.
 SETTLE_S = 2

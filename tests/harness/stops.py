@@ -15,9 +15,9 @@ import subprocess
 import time
 import typing
 
-import lab
-from containers import Load, together
-from nodes import FellShort
+from tests.harness import lab
+from tests.harness.containers import Load, together
+from tests.harness.nodes import FellShort
 
 PARTS = "leader", "follower", "worker"
 # The part in a row if all nodes of the site stop at once.

@@ -3,16 +3,12 @@
 import os
 import pathlib
 import shutil
-import sys
 import time
 import unittest
 
+from tests.harness import lab, net
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(REPO / "bench" / "shows"))
-
-import lab  # noqa: E402
-import net  # noqa: E402
-
 PEER_PORT = 7781
 
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Fifty processes of five kinds take the same lock in turn, whatever happens to the managers and to them.
 
 They are `dui lock`, `etcdctl lock`, the examples `lock` of the clients for Go and Python, and python-etcd3, whose locks
@@ -20,13 +19,9 @@ import shutil
 import signal
 import typing
 
-import faults
-import lab
-import net
-import nodes
-import stores
+from tests.harness import faults, lab, net, nodes, stores, verdict
 
-MINUTES = lab.amount("SHOW_MINUTES", 30)
+MINUTES = verdict.amount("SHOW_MINUTES", 30)
 # The show prints its results so far each time after this many minutes.
 PART_MINUTES = 5
 LOCKERS_EACH = 10
@@ -90,13 +85,13 @@ def lockers(show):
         "go": [lab.go_example("lock"), NODE, NAME],
         "python": [*lab.python_client(), python, NODE, NAME],
         "etcdctl": [shutil.which("etcdctl"), "--endpoints", NODE, "lock", NAME, "--", "sh", "-c", WITH_TOKEN, "sh"],
-        "etcd3": [lab.DEBIAN_PYTHON, lab.HERE / "locker.py", HOST, faults.PORT, NAME],
+        "etcd3": [lab.DEBIAN_PYTHON, lab.REPO / "tests/locks/locker.py", HOST, faults.PORT, NAME],
     }
 
 
 def start(show, host, kind, argv, store):
     """A process that takes the lock again and again. Its children are in its process group."""
-    holder = [lab.DEBIAN_PYTHON, "-IS", lab.HERE / "holder.py", store, kind]
+    holder = [lab.DEBIAN_PYTHON, "-IS", lab.REPO / "tests/locks/holder.py", store, kind]
     return show.spawn(host.inside("/bin/sh", "-c", AGAIN, "sh", *argv, *holder), show.dir / f"{kind}.log")
 
 
@@ -173,8 +168,9 @@ def late(writes):
     return found
 
 
-lab.run("exclusion", main, limits=[
-    f"{5 * LOCKERS_EACH} lockers of 5 kinds, {MINUTES:g} minutes of faults: no write is accepted after one of a later "
-    "holder; without tokens, some would be",
-    f"a lock that is released belongs to the next one within {FREE_MS_MAX} ms",
-])
+if __name__ == "__main__":
+    verdict.run("exclusion", main, limits=[
+        f"{5 * LOCKERS_EACH} lockers of 5 kinds, {MINUTES:g} minutes of faults: no write is accepted after one of a later "
+        "holder; without tokens, some would be",
+        f"a lock that is released belongs to the next one within {FREE_MS_MAX} ms",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Ten thousand clients wait for one lock. The cluster goes on, and each client gets the lock in its turn.
 
 All clients ask at once. Half of them use dui's client, and the others use etcd's lock service. While they wait, other
@@ -8,9 +7,7 @@ clients put values, and the leader is killed. `etcd-load/queue.go` checks the or
 import signal
 import time
 
-import lab
-import scales
-import stores
+from tests.harness import lab, scales, stores, verdict
 
 WAITERS = 10_000
 CLIENTS = 4
@@ -57,7 +54,8 @@ def report(show, what, dui, clients):
               f"managers have {memory} MiB; {told['failed']} puts failed {told['first']}")
 
 
-lab.run("waiters", main, namespace=False, limits=[
-    f"{WAITERS:,} clients wait for one lock, through kill -9 of the leader: each gets it in the order of the tokens",
-    "meanwhile no put of other clients fails, and nobody is suspected",
-])
+if __name__ == "__main__":
+    verdict.run("waiters", main, namespace=False, limits=[
+        f"{WAITERS:,} clients wait for one lock, through kill -9 of the leader: each gets it in the order of the tokens",
+        "meanwhile no put of other clients fails, and nobody is suspected",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Three nodes with `--expect 3` must create exactly one cluster, in 200 rounds with random faults.
 
 Each node has its own host on one network. In each round, the nodes start in a random
@@ -15,8 +14,7 @@ import random
 import shutil
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 ROUNDS = int(os.environ.get("BOOTSTRAP_ROUNDS", "200"))
 TROUBLE_S = 2.0
@@ -123,7 +121,8 @@ def wipe(show, host):
     shutil.rmtree(show.dir / f"data-{host.number}", ignore_errors=True)
 
 
-lab.run("bootstrap-200", main, limits=[
-    f"three `dui run --expect 3`, {ROUNDS} times, wiped and kept directories, any order, delays, kills, cuts:",
-    f"one cluster each time, never stuck: all know its leader <= {FORMED_S_MAX} s after all are connected",
-])
+if __name__ == "__main__":
+    verdict.run("bootstrap-200", main, limits=[
+        f"three `dui run --expect 3`, {ROUNDS} times, wiped and kept directories, any order, delays, kills, cuts:",
+        f"one cluster each time, never stuck: all know its leader <= {FORMED_S_MAX} s after all are connected",
+    ])

@@ -9,8 +9,8 @@ import signal
 import threading
 import time
 
-import lab
-from cases import case
+from tests.harness import cases, lab
+from tests.harness.cases import case
 
 NOBODY = 65534
 
@@ -346,3 +346,7 @@ def too_full_for_the_log(case):
     time.sleep(3)
     cluster.read()
     case.must(len(ann.events("group_resumed")) == 1, "with room again group_resumed once")
+
+
+if __name__ == "__main__":
+    cases.run("disk", __doc__)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A manager is killed a thousand times while it writes records. It must always start
 again, and lose no committed record.
 
@@ -17,7 +16,7 @@ import shutil
 import threading
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 KILLS = int(os.environ.get("MANAGER_KILLS", "1000"))
 START_S_MAX = 10
@@ -171,7 +170,8 @@ def request(node, method, path):
         connection.close()
 
 
-lab.run("manager-kills", main, limits=[
-    f"{KILLS} kill -9 restarts of a manager at random moments under log traffic: always starts",
-    "never loses a committed record",
-])
+if __name__ == "__main__":
+    verdict.run("manager-kills", main, limits=[
+        f"{KILLS} kill -9 restarts of a manager at random moments under log traffic: always starts",
+        "never loses a committed record",
+    ])

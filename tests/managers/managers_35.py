@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Three managers become five and then three again. They are replaced, get other
 addresses, and lose their majority.
 
@@ -11,8 +10,7 @@ import os
 import shutil
 import subprocess
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 FLAGS = ("--expect", "3")
 
@@ -167,8 +165,9 @@ class Town:
             shutil.rmtree(self.show.dir / f"data-{number}")
 
 
-lab.run("managers-35", main, limits=[
-    "3 to 5 to 3 managers, then each is replaced: the right ones vote, one leads, the cluster stays the same",
-    "SIGTERM to all and a restart at swapped addresses: the same cluster, one leader in each term",
-    "2 of 3 disks lost and `dui recover`: a new cluster, tokens above; refused where a majority lives",
-])
+if __name__ == "__main__":
+    verdict.run("managers-35", main, limits=[
+        "3 to 5 to 3 managers, then each is replaced: the right ones vote, one leads, the cluster stays the same",
+        "SIGTERM to all and a restart at swapped addresses: the same cluster, one leader in each term",
+        "2 of 3 disks lost and `dui recover`: a new cluster, tokens above; refused where a majority lives",
+    ])

@@ -12,8 +12,8 @@ import signal
 import threading
 import time
 
-import lab
-from cases import case
+from tests.harness import cases, lab
+from tests.harness.cases import case
 
 FLAGS = ("--expect", "3", "--voters-max", "3")
 
@@ -324,3 +324,7 @@ def wrapped(stage, before):
     path.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     path.chmod(0o700)
     return str(path)
+
+
+if __name__ == "__main__":
+    cases.run("raft", __doc__)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The nodes of a cluster end and start again, one after another. There must always be a leader.
 
 Four clusters run side by side, each in its own network namespace. Two of them, with
@@ -15,7 +14,7 @@ import random
 import tempfile
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 ROUNDS = 200
 APART_S = 1.0
@@ -145,8 +144,9 @@ def wait_for_leader(cluster, token, timeout_s):
     return cluster.wait("all name one leader that lives", named, timeout_s)
 
 
-lab.run("restarts", main, limits=[
-    f"{len(CLUSTERS)} clusters, {ROUNDS} rounds each, nodes end and come back {APART_S:.0f} s apart: "
-    f"all that are left name a leader that lives, worst <= {lab.ms(LEADER_S):.0f} ms",
-    "fencing tokens never go back",
-])
+if __name__ == "__main__":
+    verdict.run("restarts", main, limits=[
+        f"{len(CLUSTERS)} clusters, {ROUNDS} rounds each, nodes end and come back {APART_S:.0f} s apart: "
+        f"all that are left name a leader that lives, worst <= {lab.ms(LEADER_S):.0f} ms",
+        "fencing tokens never go back",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A cluster of the build before is upgraded: all nodes at once, and one after the other.
 
 The build before is the commit `BEFORE`, or the binary that `DUI_OLD` names.
@@ -19,8 +18,7 @@ import shutil
 import subprocess
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 # The last commit in which a task of the node did the work of `Manager`.
 BEFORE = "ceb9ee2a"
@@ -221,8 +219,9 @@ class Fleet:
             shutil.rmtree(self.show.dir / f"data-{slot}")
 
 
-lab.run("upgrade", main, namespace=False, limits=[
-    f"{MANAGERS} managers start with this build on the directories of the build before: "
-    "the same nodes and cluster, every entry, no lower token",
-    f"{MANAGERS} managers and {WORKERS} workers are replaced one by one: both builds agree on members, leader and entries",
-])
+if __name__ == "__main__":
+    verdict.run("upgrade", main, namespace=False, limits=[
+        f"{MANAGERS} managers start with this build on the directories of the build before: "
+        "the same nodes and cluster, every entry, no lower token",
+        f"{MANAGERS} managers and {WORKERS} workers are replaced one by one: both builds agree on members, leader and entries",
+    ])

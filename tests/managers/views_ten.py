@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Ten members are killed at the same time. There must be one new view, the same on every node.
 
 There are three managers and 24 workers. First, ten workers are killed at the same time.
@@ -6,8 +5,7 @@ Then ten more workers are killed, and the leader right after them. The show comp
 views that the nodes report.
 """
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 MANAGERS = 3
 WORKERS = 24
@@ -92,7 +90,8 @@ def same(show, cluster, when):
               + (": " + ", ".join(wrong[:5]) if wrong else ""))
 
 
-lab.run("views-ten", main, limits=[
-    f"{AT_ONCE} of {MANAGERS + WORKERS} members killed at once, {ROUNDS} times: one view change",
-    "the same sequence of views on every node, also after a leader change in the middle",
-])
+if __name__ == "__main__":
+    verdict.run("views-ten", main, limits=[
+        f"{AT_ONCE} of {MANAGERS + WORKERS} members killed at once, {ROUNDS} times: one view change",
+        "the same sequence of views on every node, also after a leader change in the middle",
+    ])

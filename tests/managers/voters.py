@@ -2,9 +2,8 @@
 
 import time
 
-import lab
-import net
-from cases import case
+from tests.harness import cases, lab, net
+from tests.harness.cases import case
 
 
 def leader(node):
@@ -159,3 +158,7 @@ def slowed(case, node):
     with_tracer = lambda: "TracerPid:\t0" not in open(status, encoding="ascii").read()
     net.wait_for("it is traced", with_tracer, 10)
     return tracer
+
+
+if __name__ == "__main__":
+    cases.run("voters", __doc__)

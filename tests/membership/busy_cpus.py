@@ -1,11 +1,10 @@
-#!/usr/bin/env python3
 """Each core runs two busy loops for two minutes. None of 100 nodes may be wrongly
 reported as failed.
 """
 
 import os
 
-import lab
+from tests.harness import lab, verdict
 
 NODES = 100
 MINUTES = 2
@@ -31,6 +30,7 @@ def main(show):
     cluster.confirm(show)
 
 
-lab.run("busy-cpus", main, limits=[
-    f"N = {NODES}, {MINUTES} minutes with two busy loops per core: no `member_failed` at anybody",
-])
+if __name__ == "__main__":
+    verdict.run("busy-cpus", main, limits=[
+        f"N = {NODES}, {MINUTES} minutes with two busy loops per core: no `member_failed` at anybody",
+    ])

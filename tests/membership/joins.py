@@ -5,10 +5,8 @@ import socket
 import struct
 import time
 
-import crowd
-import lab
-import wire
-from cases import case
+from tests.harness import cases, crowd, lab, wire
+from tests.harness.cases import case
 
 MADE_UP = 8_000
 MADE_UP_US = 200
@@ -65,3 +63,7 @@ def made_up(stage):
     stage.must(later <= MADE_UP_US, f"{cost:.0f} us of CPU each; limit {MADE_UP_US}")
     stage.must(worst_s <= 1, f"meanwhile it answers within {lab.ms(worst_s):.0f} ms")
     liar.ended = True
+
+
+if __name__ == "__main__":
+    cases.run("joins", __doc__)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A thousand nodes start and stop in one process, one after the other, and it keeps no memory of them.
 
 The process is the example `many_lives` of the crate `dui-node`. Each node is
@@ -11,7 +10,7 @@ import os
 import re
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 LIVES = int(os.environ.get("MANY_LIVES", "1000"))
 FIRST = 100
@@ -42,7 +41,8 @@ def main(show):
               f"{(kib[LIVES] - kib[FIRST]) / (LIVES - FIRST):.1f} KiB a node; limit {GROWTH_MAX:.0%}")
 
 
-lab.run("many-lives", main, namespace=False, limits=[
-    f"{LIVES} nodes start and stop in one process, one after the other: "
-    f"RSS after the last within {GROWTH_MAX:.0%} of RSS after the {FIRST}th",
-])
+if __name__ == "__main__":
+    verdict.run("many-lives", main, namespace=False, limits=[
+        f"{LIVES} nodes start and stop in one process, one after the other: "
+        f"RSS after the last within {GROWTH_MAX:.0%} of RSS after the {FIRST}th",
+    ])

@@ -11,10 +11,8 @@ import os
 import socket
 import time
 
-from cases import case
-import lab
-import net
-import wire
+from tests.harness import cases, lab, net, wire
+from tests.harness.cases import case
 
 NUMBER_MAX = 1 << 62
 
@@ -240,3 +238,7 @@ def forgotten_by_one(stage):
     status, _ = post(ann, f"/v1/members/{bo.id}/forget?force=true")
     code = bo.process.wait(10)
     stage.must((status, code) == (200, 78), f"forgotten by the only other ({status}) it ends with {code}")
+
+
+if __name__ == "__main__":
+    cases.run("news", __doc__)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Restarted and replaced nodes must not leave old members in the list.
 
 A node is killed with `kill -9`. Then it starts again with the same data directory, or a
@@ -10,7 +9,7 @@ the show reads the list of members from every node.
 import random
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 NODES = 10
 SAMPLES = 9
@@ -63,7 +62,8 @@ def again(cluster, node, known_dead, same_id):
     return wrong
 
 
-lab.run("restart-no-ghost", main, limits=[
-    f"N = {NODES}, {SAMPLES} samples of each: {LOOK_AFTER_S} s after `ready` every node lists exactly one "
-    "member for that address and name: the new run, alive",
-])
+if __name__ == "__main__":
+    verdict.run("restart-no-ghost", main, limits=[
+        f"N = {NODES}, {SAMPLES} samples of each: {LOOK_AFTER_S} s after `ready` every node lists exactly one "
+        "member for that address and name: the new run, alive",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One node after another is stopped for 3 s, in clusters of 10, 30 and 100 nodes. None
 may be reported as failed.
 
@@ -11,7 +10,7 @@ import random
 import signal
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 SIZES = (10, 30, 100)
 MINUTES = 2
@@ -47,7 +46,8 @@ def stop_in(show, size):
     cluster.end()
 
 
-lab.run("stop-3s", main, limits=[
-    f"N = {', '.join(map(str, SIZES))}: {MINUTES} minutes, one node at a time stopped {STOP_S} s: "
-    "no `member_failed` at anybody",
-])
+if __name__ == "__main__":
+    verdict.run("stop-3s", main, limits=[
+        f"N = {', '.join(map(str, SIZES))}: {MINUTES} minutes, one node at a time stopped {STOP_S} s: "
+        "no `member_failed` at anybody",
+    ])

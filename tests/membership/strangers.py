@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Four clusters use the same multicast group. No node may list a member of another
 cluster. Every refusal must be logged.
 
@@ -10,7 +9,7 @@ share loopback, the multicast group and the discovery port.
 import os
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 SECONDS = 60
 NODES = 3
@@ -74,8 +73,9 @@ def mark(label, cluster):
     return this["key"], cluster.name
 
 
-lab.run("strangers", main, limits=[
-    f"two clusters with different keys, two with one key and different names, {SECONDS} s on one group: "
-    "nobody in the wrong `members`",
-    "every node's log names every other cluster: by key fingerprint, or by name under the same key",
-])
+if __name__ == "__main__":
+    verdict.run("strangers", main, limits=[
+        f"two clusters with different keys, two with one key and different names, {SECONDS} s on one group: "
+        "nobody in the wrong `members`",
+        "every node's log names every other cluster: by key fingerprint, or by name under the same key",
+    ])

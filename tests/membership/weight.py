@@ -1,7 +1,7 @@
 """Weight: the memory of an idle node."""
 
-from cases import case
-import scales
+from tests.harness import cases, scales
+from tests.harness.cases import case
 
 SAMPLES = 3
 
@@ -11,3 +11,7 @@ def weight(stage):
     clusters = [scales.dui(stage) for _ in range(SAMPLES)]
     for kind in scales.RSS_MIB_MAX:
         scales.judge(stage, kind, scales.tell(stage, kind, [weights[kind] for weights in clusters]))
+
+
+if __name__ == "__main__":
+    cases.run("weight", __doc__)

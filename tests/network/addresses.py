@@ -4,9 +4,8 @@
 import pathlib
 import time
 
-import lab
-import net
-from cases import case
+from tests.harness import cases, lab, net
+from tests.harness.cases import case
 
 OWN = "10.99.0.7"
 
@@ -112,3 +111,7 @@ def forge(show, host, per_second, victim, others):
     return show.spawn(host.inside("/usr/bin/env", "python3", script, per_second, fingerprint,
                                   victim.host.ip, *[node.host.ip for node in others]),
                       str(show.dir / "forged.txt"))
+
+
+if __name__ == "__main__":
+    cases.run("addresses", __doc__)

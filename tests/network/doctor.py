@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Doctor: tests `dui doctor` on hosts whose network is cut, blocked or narrow.
 
-`bench/shows/doctor` tests every single cause and every pair of causes. These tests
+`tests/cli/doctor.py` tests every single cause and every pair of causes. These tests
 check three other things: a firewall on only one of two hosts, causes that hide other
 causes, and the traces that an examination leaves.
 """
@@ -10,7 +9,7 @@ import json
 import subprocess
 import unittest
 
-from story import PEER_PORT, Story, net, setUpModule  # noqa: F401
+from tests.harness.story import PEER_PORT, Story, net, setUpModule  # noqa: F401
 
 
 class Doctor(Story):

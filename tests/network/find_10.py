@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Ten hosts must find one another by each provider alone, without a default route.
 
 Each host is a network namespace. The cluster has a key. The time begins when the last
@@ -7,8 +6,7 @@ node is started.
 
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 HOSTS = 10
 SAMPLES = 9
@@ -60,7 +58,8 @@ def wait_for(host, port):
     raise lab.CannotRun("the name server of the show did not start")
 
 
-lab.run("find-10", main, limits=[
-    f"{HOSTS} hosts in namespaces, no default route, each provider alone: all see all <= {LIMIT_MS} ms "
-    "after the last start",
-])
+if __name__ == "__main__":
+    verdict.run("find-10", main, limits=[
+        f"{HOSTS} hosts in namespaces, no default route, each provider alone: all see all <= {LIMIT_MS} ms "
+        "after the last start",
+    ])

@@ -5,9 +5,9 @@ import json
 import subprocess
 import time
 
-import net
-from cases import case
-from lab import listed
+from tests.harness import cases, net
+from tests.harness.cases import case
+from tests.harness.lab import listed
 
 
 class Etc:
@@ -280,3 +280,7 @@ def foreign_cluster(show):
             notes = {note for _, _, some in runs for note in some}
             show.must(any("other_cluster" in note for note in notes), f"and noted: {sorted(notes)[:3]}")
         blue.end()
+
+
+if __name__ == "__main__":
+    cases.run("finding", __doc__)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One of ten members can send, but cannot be reached. This must cost the other nodes little.
 
 Their views must stop changing, and their logs must stay short. Three clusters run side
@@ -12,8 +11,7 @@ accepts answers, and rejects everything else.
 import pathlib
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 MINUTES = 5
 HEALTHY = 9
@@ -141,8 +139,9 @@ def firewall(scene):
     return start_odd(scene, host)
 
 
-lab.run("flapping", main, limits=[
-    f"among ten, {MINUTES} minutes each, side by side: at most {LINES_PER_MINUTE} log lines a minute and "
-    f"{CPU_PERCENT} % of a core on each healthy node",
-    f"no news of members in the last {QUIET_S} s, the member alive, and named unreachable once at most",
-])
+if __name__ == "__main__":
+    verdict.run("flapping", main, limits=[
+        f"among ten, {MINUTES} minutes each, side by side: at most {LINES_PER_MINUTE} log lines a minute and "
+        f"{CPU_PERCENT} % of a core on each healthy node",
+        f"no news of members in the last {QUIET_S} s, the member alive, and named unreachable once at most",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Ten thousand strangers: `half_handshakes.py ADDRESS PORT FINGERPRINT SOURCE…`.
 
 Each stranger opens a stream to a node, from one of the source addresses. There are

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Ten hosts are cut into two halves for a minute. Two clusters without a connection are
 also joined.
 
@@ -8,8 +7,7 @@ network is repaired. It ends when every node sees every other node alive.
 
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 HOSTS = 10
 CUTS = 5
@@ -77,8 +75,9 @@ def join(show, hosts, one, other):
     return lab.ms(complete - joined_at)
 
 
-lab.run("partition", main, limits=[
-    f"N = {HOSTS}, {CUTS} times {CUT_S} s: each side sees the other failed; all alive again <= {HEAL_MS} ms "
-    "after the heal, every time",
-    f"two islands joined by one cable: one cluster <= {JOIN_MS} ms, {CABLES} times",
-])
+if __name__ == "__main__":
+    verdict.run("partition", main, limits=[
+        f"N = {HOSTS}, {CUTS} times {CUT_S} s: each side sees the other failed; all alive again <= {HEAL_MS} ms "
+        "after the heal, every time",
+        f"two islands joined by one cable: one cluster <= {JOIN_MS} ms, {CABLES} times",
+    ])

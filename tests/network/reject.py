@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A firewall rejects all packets from half of the cluster to one member. The member
 must not be reported as failed.
 
@@ -10,8 +9,7 @@ half of the cluster can reach the member.
 
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 HOSTS = 10
 REJECT_S = 120
@@ -54,7 +52,8 @@ def main(show):
     cluster.confirm(show)
 
 
-lab.run("reject", main, limits=[
-    f"N = {HOSTS}, half behind a router that rejects one member for the other half, {REJECT_S} s each way: "
-    "nobody shown failed",
-])
+if __name__ == "__main__":
+    verdict.run("reject", main, limits=[
+        f"N = {HOSTS}, half behind a router that rejects one member for the other half, {REJECT_S} s each way: "
+        "nobody shown failed",
+    ])

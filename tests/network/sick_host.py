@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One of ten hosts has a cut in one direction, and another one loses 30 % of its
 packets, for five minutes.
 
@@ -9,8 +8,7 @@ loses 30 % of all packets in both directions, also those of TCP.
 
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 HOSTS = 10
 SICK_S = 300
@@ -61,6 +59,7 @@ def judge(show, label, cluster, sick, began):
     show.say(f"     {label}: suspicions logged by all nodes together: {suspected}")
 
 
-lab.run("sick-host", main, limits=[
-    f"N = {HOSTS}, {SICK_S} s each: nobody else shown failed; the sick one fails at most once a minute",
-])
+if __name__ == "__main__":
+    verdict.run("sick-host", main, limits=[
+        f"N = {HOSTS}, {SICK_S} s each: nobody else shown failed; the sick one fails at most once a minute",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Stories of managers with little space. Each data directory is a small file system in memory.
 
     space.py [TEST…]
@@ -11,7 +10,7 @@ import shutil
 import subprocess
 import unittest
 
-from story import Story, setUpModule  # noqa: F401
+from tests.harness.story import Story, setUpModule  # noqa: F401
 
 KIB, MIB = 1 << 10, 1 << 20
 SMALL, LARGE = 64 * MIB, 8192 * MIB

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests of real nodes on hosts made of network namespaces.
 
 `make test` runs these tests with the debug binary. Each test creates its own hosts, and
@@ -17,7 +16,7 @@ import subprocess
 import time
 import unittest
 
-from story import PEER_PORT, Story, net, setUpModule  # noqa: F401
+from tests.harness.story import PEER_PORT, Story, net, setUpModule  # noqa: F401
 
 # The most additional memory of a node during a crowd. 1,024 streams at a time
 # need 10 KiB each. The heap does not shrink afterwards.

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One host vanishes without a FIN or RST. Another one has blocked UDP.
 
 The cable is unplugged at the bridge, so no node gets a FIN, an RST or an ICMP message.
@@ -9,8 +8,7 @@ import json
 import subprocess
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 HOSTS = 10
 SAMPLES = 9
@@ -75,8 +73,9 @@ def doctor(show, asked, node):
               + lab.listed([f"{finding['subject']}: {finding['detail']}" for finding in findings]))
 
 
-lab.run("vanish", main, limits=[
-    f"N = {HOSTS}, cable pulled, {SAMPLES} times: known by the last <= {KNOWN_MS} ms",
-    f"UDP alone blocked both ways at one host, {BLOCKED_S} s: nobody shown failed, "
-    "and `dui doctor` names it there and at another node",
-])
+if __name__ == "__main__":
+    verdict.run("vanish", main, limits=[
+        f"N = {HOSTS}, cable pulled, {SAMPLES} times: known by the last <= {KNOWN_MS} ms",
+        f"UDP alone blocked both ways at one host, {BLOCKED_S} s: nobody shown failed, "
+        "and `dui doctor` names it there and at another node",
+    ])

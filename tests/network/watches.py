@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that no watch and no waiting client goes stale in silence, on hosts made of namespaces."""
 
 import json
@@ -6,7 +5,7 @@ import shutil
 import signal
 import unittest
 
-from story import Story, net, setUpModule  # noqa: F401
+from tests.harness.story import Story, net, setUpModule  # noqa: F401
 
 # The key `t`, and the lock or election `e`.
 WATCH = '{"create_request": {"key": "dA=="}}'

@@ -9,9 +9,8 @@ import itertools
 import json
 import time
 
-import histories
-import nodes
-from histories import NotDone, Unknown
+from tests.harness import histories, nodes
+from tests.harness.histories import NotDone, Unknown
 
 PREFIX = "ledger/"
 LOCK = "/v1/locks/held"

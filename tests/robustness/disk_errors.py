@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Disk errors: every call on every file of the data directory fails once, in five ways.
 No data is lost.
 
@@ -13,7 +12,6 @@ every acknowledged entry.
 
 import collections
 import concurrent.futures
-import json
 import os
 import pathlib
 import re
@@ -23,8 +21,8 @@ import subprocess
 import threading
 import time
 
-import lab
-from nodes import FellShort, Node
+from tests.harness import lab, verdict
+from tests.harness.nodes import FellShort, Node
 
 ERRORS = ["EIO", "ESTALE", "EACCES", "ENFILE", "ENOSPC"]
 INJECTIONS_MIN = 500
@@ -419,7 +417,8 @@ def main(show):
               + lab.listed(all_short))
 
 
-lab.run("disk-errors", main, limits=[
-    f"at least {INJECTIONS_MIN} injections of {', '.join(ERRORS)}; data given up 0",
-    "at the start: exit code 78, or a retry that the log states; while it runs: the node lives",
-])
+if __name__ == "__main__":
+    verdict.run("disk-errors", main, limits=[
+        f"at least {INJECTIONS_MIN} injections of {', '.join(ERRORS)}; data given up 0",
+        "at the start: exit code 78, or a retry that the log states; while it runs: the node lives",
+    ])

@@ -10,10 +10,7 @@ import random
 import signal
 import subprocess
 
-import faults
-import lab
-import net
-import nodes
+from tests.harness import faults, lab, net, nodes
 
 HEALTH = "127.0.0.1:8888"
 # The deadline for anything that must happen by itself. It suits a debug build on a busy machine.

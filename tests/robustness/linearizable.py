@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Clients of the consistent entries never see an old value or lose a write, whatever happens to the managers.
 
 There are five managers and a worker on hosts of their own. Clients on each host read, write and swap
@@ -16,12 +15,9 @@ that mistake. Otherwise it would prove nothing.
 
 import random
 
-import faults
-import histories
-import lab
-import net
+from tests.harness import faults, histories, lab, net, verdict
 
-MINUTES = lab.amount("SHOW_MINUTES", 60)
+MINUTES = verdict.amount("SHOW_MINUTES", 60)
 # The answers are checked again and again, each time after this many minutes.
 PART_MINUTES = 10
 OPERATIONS_MIN = int(500_000 * MINUTES / 60)
@@ -82,9 +78,10 @@ def judge_leases(show, lessees):
               f"after that time, and within {histories.LEASE_S_MAX} s" + lab.listed(wrong))
 
 
-lab.run("linearizable", main, limits=[
-    f"{faults.MANAGERS} managers, {MINUTES:g} minutes of faults, at least {OPERATIONS_MIN:,} operations: "
-    "no old read, no lost write, none done twice",
-    f"a lease of {histories.LEASE_S} s ends, whatever leaders change, within {histories.LEASE_S_MAX} s",
-    f"the same clients without reads that ask the leader: caught within {MISTAKE_S} s",
-])
+if __name__ == "__main__":
+    verdict.run("linearizable", main, limits=[
+        f"{faults.MANAGERS} managers, {MINUTES:g} minutes of faults, at least {OPERATIONS_MIN:,} operations: "
+        "no old read, no lost write, none done twice",
+        f"a lease of {histories.LEASE_S} s ends, whatever leaders change, within {histories.LEASE_S_MAX} s",
+        f"the same clients without reads that ask the leader: caught within {MISTAKE_S} s",
+    ])

@@ -2,9 +2,7 @@
 
 import time
 
-import histories
-import lab
-
+from tests.harness import histories, lab
 from tests.robustness import clients
 from tests.robustness.fleet import built, eventually, name, require
 

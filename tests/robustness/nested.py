@@ -4,8 +4,7 @@ import re
 import subprocess
 import urllib.parse
 
-import faults
-
+from tests.harness import faults
 from tests.robustness.fleet import require
 
 # The deepest nesting that a leader admits.

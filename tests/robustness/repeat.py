@@ -1,11 +1,10 @@
-#!/usr/bin/env python3
 """Repeats tests with real nodes, several copies at once, to find races.
 
 Each run gets its own network namespace, so the copies compete only for the processor and
 the disk. Needs root. Exits with 1 if a run fails, and prints the output of that run.
 
-    tests/soak.py stories the_only_voter_that_leaves --times 3000
-    tests/soak.py process --times 3
+    python3 -m tests.robustness.repeat stories the_only_voter_that_leaves --times 3000
+    python3 -m tests.robustness.repeat process --times 3
 """
 
 import argparse
@@ -18,7 +17,7 @@ import subprocess
 import sys
 import time
 
-REPO = pathlib.Path(__file__).resolve().parents[1]
+REPO = pathlib.Path(__file__).resolve().parents[2]
 # The test programs that start real nodes, and their crates.
 SUITES = {"stories": "node", "process": "cli", "api": "api", "nodes": "etcd"}
 # The namespace of processes ends all nodes of a run. The shell stays, to reap orphans.

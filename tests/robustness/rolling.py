@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Three managers and three workers are restarted one by one, and no client loses anything.
 
 Each one gets SIGTERM, and starts again with the same data. The next one follows when it is ready. Meanwhile a client of
@@ -12,10 +11,7 @@ import json
 import signal
 import time
 
-import lab
-import net
-import nodes
-import stores
+from tests.harness import lab, net, nodes, stores, verdict
 
 # An earlier build that has locks.
 BEFORE = "d318ebe6"
@@ -104,8 +100,9 @@ def token(place):
     return json.loads(nodes.ask(place, "GET", "/v1/leader")[1])["revision"]
 
 
-lab.run("rolling", main, namespace=False, limits=[
-    f"{MANAGERS} managers and {WORKERS} workers are restarted one by one, while there are {PUTS_MIN} puts a second:",
-    f"no put fails, none of {LEASES:,} leases and {LOCKS} locks is lost, 100 watches miss no event",
-    "no revision and no token goes back; all this holds in an upgrade too",
-])
+if __name__ == "__main__":
+    verdict.run("rolling", main, namespace=False, limits=[
+        f"{MANAGERS} managers and {WORKERS} workers are restarted one by one, while there are {PUTS_MIN} puts a second:",
+        f"no put fails, none of {LEASES:,} leases and {LOCKS} locks is lost, 100 watches miss no event",
+        "no revision and no token goes back; all this holds in an upgrade too",
+    ])

@@ -10,11 +10,7 @@ import itertools
 import random
 import time
 
-import faults
-import histories
-import lab
-import net
-
+from tests.harness import faults, histories, lab, net, verdict
 from tests.robustness import trials
 from tests.robustness.fleet import Fleet, binary, require
 from tests.robustness.load import Load
@@ -80,4 +76,4 @@ if __name__ == "__main__":
         f"{len(chosen.faults)} of {len(trials.ALL)} kinds of fault, --minutes {chosen.minutes:g} --seed {chosen.seed}",
         "linearizable, nothing acknowledged is lost, no operator; after 10 s without a write, the cause is named",
     ]
-    lab.run("store", lambda show: main(show, chosen), limits, namespace=False)
+    verdict.run("store", lambda show: main(show, chosen), limits, namespace=False)

@@ -5,9 +5,7 @@ import signal
 import sys
 import unittest
 
-import lab
-import net
-
+from tests.harness import lab, net
 from tests.robustness.fleet import Fleet, binary
 
 

@@ -10,11 +10,7 @@ import os
 import shutil
 import time
 
-import faults
-import histories
-import lab
-import net
-
+from tests.harness import faults, histories, lab, net
 from tests.robustness import damage, nested, repair, snapshots, stalls
 from tests.robustness.fleet import eventually, name, require
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One host opens 1,800 connections to each port and finishes no request. Other clients
 must not wait.
 
@@ -17,10 +16,8 @@ RSS includes the code that a process has used. So one connection of this kind co
 import os
 import time
 
-import lab
-import net
-import scales
-from nodes import ask
+from tests.harness import lab, net, scales, verdict
+from tests.harness.nodes import ask
 
 KINDS = ("idle", "tls", "half")
 CONNECTIONS = 600
@@ -112,7 +109,7 @@ def requests(node, client, headers):
 def flood(show, host, kind, ports, count):
     """Opens this many connections of one kind to each port. Returns the process and its log."""
     log = show.dir / f"{kind}-{count}.txt"
-    argv = host.inside("/usr/bin/env", "python3", lab.HERE / "outsider_tcp.py", count, kind, *ports)
+    argv = host.inside(*lab.module("tests.security.outsider_tcp"), count, kind, *ports)
     return show.spawn(argv, log), log
 
 
@@ -134,9 +131,10 @@ def visit(calls, seconds):
     return took, failed
 
 
-lab.run("api-flood", main, limits=[
-    f"{CONNECTIONS} idle, {CONNECTIONS} half-TLS and {CONNECTIONS} half-request connections from one host to each port "
-    f"of the API, {LEAST_S} s: requests and health checks of others take at most {ANSWER_MS_MAX} ms",
-    "memory within 10 % a minute later",
-    f"the same for {CONNECTIONS} connections with requests over HTTP/2 without a token, {STREAMS_S} s",
-])
+if __name__ == "__main__":
+    verdict.run("api-flood", main, limits=[
+        f"{CONNECTIONS} idle, {CONNECTIONS} half-TLS and {CONNECTIONS} half-request connections from one host to each port "
+        f"of the API, {LEAST_S} s: requests and health checks of others take at most {ANSWER_MS_MAX} ms",
+        "memory within 10 % a minute later",
+        f"the same for {CONNECTIONS} connections with requests over HTTP/2 without a token, {STREAMS_S} s",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Flooder: sends packets with forged senders, from a host without the key.
 
     flooder.py PER_SECOND SECONDS FINGERPRINT NETWORK TARGET PORT
@@ -16,7 +15,7 @@ import struct
 import sys
 import time
 
-import forger
+from tests.harness import forger
 
 POOL = 3_000
 

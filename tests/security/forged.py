@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A host without the key sends forged ICMP errors for two minutes. They must have no effect.
 
 No node may fail, the leader must stay, and every write must be acknowledged. There are
@@ -11,8 +10,7 @@ waits for an ack of every node.
 
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 MANAGERS = 3
 HOSTS = 6
@@ -76,8 +74,9 @@ def puts(cluster):
     return took
 
 
-lab.run("forged", main, limits=[
-    f"{HOSTS} nodes, {PER_SECOND} forged port unreachables a second for {FORGED_S} s in the leader's name "
-    "and to the leader: no `member_failed`, no `leader_changed`",
-    "every put with `ack=all` meanwhile acknowledged by every node",
-])
+if __name__ == "__main__":
+    verdict.run("forged", main, limits=[
+        f"{HOSTS} nodes, {PER_SECOND} forged port unreachables a second for {FORGED_S} s in the leader's name "
+        "and to the leader: no `member_failed`, no `leader_changed`",
+        "every put with `ack=all` meanwhile acknowledged by every node",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Each fuzz target runs for ten minutes on a core of its own. There must be no crash and no hang.
 
 An input of the target `http` has any number of requests. So this target itself counts
@@ -13,7 +12,7 @@ import re
 import signal
 import subprocess
 
-import lab
+from tests.harness import lab, verdict
 
 TARGETS = ("codec", "peer", "http", "files")
 LEAST_S = 600
@@ -56,7 +55,7 @@ def side_by_side(show, targets, seconds, env):
                  "-rss_limit_mb=1024", "-print_final_stats=1"],
                 cwd=lab.REPO, env=env, stdout=file, stderr=subprocess.STDOUT, start_new_session=True)
     try:
-        return sum(verdict(show, target, log, process.wait(seconds + 600)) for target, (log, process) in runs.items())
+        return sum(judge(show, target, log, process.wait(seconds + 600)) for target, (log, process) in runs.items())
     finally:
         for _, process in runs.values():
             if process.poll() is None:  # cargo-fuzz, and the target that it has started
@@ -71,7 +70,7 @@ def corpora(target):
     return [str(own), str(seeds)] if seeds.is_dir() else [str(own)]
 
 
-def verdict(show, target, log, code):
+def judge(show, target, log, code):
     """Prints the counters of libFuzzer. Checks that the target ended without an error.
 
     Returns the number of HTTP requests that the target has counted.
@@ -90,5 +89,6 @@ def verdict(show, target, log, code):
     return answered
 
 
-lab.run("fuzz", main, namespace=False, limits=[
-    f"{', '.join(TARGETS)}: {LEAST_S} s each, clean", f"http: at least {LEAST_REQUESTS:,} requests"])
+if __name__ == "__main__":
+    verdict.run("fuzz", main, namespace=False, limits=[
+        f"{', '.join(TARGETS)}: {LEAST_S} s each, clean", f"http: at least {LEAST_REQUESTS:,} requests"])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A host without the key attacks a cluster in several ways, and then in all ways
 together. The nodes must work as before.
 
@@ -15,9 +14,7 @@ import pathlib
 import subprocess
 import time
 
-import lab
-import net
-import scales
+from tests.harness import lab, net, scales, verdict
 
 MANAGERS, NODES = 3, 5
 FILES = 1_024
@@ -25,11 +22,11 @@ FLOOD, SENDERS, BEACONS = 40_000, 4, 2_000
 CONNECTIONS = 600
 ANSWER_S_MAX = 1.0
 
-TCP = {kind: [("outsider_tcp.py", CONNECTIONS, kind)] for kind in ("idle", "slow", "half")}
+TCP = {kind: [("outsider_tcp", CONNECTIONS, kind)] for kind in ("idle", "slow", "half")}
 UDP = {
     # One process is not fast enough.
-    "forged packets": [("outsider_udp.py", "flood", FLOOD // SENDERS, "KEY")] * SENDERS,
-    "replayed beacons": [("outsider_udp.py", "beacons", BEACONS, "RECORD")],
+    "forged packets": [("outsider_udp", "flood", FLOOD // SENDERS, "KEY")] * SENDERS,
+    "replayed beacons": [("outsider_udp", "beacons", BEACONS, "RECORD")],
 }
 ATTACKS = {**UDP, **{f"{kind} connections": attack for kind, attack in TCP.items()}}
 ATTACKS["all of it"] = sum(ATTACKS.values(), [])
@@ -40,8 +37,8 @@ def main(show):
     cluster = net.HostCluster(show, hosts[:NODES], key=show.key_file(), data=True, wrap=net.with_files(FILES))
     outsider = hosts[NODES]
     # Record the beacons at the start. Nodes that know one another send hardly any beacons.
-    script, record = lab.HERE / "outsider_udp.py", show.dir / "beacons"
-    recorder = show.spawn(outsider.inside("/usr/bin/env", "python3", script, "record", record,
+    record = show.dir / "beacons"
+    recorder = show.spawn(outsider.inside(*lab.module("tests.security.outsider_udp"), "record", record,
                                           *[host.ip for host in hosts[:NODES]]))
     net.wait_for("the outsider listens", record.exists, 10)
     for number in range(NODES):
@@ -77,7 +74,7 @@ def attack(show, cluster, outsider, name):
         show.say(f"     {name}: {said.splitlines()[-1] if said else '(nothing said)'}")
         show.must(alive and attacker.exit == 0, f"{name}: the outsider went on to the end")
         sent += int(said.split()[0]) if said.endswith(" sent") else 0
-    wanted = sum(argv[2] for argv in ATTACKS[name] if argv[0] == "outsider_udp.py")
+    wanted = sum(argv[2] for argv in ATTACKS[name] if argv[0] == "outsider_udp")
     if wanted:
         rate = sent / (ended - began)
         show.must(rate >= 0.9 * wanted, f"{name}: {rate:,.0f} packets a second were sent, of {wanted:,}")
@@ -98,7 +95,7 @@ def start(show, cluster, outsider, script, *argv):
     key = cluster.live[0].get("/v1/self")["key"]
     argv = [{"KEY": key, "RECORD": show.dir / "beacons"}.get(arg, arg) for arg in argv] + [node.host.ip for node in cluster.live]
     log = show.dir / f"outsider-{len(show.processes)}.txt"
-    command = outsider.inside("/usr/bin/env", "python3", lab.HERE / script, *argv)
+    command = outsider.inside(*lab.module(f"tests.security.{script}"), *argv)
     return show.spawn(command, str(log)), log
 
 
@@ -124,10 +121,11 @@ parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
 parser.add_argument("--only", action="append", choices=ATTACKS, help="one attack; the show is all of them")
 parser.add_argument("--seconds", type=float, default=120, help="of each attack")
 ARGS = parser.parse_args()
-lab.run("outsider", main, limits=[
-    f"a host without the key, {FILES:,} open files for each node, {ARGS.seconds:.0f} s each and then all together: "
-    f"{FLOOD:,} packets a second from forged sources, {BEACONS:,} replayed beacons a second, "
-    f"{CONNECTIONS} idle, {CONNECTIONS} slow and {CONNECTIONS} half-open connections to each port of each node",
-    f"nobody failed, `dui health` and `dui members` in {ANSWER_S_MAX:.0f} s, every `dui put --ack all` acknowledged, "
-    "memory within 10 % a minute later",
-])
+if __name__ == "__main__":
+    verdict.run("outsider", main, limits=[
+        f"a host without the key, {FILES:,} open files for each node, {ARGS.seconds:.0f} s each and then all together: "
+        f"{FLOOD:,} packets a second from forged sources, {BEACONS:,} replayed beacons a second, "
+        f"{CONNECTIONS} idle, {CONNECTIONS} slow and {CONNECTIONS} half-open connections to each port of each node",
+        f"nobody failed, `dui health` and `dui members` in {ANSWER_S_MAX:.0f} s, every `dui put --ack all` acknowledged, "
+        "memory within 10 % a minute later",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Outsider, TCP: a host without the key opens connections, and keeps them open.
 
     outsider_tcp.py COUNT KIND IP[:PORT]...

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Outsider, UDP: a host without the key sends packets with forged senders.
 
     outsider_udp.py flood PER_SECOND FINGERPRINT IP...
@@ -22,8 +21,8 @@ import struct
 import sys
 import time
 
-from forger import ip_header
-import wire
+from tests.harness import wire
+from tests.harness.forger import ip_header
 
 GROUP, DISCOVERY, PEER = "239.255.77.91", 7791, 7781
 KINDS = 4_096

@@ -6,10 +6,8 @@ import socket
 import statistics
 import time
 
-import lab
-import net
-import wire
-from cases import case
+from tests.harness import cases, lab, net, wire
+from tests.harness.cases import case
 
 PEER_PORT, DISCOVERY_PORT = 7781, 7791
 LOWEST, HIGHEST = bytes(24), b"\xff" * 24
@@ -41,9 +39,8 @@ def flood(show):
     target = cluster.live[0]
     per_second, seconds = 20_000, 10
     log = show.dir / "flooder.txt"
-    script = pathlib.Path(lab.HERE) / "flooder.py"
     before, began = cpu_s(target), time.time()
-    flooder = show.spawn(hosts[3].inside("/usr/bin/env", "python3", script, per_second, seconds,
+    flooder = show.spawn(hosts[3].inside(*lab.module("tests.security.flooder"), per_second, seconds,
                                          target.get("/v1/self")["key"], "10.77.1", hosts[0].ip, PEER_PORT),
                          str(log))
     asked, written = [], []
@@ -213,3 +210,7 @@ def prober(show):
         line for line in lines() if "HTTP" in line["reason"] and line.get("times")], 80)
     show.say(f"a minute later: times={again[0]['times']}")
     show.must(again[0]["times"] >= 100, "with how often it came")
+
+
+if __name__ == "__main__":
+    cases.run("packets", __doc__)

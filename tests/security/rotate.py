@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The cluster key of ten nodes changes during writes. One node is cut off, and another
 one does not run.
 
@@ -19,8 +18,7 @@ import statistics
 import threading
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 NODES, MANAGERS, AWAY = 10, 3, 2
 STAY = NODES - AWAY
@@ -199,8 +197,9 @@ def judge_writes(show, writers, lasted_s):
               f"at least {WRITES_PER_S_MIN}")
 
 
-lab.run("rotate", main, limits=[
-    f"{NODES} nodes change their key online, one of them cut off and one stopped: no false failure, no refused write",
-    f"the two that missed it log the remedy within {REMEDY_S_MAX} s, and are members again {BACK_S_MAX} s after "
-    "they got the key file",
-])
+if __name__ == "__main__":
+    verdict.run("rotate", main, limits=[
+        f"{NODES} nodes change their key online, one of them cut off and one stopped: no false failure, no refused write",
+        f"the two that missed it log the remedy within {REMEDY_S_MAX} s, and are members again {BACK_S_MAX} s after "
+        "they got the key file",
+    ])

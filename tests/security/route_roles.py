@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Every route of the API must accept or refuse each role and each host, as docs/security.md says.
 
 The routes and their roles come from /openapi.json. `refusals` has the rules. The node
@@ -16,9 +15,8 @@ import json
 import re
 import ssl
 
-import lab
-import net
-from nodes import connection_to
+from tests.harness import lab, net, verdict
+from tests.harness.nodes import connection_to
 
 CLOSED, BY_TOKEN, TLS, OPEN = "no token file", "--token-file", "--token-file and TLS", "--api-insecure"
 NO_TOKEN, WRONG_TOKEN, CERTIFICATE = "no token", "wrong token", "certificate"
@@ -165,7 +163,8 @@ def answer(node, host, place, route, headers, tls):
         connection.close()
 
 
-lab.run("route-roles", main, limits=[
-    "every route of the OpenAPI document, by each client, from each host, with a foreign Host and a foreign Origin: "
-    "served or refused as docs/security.md says",
-])
+if __name__ == "__main__":
+    verdict.run("route-roles", main, limits=[
+        "every route of the OpenAPI document, by each client, from each host, with a foreign Host and a foreign Origin: "
+        "served or refused as docs/security.md says",
+    ])

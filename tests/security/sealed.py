@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The traffic of a cluster with a key must reveal nothing. If somebody sends it again,
 nothing may change.
 
@@ -13,8 +12,7 @@ There it must find all of these texts. This proves that the search works.
 
 import time
 
-import lab
-import net
+from tests.harness import lab, net, verdict
 
 HOSTS = 10
 QUIET_S = 10
@@ -131,7 +129,8 @@ def metric(node, name):
     return int(float(values[0])) if values else 0
 
 
-lab.run("sealed", main, limits=[
-    f"N = {HOSTS}, packets and streams captured: no name, tag, event, payload, key or value in clear",
-    "the whole capture sent again: nothing changes in `members`",
-])
+if __name__ == "__main__":
+    verdict.run("sealed", main, limits=[
+        f"N = {HOSTS}, packets and streams captured: no name, tag, event, payload, key or value in clear",
+        "the whole capture sent again: nothing changes in `members`",
+    ])

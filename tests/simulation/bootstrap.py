@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Managers never create two clusters, for any order of events. Without any one of the
 rules, they would.
 
@@ -12,7 +11,7 @@ import re
 import subprocess
 import time
 
-import lab
+from tests.harness import lab, verdict
 
 COUNTEREXAMPLES = {
     "without_a_veto": "no veto",
@@ -47,7 +46,8 @@ def main(show):
     show.must(run.returncode == 0, f"the tests end with {run.returncode}")
 
 
-lab.run("bootstrap", main, namespace=False, limits=[
-    "no violation with the rules as they are, within the bounds that are printed",
-    f"each of {len(COUNTEREXAMPLES)} counterexamples is found when its rule is taken out",
-])
+if __name__ == "__main__":
+    verdict.run("bootstrap", main, namespace=False, limits=[
+        "no violation with the rules as they are, within the bounds that are printed",
+        f"each of {len(COUNTEREXAMPLES)} counterexamples is found when its rule is taken out",
+    ])

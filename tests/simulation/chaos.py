@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """10,000 simulated clusters with random faults must not break any rule. Deliberate
 mistakes must be found.
 
@@ -11,8 +10,8 @@ import os
 import re
 import time
 
-import lab
-import simulator
+from tests.harness import verdict
+from tests.simulation import simulator
 
 SEEDS = 10_000
 BUG_SEEDS = 200
@@ -44,7 +43,8 @@ def main(show):
                   f"{bug}: " + (f"seed {found[1]} breaks the rule '{found[2]}'" if found else "not found"))
 
 
-lab.run("chaos", main, namespace=False, limits=[
-    f"{SEEDS} seeds, no rule broken",
-    f"each of {len(simulator.BUGS)} mistakes is found in under {BUG_SEEDS} seeds",
-])
+if __name__ == "__main__":
+    verdict.run("chaos", main, namespace=False, limits=[
+        f"{SEEDS} seeds, no rule broken",
+        f"each of {len(simulator.BUGS)} mistakes is found in under {BUG_SEEDS} seeds",
+    ])

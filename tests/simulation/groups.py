@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """10,000 simulated groups of managers under random faults: their clients learn nothing wrong.
 
 The groups are real. Their network, disks, clock and randomness follow from the seed. Each of two
@@ -11,8 +10,8 @@ import os
 import re
 import time
 
-import lab
-import simulator
+from tests.harness import verdict
+from tests.simulation import simulator
 
 SEEDS = 10_000
 MISTAKE_SEEDS = 200
@@ -47,7 +46,8 @@ def main(show):
                   + f", after {took:.0f} s; at most {MISTAKE_S_MAX} s")
 
 
-lab.run("groups", main, namespace=False, limits=[
-    f"{SEEDS} seeds, no rule broken",
-    f"each of {len(MISTAKES)} mistakes is found in under {MISTAKE_SEEDS} seeds and {MISTAKE_S_MAX // 60} minutes",
-])
+if __name__ == "__main__":
+    verdict.run("groups", main, namespace=False, limits=[
+        f"{SEEDS} seeds, no rule broken",
+        f"each of {len(MISTAKES)} mistakes is found in under {MISTAKE_SEEDS} seeds and {MISTAKE_S_MAX // 60} minutes",
+    ])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """100 simulated nodes: a partition for a day, links that only work in one direction,
 and a host with much packet loss.
 
@@ -8,8 +7,8 @@ node has reported as failed.
 
 import re
 
-import lab
-import simulator
+from tests.harness import lab, verdict
+from tests.simulation import simulator
 
 NODES = 100
 DAY_MINUTES = 24 * 60
@@ -51,7 +50,8 @@ def trial(show, program, kind, minutes, seed):
     return float(agreed[1]), float(settled[1]), text
 
 
-lab.run("partition-24h", main, namespace=False, limits=[
-    f"a day, half from half: agreed again within {AGREED_S} s, and told once",
-    "links that carry one way, 80 % loss to one host: nobody is called failed",
-])
+if __name__ == "__main__":
+    verdict.run("partition-24h", main, namespace=False, limits=[
+        f"a day, half from half: agreed again within {AGREED_S} s, and told once",
+        "links that carry one way, 80 % loss to one host: nobody is called failed",
+    ])

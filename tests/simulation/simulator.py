@@ -4,7 +4,7 @@ import atexit
 import os
 import subprocess
 
-import lab
+from tests.harness import lab
 
 BUGS = ("flat-refutation", "runless-window", "stale-suspicion", "adopted-leaver", "strangers-ack")
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """3,000 simulated clusters of managers of each kind must not break any rule. Deliberate
 mistakes must be found.
 
@@ -10,7 +9,7 @@ import os
 import re
 import subprocess
 
-import lab
+from tests.harness import lab, verdict
 
 LIVES = 3_000
 KINDS = ("on_loopback_there_is_one_cluster_and_it_comes_back",
@@ -33,7 +32,8 @@ def main(show):
     show.must(run.returncode == 0, f"all tests pass (exit {run.returncode})")
 
 
-lab.run("towns", main, namespace=False, limits=[
-    f"{LIVES} lives of each of {len(KINDS)} kinds, no rule broken",
-    "each deliberate mistake is found",
-])
+if __name__ == "__main__":
+    verdict.run("towns", main, namespace=False, limits=[
+        f"{LIVES} lives of each of {len(KINDS)} kinds, no rule broken",
+        "each deliberate mistake is found",
+    ])

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """A seed always gives the same simulation, byte for byte, in debug and release builds."""
 
-import lab
-import simulator
+from tests.harness import verdict
+from tests.simulation import simulator
 
 SEEDS = "0..20"
 
@@ -21,4 +20,5 @@ def main(show):
         show.must(lines == runs["release"], f"{name}: the same fingerprints")
 
 
-lab.run("trace", main, namespace=False, limits=[f"fingerprints of all that happens with seeds {SEEDS} are the same"])
+if __name__ == "__main__":
+    verdict.run("trace", main, namespace=False, limits=[f"fingerprints of all that happens with seeds {SEEDS} are the same"])

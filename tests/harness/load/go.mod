@@ -1,4 +1,4 @@
-module github.com/buming/dui/bench/shows/load
+module github.com/buming/dui/tests/harness/load
 
 go 1.19
 

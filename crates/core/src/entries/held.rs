@@ -28,7 +28,7 @@ use crate::id::NodeId;
 /// The memory overhead of a value, in bytes. The overhead is the space that the value needs in the
 /// two trees of the store, plus the allocator's bookkeeping. It excludes the encoded entry and the
 /// second copy of the key. Measured with a million values of 133 bytes
-/// (`bench/shows/entries-memory`): each value takes 304 bytes in total, or 330 after loading.
+/// (`bench/entries_memory.py`): each value takes 304 bytes in total, or 330 after loading.
 const VALUE_OVERHEAD_BYTES: u64 = 160;
 
 /// The memory that a tombstone needs in addition to its key, in bytes. This memory holds the

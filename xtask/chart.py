@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """Chart: renders the Helm chart into deploy/kubernetes, for people who do not use Helm.
 
-    xtask/chart                  writes the files
-    xtask/chart --check          fails if the files differ from the chart
-    xtask/chart --check --helm P the same, but renders the chart with the program P
+    python3 -m xtask.chart                  writes the files
+    python3 -m xtask.chart --check          fails if the files differ from the chart
+    python3 -m xtask.chart --check --helm P the same, but renders the chart with the program P
 
 The files do not contain the secret. docs/operating/kubernetes.md shows how to create it.
 """
@@ -15,7 +14,8 @@ import subprocess
 import sys
 
 import yaml
-from charts import CHART, RELEASE, REPO, rendered
+
+from xtask.charts import CHART, RELEASE, REPO, rendered
 
 OUT = REPO / "deploy/kubernetes"
 # The values for these files. If the chart got no existing secret, it would create keys.
@@ -43,7 +43,7 @@ def main():
         first = [side.get(wrong[0], "").splitlines() for side in (here, files)]
         lines = list(difflib.unified_diff(*first, f"deploy/kubernetes/{wrong[0]}", "the chart", n=1, lineterm=""))
         print(*lines[:20], sep="\n", file=sys.stderr)
-        sys.exit(f"deploy/kubernetes differs from the chart ({', '.join(wrong)}): run xtask/chart")
+        sys.exit(f"deploy/kubernetes differs from the chart ({', '.join(wrong)}): run python3 -m xtask.chart")
 
 
 def by_helm(program):
