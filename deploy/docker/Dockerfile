@@ -27,7 +27,6 @@ ARG VERSION=""
 ARG COMMIT=""
 LABEL org.opencontainers.image.title="dui" \
       org.opencontainers.image.description="Turns processes into a cluster" \
-      org.opencontainers.image.source="https://github.com/buming/dui" \
       org.opencontainers.image.licenses="MIT" \
       org.opencontainers.image.version="$VERSION" \
       org.opencontainers.image.revision="$COMMIT"

@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn every_code_has_its_paragraph_in_the_documentation_and_back() {
-        let docs = include_str!("../../../docs/errors.md");
+        let docs = include_str!("../testdata/errors.md");
         let described: Vec<_> = docs
             .lines()
             .filter_map(|l| l.strip_prefix("### "))

@@ -6,5 +6,3 @@ version: 0.2.0
 appVersion: "0.2.0"
 # From this version on, Kubernetes can always evict a pod that is not ready.
 kubeVersion: ">=1.27.0-0"
-home: https://github.com/buming/dui
-sources: [https://github.com/buming/dui]

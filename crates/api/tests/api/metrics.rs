@@ -7,16 +7,13 @@ use dui_client::WriteOptions;
 
 use crate::nodes::{TestNode, eventually};
 
-const DOCS: &str = include_str!("../../../../docs/metrics.md");
+const DOCS: &str = include_str!("../../testdata/metrics.md");
 const USERS: [(&str, &str); 2] = [
     (
         "dashboard.json",
-        include_str!("../../../../deploy/observability/dashboard.json"),
+        include_str!("../../testdata/dashboard.json"),
     ),
-    (
-        "alerts.yaml",
-        include_str!("../../../../deploy/observability/alerts.yaml"),
-    ),
+    ("alerts.yaml", include_str!("../../testdata/alerts.yaml")),
 ];
 
 /// Starts a manager with a data directory, and waits until it leads and has a view (an agreed

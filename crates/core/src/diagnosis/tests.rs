@@ -443,7 +443,7 @@ fn what_is_wrong_on_this_host_is_found_without_any_peer() {
 
 #[test]
 fn every_finding_says_what_to_do_and_every_code_has_a_paragraph() {
-    let docs = include_str!("../../../../docs/doctor.md");
+    let docs = include_str!("../../testdata/doctor.md");
     let lines = docs.lines();
     let described: Vec<&str> = lines.filter_map(|line| line.strip_prefix("### ")).collect();
     let codes: Vec<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();

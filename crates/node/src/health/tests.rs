@@ -226,7 +226,7 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
 
 #[test]
 fn the_manual_lists_every_condition() {
-    let page = include_str!("../../../../docs/health.md");
+    let page = include_str!("../../testdata/health.md");
     let table = page.lines().skip_while(|line| *line != "## Conditions");
     let names = table.filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0));
     assert_eq!(names.collect::<Vec<_>>(), CONDITIONS);
