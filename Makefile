@@ -3,9 +3,10 @@
 #   make run    build dui and watch three nodes find each other; ^C ends it
 #   make check  formatting, lints, licences and quick unit tests: for every edit
 #   make test   everything a change must pass; installs what it needs
-#   make deploy-test  more of what runs in containers, about ten minutes
+#   make deploy-test  more of what runs in containers, about 15 minutes
 #   make compat  build each release, and upgrade clusters from it under load
-#   make soak   the long runs under faults and load; SOAK=store runs one of them
+#   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
+#   make bench  the benchmarks, for some hours; BENCH=kill runs one, BENCH=list names them
 #   make fuzz   throw bytes at the codec, the peer, HTTP, the files with secrets and log records, FUZZ_SECONDS each (60)
 #   make image  a container image of the static binary, without a registry
 #   make deb    a Debian package of it, with a service for systemd
@@ -16,11 +17,9 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
 .PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
-	mistakes loopback beside-unit beside-stories copies ruff checker compat soak soak-store soak-groups soak-repeat
+	mistakes loopback beside-unit beside-stories copies lint harness checker compat soak bench
 
 FUZZ_SECONDS ?= 60
-SOAK ?= store groups repeat
-SOAK_MINUTES ?= 20
 # This machine has the processor x86_64 or aarch64. The binary is built for it.
 STATIC_TARGET := $(shell uname -m)-unknown-linux-gnu
 # RUSTFLAGS replaces the flags of .cargo/config.toml, so the flag for entropy is here too.
@@ -51,7 +50,7 @@ check: fmt deny clippy
 # The steps use --workspace even for one crate. With -p, dependencies get other features,
 # and cargo builds them again. Tests with real nodes mostly wait. So they run at the same
 # time as the other builds, which get only the processor time that the tests do not use.
-test: tools manifests fmt ruff binary
+test: tools manifests fmt lint harness binary
 	@$(AT_ONCE) unit loopback beside-unit
 	@$(AT_ONCE) nodes network copies docker beside-stories
 
@@ -78,10 +77,15 @@ manifests:
 fmt:
 	@cargo fmt --all --check
 
-RUFF = "$${CARGO_TARGET_DIR:-target}/python/bin/ruff" --quiet
-ruff: tools
-	@$(RUFF) format --no-cache --check tests/compat
-	@$(RUFF) check --no-cache tests/*.py tests/network/watches.py tests/compat
+# Python and shell.
+lint: tools
+	@python3 -m xtask.lint
+	@"$${CARGO_TARGET_DIR:-target}/python/bin/ruff" format --quiet --no-cache --check tests/compat tests/robustness \
+		--exclude disk_errors.py,linearizable.py,repeat.py,tests/robustness/rolling.py
+
+# The harness itself, and whether the programs of `bench` and `soak` can start.
+harness: tools
+	@python3 -m unittest --quiet $(wildcard tests/harness/test_*.py)
 
 clippy:
 	@cargo clippy --quiet --workspace --all-targets -- -D warnings
@@ -129,19 +133,12 @@ checker:
 compat: tools binary checker
 	@python3 -m tests.compat.upgrade
 
-# One after the other, even when one fails.
-soak:
-	@$(MAKE) --no-print-directory --jobs=1 --keep-going $(addprefix soak-,$(SOAK))
+# A program that needs the release binary or the image builds it.
+soak: tools $(if $(filter list,$(SOAK)),,binary checker)
+	@python3 -m tests.harness.runner soak $(SOAK)
 
-soak-store: tools binary checker
-	@python3 -m tests.robustness.store --minutes $(SOAK_MINUTES)
-
-soak-groups:
-	@python3 -m tests.simulation.groups
-
-soak-repeat: tools
-	@python3 -m tests.robustness.repeat stories the_only_voter_that_leaves --times 3000
-	@for suite in stories process api nodes; do python3 -m tests.robustness.repeat $$suite --times 3; done
+bench: tools
+	@python3 -m tests.harness.runner bench $(BENCH)
 
 # The Go client against real nodes. It has no dependencies, so nothing is fetched.
 go: binary
@@ -173,11 +170,13 @@ docker: stripped
 	@python3 -m tests.deploy.stack "$(STRIPPED)"
 
 # What takes longer: pods, as a kubelet runs them; a service of systemd; three hosts
-# with a Swarm. Needs debootstrap.
-deploy-test: stripped
-	@python3 -m tests.deploy.kubelet "$(STRIPPED)"
-	@python3 -m tests.deploy.systemd "$(STRIPPED)"
-	@python3 -m tests.deploy.swarm "$(STRIPPED)"
+# with a Swarm. Needs debootstrap. DUI_BIN selects another static binary.
+DEPLOYED = $(or $(DUI_BIN),$(STRIPPED))
+deploy-test: $(if $(DUI_BIN),,stripped)
+	@python3 -m tests.deploy.stack "$(DEPLOYED)" Stack Operations
+	@python3 -m tests.deploy.kubelet "$(DEPLOYED)"
+	@python3 -m tests.deploy.systemd "$(DEPLOYED)"
+	@python3 -m tests.deploy.swarm "$(DEPLOYED)"
 
 docs:
 	@cargo test --quiet --workspace --doc

@@ -1,8 +1,4 @@
-"""The Swarm stack on a Swarm of this one host: how long until there is a leader.
-
-All stories of tests/deploy/stack.py run first. The stack is scaled, updated, rolled back,
-removed and deployed again, and it gets a new key. Nodes outside of the stack see no failure.
-"""
+"""The Swarm stack on a Swarm of this one host: how long until there is a leader."""
 
 import os
 import subprocess
@@ -19,8 +15,6 @@ SCRIPTS = lab.REPO / "deploy/swarm"
 
 def main(show):
     need_image()
-    show.passes("the stories of the stack", *lab.module("tests.deploy.stack"), lab.binary(),
-                "Stack", "Operations")
     os.environ.update({"DUI_STACK": NAME, "DUI_NETWORK": NAME, "DUI_SUBNET": f"{free_subnet()}.0/24"})
     samples = []
     with swarm():
@@ -45,6 +39,5 @@ def deployed():
 
 if __name__ == "__main__":
     verdict.run("swarm-one", main, namespace=False, limits=[
-        "the stories of tests/deploy/stack.py hold",
         f"{SAMPLES} stacks of one host: a leader <= {LEADER_S} s after the deployment began",
     ])

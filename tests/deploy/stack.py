@@ -8,7 +8,7 @@ run, and left afterwards. If this host is in another Swarm, the tests fail and c
 nothing.
 
 Without a TEST, only the class `Stack` runs, as in `make test`. The class `Operations` takes
-some minutes, and needs Go. The show `swarm-one` runs both classes.
+some minutes, and needs Go. `make deploy-test` runs both classes.
 """
 
 import json

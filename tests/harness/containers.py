@@ -203,8 +203,10 @@ def build(binary, image):
 
 
 def need_image():
-    """Fails if there is no image `dui`."""
+    """Builds the image `dui`. With `DUI_BIN`, nothing is built, and the image must exist."""
     lab.need("docker", "install Docker Engine")
+    if not os.environ.get("DUI_BIN"):
+        subprocess.run(["make", "--silent", "image"], cwd=lab.REPO, check=True)
     if subprocess.run(["docker", "image", "inspect", "dui"], capture_output=True).returncode != 0:
         raise lab.CannotRun("there is no image `dui`, or no Docker Engine answers: run `make image`")
 

@@ -13,6 +13,7 @@ counts no other traffic, and its nodes find no other cluster.
 import base64
 import ctypes
 import fcntl
+import functools
 import os
 import pathlib
 import shutil
@@ -97,20 +98,17 @@ class Stage:
             process.wait(5)
 
 
+@functools.cache
 def binary():
-    """The static release binary. `DUI_BIN` selects another one. If the binary is
-    missing, this builds it.
-    """
+    """Builds the static release binary, unless `DUI_BIN` selects another one."""
     override = os.environ.get("DUI_BIN")
     if override:
         if not os.access(override, os.X_OK):
             raise CannotRun(f"DUI_BIN={override} is no executable")
         return override
-    path = target() / "x86_64-unknown-linux-gnu" / "release" / "dui"
-    if not path.exists():
-        need("cargo", "install Rust from https://rustup.rs")
-        subprocess.run(["make", "--silent", "static"], cwd=REPO, check=True)
-    return str(path)
+    need("cargo", "install Rust from https://rustup.rs")
+    subprocess.run(["make", "--silent", "static"], cwd=REPO, check=True)
+    return str(target() / f"{os.uname().machine}-unknown-linux-gnu" / "release" / "dui")
 
 
 def old_binary(show, before):

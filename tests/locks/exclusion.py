@@ -8,7 +8,7 @@ their lock lives, and some are killed.
 The store refuses tokens that are too old. So no holder may write after a later one. Without that rule it would happen:
 otherwise the show would prove nothing.
 
-`SHOW_MINUTES` sets a shorter time than half an hour, to try the show.
+`SOAK_MINUTES` sets a shorter time than half an hour, to try the show.
 """
 
 import collections
@@ -21,7 +21,7 @@ import typing
 
 from tests.harness import faults, lab, net, nodes, stores, verdict
 
-MINUTES = verdict.amount("SHOW_MINUTES", 30)
+MINUTES = verdict.amount("SOAK_MINUTES", 30)
 # The show prints its results so far each time after this many minutes.
 PART_MINUTES = 5
 LOCKERS_EACH = 10

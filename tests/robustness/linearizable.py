@@ -9,7 +9,7 @@ measure how long entries live that have a lease.
 First the clients read from the copy of any manager, without asking the leader. The search must find
 that mistake. Otherwise it would prove nothing.
 
-`SHOW_MINUTES` sets a shorter time than an hour, to try the show. With a build that makes another mistake
+`SOAK_MINUTES` sets a shorter time than an hour, to try the show. With a build that makes another mistake
 (`DUI_BIN`), five minutes must be enough to find it. The show `groups` makes more mistakes.
 """
 
@@ -17,7 +17,7 @@ import random
 
 from tests.harness import faults, histories, lab, net, verdict
 
-MINUTES = verdict.amount("SHOW_MINUTES", 60)
+MINUTES = verdict.amount("SOAK_MINUTES", 60)
 # The answers are checked again and again, each time after this many minutes.
 PART_MINUTES = 10
 OPERATIONS_MIN = int(500_000 * MINUTES / 60)

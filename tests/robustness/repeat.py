@@ -5,6 +5,8 @@ the disk. Needs root. Exits with 1 if a run fails, and prints the output of that
 
     python3 -m tests.robustness.repeat stories the_only_voter_that_leaves --times 3000
     python3 -m tests.robustness.repeat process --times 3
+
+Without arguments, it runs the first of these, and then every suite three times.
 """
 
 import argparse
@@ -16,6 +18,8 @@ import pathlib
 import subprocess
 import sys
 import time
+
+from tests.harness import lab, verdict
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 # The test programs that start real nodes, and their crates.
@@ -84,5 +88,12 @@ def main() -> int:
     return 1 if failed else 0
 
 
+def every_suite(show: verdict.Show) -> None:
+    for run in ["stories the_only_voter_that_leaves --times 3000", *(f"{suite} --times 3" for suite in SUITES)]:
+        show.passes(run, *lab.module("tests.robustness.repeat"), *run.split())
+
+
 if __name__ == "__main__":
-    sys.exit(main())
+    if sys.argv[1:]:
+        sys.exit(main())
+    verdict.run("repeat", every_suite, ["no run fails"], namespace=False)

@@ -7,6 +7,7 @@ random order. Each comes at least once, even if that takes longer than --minutes
 import argparse
 import contextlib
 import itertools
+import os
 import random
 import time
 
@@ -68,7 +69,7 @@ def identities(fleet):
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python3 -m tests.robustness.store", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=20)
+    parser.add_argument("--minutes", type=float, default=os.environ.get("SOAK_MINUTES", "20"))
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="decides the order of the faults")
     parser.add_argument("--faults", nargs="+", choices=trials.ALL, default=list(trials.ALL))
     chosen = parser.parse_args()

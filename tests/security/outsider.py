@@ -120,8 +120,8 @@ def ask(show, cluster, seconds):
 parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
 parser.add_argument("--only", action="append", choices=ATTACKS, help="one attack; the show is all of them")
 parser.add_argument("--seconds", type=float, default=120, help="of each attack")
-ARGS = parser.parse_args()
 if __name__ == "__main__":
+    ARGS = parser.parse_args()
     verdict.run("outsider", main, limits=[
         f"a host without the key, {FILES:,} open files for each node, {ARGS.seconds:.0f} s each and then all together: "
         f"{FLOOD:,} packets a second from forged sources, {BEACONS:,} replayed beacons a second, "

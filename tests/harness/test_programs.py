@@ -1,0 +1,79 @@
+"""Tests of the runner, and of what can be known about the long programs without running them."""
+
+import ast
+import contextlib
+import importlib
+import inspect
+import io
+import pathlib
+import re
+import tempfile
+import unittest
+
+from tests.harness import runner
+from tests.harness.lab import REPO
+
+PROGRAMS = [program for folder in runner.FOLDERS.values() for program in runner.discover(REPO, folder)]
+SOURCES = {path: path.read_text() for folder in runner.FOLDERS.values() for path in (REPO / folder).rglob("*.py")}
+MAKEFILE = (REPO / "Makefile").read_text()
+
+
+class Programs(unittest.TestCase):
+    def test_each_imports_and_uses_only_what_its_modules_have(self):
+        self.assertLessEqual({"kill", "store", "groups", "repeat"}, {program.name for program in PROGRAMS})
+        for program in PROGRAMS:
+            with self.subTest(program.module):
+                modules = dict(inspect.getmembers(importlib.import_module(program.module), inspect.ismodule))
+                nodes = list(ast.walk(ast.parse(SOURCES[REPO / program.path])))
+                variables = {node.arg for node in nodes if isinstance(node, ast.arg)}
+                variables |= {node.id for node in nodes if isinstance(node, ast.Name) and type(node.ctx) is ast.Store}
+                for node in nodes:
+                    if isinstance(node, ast.Attribute) and ast.unparse(node.value) in modules.keys() - variables:
+                        self.assertTrue(hasattr(modules[node.value.id], node.attr), ast.unparse(node))
+
+    def test_no_two_have_one_name(self):
+        names = [program.name for program in PROGRAMS]
+        self.assertCountEqual(names, set(names))
+
+    def test_the_files_and_modules_that_they_name_exist(self):
+        for path, source in {**SOURCES, REPO / "Makefile": MAKEFILE}.items():
+            named = [path.with_name(name) for name in re.findall(r'__file__\)\.with_name\("(.+?)"', source)]
+            bases = {"REPO": REPO, "lab.REPO": REPO, "lab.HERE": REPO / "tests/harness"}
+            for base, parts in re.findall(r'(lab\.HERE|lab\.REPO|\bREPO)((?: / "[^"]+")+)', source):
+                named.append(bases[base].joinpath(*re.findall('"(.+?)"', parts)))
+            for module in re.findall(r'(?:module\("|python3 -m )((?:tests|bench|xtask)(?:\.[a-z0-9_]+)+)\b', source):
+                named.append(REPO / f"{module.replace('.', '/')}.py")
+            missing = [file for file in named if not file.exists() and not self.is_generated(file)]
+            self.assertEqual(missing, [], path)
+
+    def is_generated(self, file):
+        ignored = [line[1:] for line in (REPO / ".gitignore").read_text().split() if line.startswith("/")]
+        return any(file.is_relative_to(REPO / place) for place in ignored)
+
+
+class Runner(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.root / "verdict.py").write_text("from sys import exit as run")
+        for name, code in {"tests/a/bad": 1, "tests/a/good_one": 0, "tests/b/unable": 2, "bench/quick": 0}.items():
+            path = self.root / f"{name}.py"
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(f'import verdict\nif __name__ == "__main__":\n    verdict.run({code})\n')
+        (self.root / "tests/__init__.py").touch()
+
+    def says(self, command, code, pattern):
+        output = io.StringIO()
+        with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
+            self.assertEqual(runner.main(self.root, command.split()), code)
+        self.assertRegex(output.getvalue(), f"(?s){pattern}")
+
+    def test_it_goes_on_after_a_failure_and_sums_up(self):
+        self.says("soak", 1, "bad +FALLS SHORT.*good-one +holds.*unable +CANNOT RUN.*1 of 3 hold")
+
+    def test_a_name_selects_a_program_or_a_subject(self):
+        self.says("soak good-one quick", 0, "2 of 2 hold")
+        self.says("soak b/", 1, "unable.*0 of 1 hold")
+        self.says("bench", 0, "quick.*1 of 1 hold")
+
+    def test_an_unknown_name_gives_the_list_before_anything_runs(self):
+        self.says("soak good-one nonsense", 2, "^a/ +bad.*unable.*no program 'nonsense'")
