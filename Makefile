@@ -70,8 +70,8 @@ beside-stories:
 loopback:
 	@$(IN_TURN) go python pages
 
-# The files in deploy, without Docker and without a cluster: two seconds.
-manifests:
+# The files in deploy, without Docker and without a cluster.
+manifests: tools
 	@python3 -m tests.deploy.files
 
 fmt:

@@ -9,26 +9,22 @@ The files do not contain the secret. docs/operating/kubernetes.md shows how to c
 
 import argparse
 import difflib
-import re
-import subprocess
 import sys
 
-import yaml
-
-from xtask.charts import CHART, RELEASE, REPO, rendered
+from xtask.charts import REPO, rendered
 
 OUT = REPO / "deploy/kubernetes"
 # The values for these files. If the chart got no existing secret, it would create keys.
 VALUES = {"secrets": {"existing": "dui"}}
-HEAD = "# Rendered from deploy/helm/dui by xtask/chart: change the chart.\n"
+HEAD = "# Rendered from deploy/helm/dui by xtask/chart.py: change the chart.\n"
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--check", action="store_true")
-    parser.add_argument("--helm", metavar="PROGRAM")
+    parser.add_argument("--helm", metavar="PROGRAM", default="")
     args = parser.parse_args()
-    files = by_helm(args.helm) if args.helm else rendered(VALUES)
+    files = rendered(VALUES, helm=args.helm)
     # Omit the tests of the chart. They are not a part of the cluster.
     files = {name: HEAD + text for name, text in files.items() if "/" not in name}
     if not args.check:
@@ -44,21 +40,6 @@ def main():
         lines = list(difflib.unified_diff(*first, f"deploy/kubernetes/{wrong[0]}", "the chart", n=1, lineterm=""))
         print(*lines[:20], sep="\n", file=sys.stderr)
         sys.exit(f"deploy/kubernetes differs from the chart ({', '.join(wrong)}): run python3 -m xtask.chart")
-
-
-def by_helm(program):
-    """Renders the chart with the real Helm."""
-    values = yaml.safe_dump(VALUES)
-    done = subprocess.run([program, "template", RELEASE, CHART, "--values", "-"],
-                          input=values, capture_output=True, text=True)
-    if done.returncode != 0:
-        sys.exit(f"{program}: {done.stderr.strip()}")
-    found = {}
-    # Helm writes the name of the template before each document.
-    parts = re.split(r"^---\n# Source: dui/templates/(.*)\n", done.stdout, flags=re.MULTILINE)
-    for name, text in zip(parts[1::2], parts[2::2]):
-        found[name] = found[name] + "---\n" + text.strip() + "\n" if name in found else text.strip() + "\n"
-    return found
 
 
 if __name__ == "__main__":

@@ -1,45 +1,41 @@
-"""Charts: renders our Helm chart. It needs neither Helm nor a cluster."""
+"""Charts: renders our chart with Helm."""
 
+import json
+import os
 import pathlib
-
-import yaml
-
-from xtask import gotemplate
+import re
+import shutil
+import subprocess
+from collections.abc import Mapping
 
 REPO = pathlib.Path(__file__).resolve().parent.parent
 CHART = REPO / "deploy/helm/dui"
-RELEASE = "dui"
 
 
-def rendered(values, release=RELEASE, running=None):
-    """The rendered text of each template, by its name. Empty results are omitted.
-
-    `running` has the objects that are in the cluster already, by their kind and name.
-    """
-    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
-    dot = {
-        "Values": merged(yaml.safe_load((CHART / "values.yaml").read_text()), values),
-        "Release": {"Name": release, "Namespace": "default"},
-        "Chart": {"AppVersion": chart["appVersion"]},
-    }
-    # There is no cluster, so these functions return fixed values. `helm template` does the same.
-    made = {
-        "lookup": lambda _version, kind, _namespace, name: (running or {}).get((kind, name), {}),
-        "randAlphaNum": lambda length: "a" * length,
-        "randBytes": lambda _: "a2V5", "sha256sum": lambda _: "0" * 64,
-    }
-    templates = gotemplate.Templates(made)
-    templates.load((CHART / "templates/_helpers.tpl").read_text())
-    found = {}
-    for path in sorted((CHART / "templates").rglob("*.yaml")):
-        text = templates.render(templates.load(path.read_text()), dot)
-        if text.strip():
-            found[str(path.relative_to(CHART / "templates"))] = text.strip() + "\n"
-    return found
+class Refused(Exception):
+    """Helm has not rendered the chart. The text is its message."""
 
 
-def merged(base, over):
-    """Returns `base`, changed by the values in `over`."""
-    both = {key: merged(base[key], value) if isinstance(value, dict) and isinstance(base.get(key), dict) else value
-            for key, value in over.items()}
-    return {**base, **both}
+def installed_helm() -> str:
+    """The Helm on PATH, or the one that xtask/tools has installed."""
+    target = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
+    found = shutil.which("helm") or shutil.which(target / "helm/bin/helm")
+    if not found:
+        raise FileNotFoundError("helm is missing: run `make tools`")
+    return str(found)
+
+
+def rendered(values: Mapping[str, object], *flags: str, release: str = "dui", helm: str = "") -> dict[str, str]:
+    """The rendered text of each template, by its name. Empty results are omitted."""
+    command = [helm or installed_helm(), "template", release, str(CHART), "--values", "-", *flags]
+    # The user's own cluster must have no part in the result.
+    command += ["--kubeconfig", os.devnull, "--namespace", "default"]
+    done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
+    if done.returncode != 0:
+        raise Refused(done.stderr.strip())
+    documents: dict[str, list[str]] = {}
+    # Helm writes the name of the template before each document.
+    parts = re.split(r"^---\n# Source: dui/templates/(.*)\n", done.stdout, flags=re.MULTILINE)
+    for name, text in zip(parts[1::2], parts[2::2], strict=True):
+        documents.setdefault(name, []).append(text.strip() + "\n")
+    return {name: "---\n".join(texts) for name, texts in documents.items()}

@@ -1,4 +1,4 @@
-# Rendered from deploy/helm/dui by xtask/chart: change the chart.
+# Rendered from deploy/helm/dui by xtask/chart.py: change the chart.
 # When hosts are drained, only one manager may stop at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget

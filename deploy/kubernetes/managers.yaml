@@ -1,4 +1,4 @@
-# Rendered from deploy/helm/dui by xtask/chart: change the chart.
+# Rendered from deploy/helm/dui by xtask/chart.py: change the chart.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

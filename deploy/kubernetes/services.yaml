@@ -1,4 +1,4 @@
-# Rendered from deploy/helm/dui by xtask/chart: change the chart.
+# Rendered from deploy/helm/dui by xtask/chart.py: change the chart.
 # The nodes find one another by the addresses of this name.
 apiVersion: v1
 kind: Service

@@ -1,8 +1,6 @@
 """Stories of the files in deploy. They need neither Docker nor a cluster.
 
     files.py [TEST…]
-
-The Helm chart is rendered by `xtask/chart`. The show `helm` compares that with Helm itself.
 """
 
 import itertools
@@ -11,10 +9,12 @@ import pathlib
 import re
 import subprocess
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import yaml
 
-from xtask import charts, gotemplate
+from tests.deploy import lookup
+from xtask import charts
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 # Ten times as fast as the one in Python, where it is there.
@@ -68,8 +68,8 @@ class Sizes(unittest.TestCase):
     def test_an_upgrade_sets_no_limit_on_a_release_that_runs_without_one(self):
         for size, is_limited in (("1Gi", True), ("20Gi", False)):
             running = objects(managers={"persistence": {"size": size}})
-            running = {key: one for key, one in running.items() if key[0] == "StatefulSet"}
-            text = "".join(charts.rendered({}, running=running).values())
+            with lookup.serving([running["StatefulSet", "dui-manager"]]) as flags:
+                text = "".join(charts.rendered({}, *flags).values())
             self.assertEqual(("DUI_QUOTA_BYTES" in text, "memory: 2Gi" in text), (is_limited, is_limited))
 
     def test_an_upgrade_keeps_the_volume_and_the_sizes_that_a_release_has_chosen(self):
@@ -97,15 +97,23 @@ class Chart(unittest.TestCase):
             "serviceMonitor": [{"enabled": False}, {"enabled": True, "labels": {"team": "a"}}],
             "networkPolicy": [{"enabled": True}, {"enabled": False}],
         }
-        for values in itertools.product(*choices.values()):
-            values = dict(zip(choices, values))
+        combinations = [dict(zip(choices, values)) for values in itertools.product(*choices.values())]
+        with ThreadPoolExecutor(2) as pool:
+            results = [pool.submit(objects, **values) for values in combinations]
+        for values, result in zip(combinations, results):
             with self.subTest(values):
-                found = objects(**values)
+                found = result.result()
                 self.assertIn(("StatefulSet", "dui-manager"), found)
                 secret = values["secrets"]["existing"]
                 self.assertEqual(("Secret", "dui") in found, not secret)
                 volumes = pod(found, "StatefulSet", "dui-manager")["volumes"]
                 self.assertEqual(volumes[0]["secret"]["secretName"], secret or "dui")
+
+    def test_an_upgrade_keeps_the_keys(self):
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "dui"}, "data": {"cluster.key": "a2V5"}}
+        with lookup.serving([secret]) as flags:
+            kept = yaml.safe_load(charts.rendered({}, *flags)["secret.yaml"])
+        self.assertEqual((kept.get("data"), kept.get("stringData")), (secret["data"], None))
 
     def test_a_pod_is_killed_only_after_it_has_had_time_to_leave(self):
         for stop, fits in ({"drain": 5, "leave": 40, "gracePeriod": 46}, True), \
@@ -116,12 +124,12 @@ class Chart(unittest.TestCase):
                 self.assertEqual(spec["terminationGracePeriodSeconds"], 46)
                 self.assertEqual(settings(spec)["DUI_DRAIN"], "5s")
             else:
-                with self.assertRaisesRegex(gotemplate.Refused, "Raise stop.gracePeriod"):
+                with self.assertRaisesRegex(charts.Refused, "Raise stop.gracePeriod"):
                     objects(stop=stop)
 
     def test_settings_cannot_make_a_stop_longer_than_the_grace_period(self):
         for name in "DUI_DRAIN", "DUI_LEAVE_TIMEOUT":
-            with self.assertRaisesRegex(gotemplate.Refused, f"settings.{name} .* Set stop.drain or stop.leave"):
+            with self.assertRaisesRegex(charts.Refused, f"settings.{name} .* Set stop.drain or stop.leave"):
                 objects(settings={name: "2m"})
 
     def test_managers_without_a_volume_must_all_be_able_to_vote(self):
@@ -131,7 +139,7 @@ class Chart(unittest.TestCase):
         objects(managers=managers(7, True))
         objects(managers=managers(7, False), settings={"DUI_VOTERS_MAX": "7"})
         for replicas, given in (7, {}), (5, {"DUI_VOTERS_MAX": 3}):
-            with self.assertRaisesRegex(gotemplate.Refused, f"settings.DUI_VOTERS_MAX={replicas}"):
+            with self.assertRaisesRegex(charts.Refused, f"settings.DUI_VOTERS_MAX={replicas}"):
                 objects(managers=managers(replicas, False), settings=given)
 
     def test_managers_without_a_volume_are_ephemeral(self):
