@@ -93,15 +93,18 @@ class Stack(Story):
                          out=exits)
         net.sh(SCRIPTS / "create-docker-stack.sh", containers.swarm_node())
         town = self.watch()
+        town.wait("the watcher is ready", lambda: town.live()[0].ready)
         host = docker("info", "--format", "{{.Name}}")
         manager, worker = host, f"{host}-worker"
 
         def alive():
             seen = self.members(town)
             return seen if [seen.get(name, ("", ""))[1] for name in (manager, worker)] == ["alive"] * 2 else None
+
+        def cluster_led():
+            return town.wait("the manager leads", lambda: containers.cluster_led(self.tasks("manager")))
         before = town.wait("the watcher sees both", alive)
-        led = containers.cluster_led(self.tasks("manager"))
-        self.assertTrue(led)
+        led = cluster_led()
 
         # The manager's volume is in use until it has stopped.
         for change in ["update", "--force"], ["rollback"]:
@@ -118,7 +121,7 @@ class Stack(Story):
         net.sh(SCRIPTS / "create-docker-stack.sh")
         again = town.wait("the watcher sees both once more", alive)
         self.assertEqual(again[manager], before[manager])
-        self.assertEqual(containers.cluster_led(self.tasks("manager")), led, "the same cluster")
+        self.assertEqual(cluster_led(), led, "the same cluster")
 
         net.sh(SCRIPTS / "remove-docker-stack.sh")
         town.wait("the watcher sees them leave again",
@@ -130,7 +133,7 @@ class Stack(Story):
         docker("rm", "--force", town.containers[0])
         net.sh(SCRIPTS / "remove-docker-stack.sh", "--all")
         for kind in "network", "volume", "secret":
-            self.assertEqual(docker(kind, "ls", "--quiet", "--filter", f"name={NAME}"), "", kind)
+            net.wait_for(f"no {kind} is left", lambda: not docker(kind, "ls", "--quiet", "--filter", f"name={NAME}"), 30)
 
 
 class Tasks(stops.Site):

@@ -76,9 +76,11 @@ class Story(unittest.TestCase):
         node = town.live()[0]
         pid = state(node.container)[2]
         # The parent of these processes ends before them. So they become children of PID 1.
-        net.sh("nsenter", f"--target={pid}", "--pid", "sh", "-c", "(sleep 1 & sleep 1 & sleep 1 &) >&- 2>&-")
+        net.sh("nsenter", f"--target={pid}", "--pid", "sh", "-c", "(sleep 600 & sleep 600 & sleep 600 &) >&- 2>&-")
         children = pathlib.Path(f"/proc/{pid}/task/{pid}/children")
-        self.assertEqual(len(children.read_text().split()), 3)
+        net.wait_for("PID 1 has three children", lambda: len(children.read_text().split()) == 3, 10)
+        for child in children.read_text().split():
+            os.kill(int(child), signal.SIGKILL)
         net.wait_for("none is left, not even a zombie", lambda: not children.read_text().split(), 10)
         asked = time.time()
         docker("kill", "--signal", "INT", node.container)
@@ -110,8 +112,8 @@ class Story(unittest.TestCase):
         town.wait("it said goodbye", lambda: seen("member_left"))
         net.wait_for("the command has ended", lambda: (screen(master), run.poll() is not None)[1], 15)
         self.assertEqual(run.returncode, 0)
-        gone = subprocess.run(["docker", "inspect", cid.read_text()], capture_output=True)
-        self.assertNotEqual(gone.returncode, 0, "--rm removed it")
+        inspect = ["docker", "inspect", cid.read_text()]
+        net.wait_for("--rm has removed it", lambda: subprocess.run(inspect, capture_output=True).returncode, 15)
 
     def test_who_is_killed_failed(self):
         town = self.town()
@@ -206,8 +208,12 @@ class Story(unittest.TestCase):
         cluster.start_all("--discovery", "multicast,dns:nobody.town")
         cluster.wait_all_see_all(20)
         self.assertEqual(sorted(os.listdir(root)), ["dui", "key"])
-        lines = {line["name"]: line for line in cluster.live[0].get("/v1/discovery")["providers"]}
-        self.assertIn("/etc/resolv.conf cannot be read", lines["dns"]["error"])
+
+        def error():
+            lines = cluster.live[0].get("/v1/discovery")["providers"]
+            return next(line["error"] for line in lines if line["name"] == "dns")
+
+        self.assertIn("/etc/resolv.conf cannot be read", net.wait_for("the lookup fails", error, 30))
         for node in cluster.live:
             node.process.signal(signal.SIGTERM)
         self.assertEqual([node.process.wait(10) for node in cluster.live], [0, 0])
@@ -255,7 +261,7 @@ class Story(unittest.TestCase):
         for workers in 4, 1:
             project.run("up", "--detach", "--scale", f"worker={workers}")
             self.assertEqual(len(project.containers("worker")), workers)
-            self.assertEqual(project.voters(), before)
+            self.assertEqual(net.wait_for("all three vote", project.voters, 30), before)
 
     def test_managers_that_lose_their_volumes_are_replaced(self):
         project, town = self.compose(workers=0)
@@ -314,7 +320,7 @@ class Story(unittest.TestCase):
         now = project.containers()
         self.assertEqual(len(now), 5)
         self.assertFalse(set(now) & set(town.containers), "each container is a new one")
-        self.assertEqual(project.voters(), before)
+        self.assertEqual(net.wait_for("all three vote", project.voters, 30), before)
         net.wait_for("all know the leader of the same cluster", lambda: containers.cluster_led(now) == led, 15)
 
 

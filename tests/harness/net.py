@@ -102,6 +102,10 @@ class Host:
         )
         self.sh("nft", "-f", "-", stdin=flush + (f"table inet show {{\n{chains}}}\n" if rules else ""))
 
+    def wait_bound(self, port: int) -> None:
+        """Waits until a process of this host receives UDP packets at this port."""
+        wait_for(f"UDP port {port} is bound", lambda: self.sh("ss", "-Hlun", f"sport = :{port}"), 30)
+
     def mac(self):
         """The MAC address of eth0. It cannot be read from /sys, which belongs
         to the machine and not to this host.
@@ -351,6 +355,7 @@ class NameServer:
         self.conf.write_text(f"nameserver {at}\noptions timeout:1\n")
         script = pathlib.Path(__file__).with_name("nameserver.py")
         self.process = show.spawn(host.inside("/usr/bin/env", "python3", script, at, name, *addresses))
+        host.wait_bound(53)
 
     def asked_by(self, argv):
         """A command that runs `argv` with this name server."""

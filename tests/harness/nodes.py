@@ -214,7 +214,7 @@ class Cluster:
             node.read()
 
     def wait(self, what, condition, timeout_s):
-        """Waits until `condition()` is true because of new log lines. Returns its value.
+        """Waits until `condition()` is true. Returns its value.
 
         This reads the logs when nothing was written for a moment, or after a
         second. So the measured nodes lose little CPU time.
@@ -227,13 +227,14 @@ class Cluster:
             before, sizes = sizes, [node.log_size() for node in self.live]
             quiet = quiet + 1 if sizes == before else 0
             unread = unread or not quiet
-            if unread and (quiet >= 3 or now - read_at > 1.0):
+            is_late = now - started > timeout_s
+            if (unread and quiet >= 3) or now - read_at > 1.0 or is_late:
                 self.read()
                 unread, read_at = False, now
                 value = condition()
                 if value:
                     return value
-            if now - started > timeout_s:
+            if is_late:
                 raise FellShort(f"not within {timeout_s} s: {what}; {self.describe()}")
 
     def complete_since(self):

@@ -5,6 +5,7 @@ import pathlib
 import shutil
 import time
 import unittest
+from collections.abc import Callable
 
 from tests.harness import lab, net
 
@@ -64,7 +65,7 @@ class Story(unittest.TestCase):
             Story.count += 1
         return self.hosts(**options)
 
-    def eventually(self, what, condition, within=5):
+    def eventually(self, what, condition, within=30):
         """Waits for a condition that does not appear in the logs."""
         deadline = time.monotonic() + within
         while not condition():
@@ -82,6 +83,16 @@ class Story(unittest.TestCase):
             seen = [f"{node.name}: {line}" for node in cluster.all for line in node.lines if wrong(line)]
             self.assertEqual(seen, [])
             time.sleep(0.2)
+
+    def provider_says(self, node: net.HostNode, name: str, holds: Callable[[dict], bool]) -> None:
+        """Waits for a report of a provider. Other nodes can find this node before its own lookup ends."""
+        try:
+            net.wait_for(f"the expected report of {name}", lambda: holds(self.provider(node, name)), 60)
+        except lab.FellShort as late:
+            self.fail(f"{late}: {self.provider(node, name)}")
+
+    def provider_fails(self, node: net.HostNode, name: str, text: str) -> None:
+        self.provider_says(node, name, lambda line: text in (line["error"] or ""))
 
     def provider(self, node, name):
         """One of the providers that a node reports."""

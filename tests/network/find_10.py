@@ -4,7 +4,6 @@ Each host is a network namespace. The cluster has a key. The time begins when th
 node is started.
 """
 
-import time
 
 from tests.harness import lab, net, verdict
 
@@ -19,7 +18,6 @@ def main(show):
     listed = show.dir / "peers"
     listed.write_text("# every host\n" + "\n".join(addresses) + "\n")
     server = net.NameServer(show, hosts[0], "tasks.town", addresses)
-    wait_for(hosts[0], 53)
     ways = {
         "multicast": "multicast", "broadcast": "broadcast", "dns": "dns:tasks.town",
         "static": f"static:{addresses[0]}", "file": f"file:{listed}",
@@ -47,15 +45,6 @@ def measure(show, way, hosts, server, flag):
             raise lab.FellShort(f"{way}: other providers were at work: {used}")
         cluster.end()
     show.judge(f"{way}: all {HOSTS} see all", samples, "ms", worst_max=LIMIT_MS)
-
-
-def wait_for(host, port):
-    deadline = time.monotonic() + 10
-    while time.monotonic() < deadline:
-        if f"{host.ip}:{port}" in host.sh("ss", "-Hltn"):
-            return
-        time.sleep(0.05)
-    raise lab.CannotRun("the name server of the show did not start")
 
 
 if __name__ == "__main__":

@@ -197,7 +197,7 @@ def honest_providers(show):
     third = net.Host(show, 9)
     good = cluster.start("--discovery", "none", "--join", hosts[0].ip, host=third)
     cluster.wait_all_see_all(20)
-    show.must(provider(good, "static")["state"] == "working", "a place that answered: working")
+    net.wait_for("a place that answered: working", lambda: provider(good, "static")["state"] == "working", 20)
 
 
 # --- 14: the choice of an address ---

@@ -1,6 +1,6 @@
 """Stories of managers with little space. Each data directory is a small file system in memory.
 
-    space.py [TEST…]
+    python3 -m tests.network.space [TEST…]
 """
 
 import concurrent.futures
@@ -30,7 +30,8 @@ class Space(Story):
             cluster.start("--data-dir", self.data, "--expect", len(sizes), *flags, role="manager")
         cluster.wait("a leader", cluster.leader, PATIENCE)
         self.nodes = cluster.all
-        self.dui("leader", "move", self.nodes[0].name)
+        move = f"/v1/leader?to={self.nodes[0].name}"
+        self.eventually("the first one leads", lambda: self.nodes[0].answer("POST", move)[0] == 200, PATIENCE)
         self.eventually("a write", lambda: self.put("kept", 10), PATIENCE)
         return self.nodes
 
@@ -61,6 +62,10 @@ class Space(Story):
         node.read()
         return node.events(event)
 
+    def wait_logged(self, node, event):
+        self.eventually(event, lambda: self.logged(node, event), PATIENCE)
+        return node.events(event)
+
     def no_disk_was_full(self):
         for node in self.nodes:
             for event in "group_stopped", "managers_log_not_compacted":
@@ -70,14 +75,14 @@ class Space(Story):
         [node] = self.managers([SMALL])
         self.assertEqual(len(self.put_at_once(["hot"] * 400, 500 * KIB)), 400)
         self.no_disk_was_full()
-        self.assertEqual(len(self.logged(node, "disk_below_quota")), 1)
+        self.assertEqual(len(self.wait_logged(node, "disk_below_quota")), 1)
 
     def test_the_disk_of_one_follower_raises_the_alarm_and_deletes_clear_it(self):
         leader, _, small = self.managers([LARGE, LARGE, SMALL])
         self.assertEqual(len(self.put_at_once(["hot"] * 150, 500 * KIB)), 150)
         stored = self.put_at_once(range(150), 500 * KIB)
         self.assertIn(len(stored), range(28, 33))
-        self.assertTrue(self.has_alarm())
+        self.eventually("the alarm", self.has_alarm, PATIENCE)
         self.assertEqual(small.get("/v1/consistent/kept")["value"], "x" * 10)
         self.dui("backup", self.stage.dir / "backup")
         for key in stored[:4]:
@@ -85,7 +90,7 @@ class Space(Story):
         self.eventually("the alarm clears", lambda: not self.has_alarm(), PATIENCE)
         self.assertTrue(self.put("again", 500 * KIB))
         self.no_disk_was_full()
-        self.assertEqual(self.logged(leader, "quota_lowered")[0]["manager"], small.id)
+        self.assertEqual(self.wait_logged(leader, "quota_lowered")[0]["manager"], small.id)
         self.assertEqual(self.logged(leader, "disk_below_quota"), [])
 
     def test_writes_do_not_wait_for_a_follower_behind_a_slow_link(self):
@@ -107,7 +112,7 @@ class Space(Story):
         ballast = self.disk(node) / "ballast"
         ballast.write_bytes(bytes(shutil.disk_usage(ballast.parent).free - 20 * MIB))
         self.eventually("a refusal", lambda: not self.put("small", 1), PATIENCE)
-        self.assertTrue(self.has_alarm())
+        self.eventually("the alarm", self.has_alarm, PATIENCE)
         ballast.unlink()
         self.eventually("the alarm clears", lambda: not self.has_alarm(), PATIENCE)
         self.no_disk_was_full()

@@ -37,12 +37,10 @@ class Stories(Story):
                 name = way.split(":")[0]
                 # If this node has started last, it has not received a beacon yet.
                 node = cluster.live[1]
-                self.eventually(f"{name} has a result", lambda: self.provider(node, name)["state"] != "waiting")
-                line = self.provider(node, name)
                 if name == "file":
-                    self.assertIn("line 3: 'nonsense'", line["error"])
+                    self.provider_fails(node, name, "line 3: 'nonsense'")
                 else:
-                    self.assertEqual((line["state"], line["error"]), ("working", None))
+                    self.provider_says(node, name, lambda line: (line["state"], line["error"]) == ("working", None))
                 cluster.end()
 
     def test_ipv6_alone_is_enough(self):
@@ -59,7 +57,7 @@ class Stories(Story):
         cluster = self.cluster(hosts, wrap=server.asked_by)
         cluster.start_all("--discovery", "dns:tasks.town")
         cluster.wait_all_see_all(20)
-        self.assertGreaterEqual(self.provider(cluster.live[2], "dns")["found"], 119)
+        self.provider_says(cluster.live[2], "dns", lambda line: line["found"] >= 119)
 
     def test_names_that_do_not_resolve_are_told_and_keep_nobody_from_working(self):
         hosts = self.hosts()
@@ -67,10 +65,10 @@ class Stories(Story):
         cluster = self.cluster(hosts, wrap=server.asked_by)
         cluster.start_all("--discovery", "multicast,dns:nobody.town")
         cluster.wait_all_see_all(20)
-        cluster.wait("the failure is told", lambda: all(
-            self.provider(node, "dns")["state"] == "failing" for node in cluster.live), 20)
-        self.assertIn(f"looking up 'nobody.town' at {hosts[0].ip}: there is no such name; correct",
-                      self.provider(cluster.live[0], "dns")["error"])
+        for node in cluster.live:
+            self.provider_says(node, "dns", lambda line: line["state"] == "failing")
+        self.provider_fails(cluster.live[0], "dns",
+                            f"looking up 'nobody.town' at {hosts[0].ip}: there is no such name; correct")
 
     def test_garbage_instead_of_a_name_servers_answer_is_survived(self):
         hosts = self.hosts()
@@ -80,11 +78,11 @@ class Stories(Story):
             "import os,socket\ns=socket.socket(socket.AF_INET,socket.SOCK_DGRAM)\n"
             f"s.bind(('{hosts[0].ip}',53))\n"
             "while True:\n _,a=s.recvfrom(600)\n s.sendto(os.urandom(90),a)")))
+        hosts[0].wait_bound(53)
         cluster = self.cluster(hosts, wrap=server.asked_by)
         cluster.start_all("--discovery", "broadcast,dns:tasks.town")
         cluster.wait_all_see_all(20)
-        error = cluster.wait("the failure is told", lambda: self.provider(cluster.live[0], "dns")["error"], 30)
-        self.assertIn(f"at {hosts[0].ip}: no matching answer in time;", error)
+        self.provider_fails(cluster.live[0], "dns", f"at {hosts[0].ip}: no matching answer in time;")
 
     def test_thirty_hosts_all_see_all(self):
         cluster = self.together(self.hosts(30))
@@ -215,7 +213,8 @@ class Stories(Story):
                 self.assertEqual(after["id"], self_before["id"])
                 port = after["client_address"].rpartition(":")[2]
                 if place != "0.0.0.0":
-                    self.assertEqual(after["client_address"], f"10.77.0.34:{port}")
+                    self.eventually("the client port has moved",
+                                    lambda: node.get("/v1/self")["client_address"] == f"10.77.0.34:{port}")
                 # The client port also serves at the new address. But only its
                 # own host may use the API.
                 answer = hosts[0].sh("python3", "-c", (
@@ -304,7 +303,8 @@ class Stories(Story):
         began = time.monotonic()
         cluster.wait("it is ready", lambda: node.ready, 5)
         self.assertLess(time.monotonic() - began, 4)
-        self.assertIn("db.town", node.events("address_rule_skipped")[0]["reason"])
+        skipped = cluster.wait("it says why", lambda: node.events("address_rule_skipped"), 20)
+        self.assertIn("db.town", skipped[0]["reason"])
         cluster.wait_all_see_all(20)
         self.assertEqual(node.ready["address"], host_port(host.ip))
         server.process.signal(signal.SIGCONT)
@@ -458,7 +458,7 @@ class Stories(Story):
             "for n in range(500): say(n,0.001)"))
 
         def all_heard():
-            heard = [line.split() for line in ear.read_text().splitlines() if line[0] != "-"]
+            heard = [line.split() for line in ear.read_text().split("\n")[:-1] if line[0] != "-"]
             return heard if {int(line[0]) for line in heard} == set(range(500)) else None
 
         heard = net.wait_for("all is heard", all_heard, 10)
@@ -496,7 +496,8 @@ class Stories(Story):
                     f"c=http.client.HTTPConnection('{place}',timeout=5)\n"
                     f"c.request('GET','/v1/self',headers={headers})\nprint(c.getresponse().status)"))
                 self.assertEqual(int(answer), status)
-                self.assertEqual(bool(node.events("api_insecure")), flags is is_open)
+                cluster.wait("it warns only of an open API",
+                             lambda: bool(node.events("api_insecure")) == (flags is is_open), 20)
                 if flags is by_token:
                     members = hosts[1].sh(self.stage.binary, "members", "--addr", place, "--token-file", token)
                     self.assertIn(node.name, members)
@@ -512,10 +513,12 @@ class Stories(Story):
         old.process.kill()
         cluster.start("--join", hosts[0].ip, host=hosts[2], slot=7)
         cluster.wait_all_see_all(20)
-        for node in cluster.live:
+
+        def at_it(node):
             members = node.get("/v1/members")["members"]
-            at_it = [member["name"] for member in members if member["address"].startswith(hosts[2].ip)]
-            self.assertEqual(at_it, ["h07"])
+            return [member["name"] for member in members if member["address"].startswith(hosts[2].ip)]
+
+        self.eventually("only the new node is there", lambda: all(at_it(node) == ["h07"] for node in cluster.live), 5)
 
     def test_of_two_nodes_with_one_copied_data_directory_one_stops(self):
         hosts = self.hosts()
