@@ -15,6 +15,7 @@ from tests.harness import cases, lab, net, wire
 from tests.harness.cases import case
 from tests.harness.scales import memory_mib
 
+RECOVERY_S = 75
 MIB = 1 << 20
 ALONE = ("--discovery", "none")
 
@@ -82,19 +83,19 @@ def forget_peak(node):
 
 
 def stays_small(stage, node, what, attack, peak_max):
-    """Measures the memory during an attack, and for up to a minute after it."""
+    """Measures the memory during an attack, and for up to `RECOVERY_S` after it."""
     before = memory_mib(node.process.pid)
     forget_peak(node)
     held = attack()
     # The node must free the memory of clients that no longer respond.
-    deadline, now = time.monotonic() + 75, memory_mib(node.process.pid)
+    deadline, now = time.monotonic() + RECOVERY_S, memory_mib(node.process.pid)
     peak = memory_mib(node.process.pid, "VmHWM")
     while time.monotonic() < deadline and now > 1.1 * before:
         time.sleep(1)
         now = memory_mib(node.process.pid)
     stage.say(f"{what}: {before:.0f} MiB before, {peak:.0f} at most, {now:.0f} in the end")
     stage.must(peak - before <= peak_max, f"{what}: +{peak - before:.0f} MiB, at most {peak_max}")
-    stage.must(now <= 1.1 * before, f"{what}: within 10 % a minute later: {now / before:.2f}")
+    stage.must(now <= 1.1 * before, f"{what}: within 10 % after at most {RECOVERY_S} s: {now / before:.2f}")
     close(held)
 
 

@@ -35,7 +35,8 @@ def tests(show, what, *flags):
                           timeout=600)
     for line in (done.stdout + done.stderr).splitlines():
         show.say(f"     {line.strip()}")
-    show.must(done.returncode == 0, what)
+    # Go also succeeds if no test has the name.
+    show.must(done.returncode == 0 and (SOAK not in flags or f"--- PASS: {SOAK}" in done.stdout), what)
 
 
 if __name__ == "__main__":

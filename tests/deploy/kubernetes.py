@@ -44,7 +44,7 @@ class Reader:
         """Waits until the answer of the first manager is right. Returns the answer."""
         began = time.monotonic()
         output = self.cluster.until(f"{ASK} {question} --json 2>/dev/null", lambda text: holds(json.loads(text)))
-        self.show.must(True, f"{what}, after {time.monotonic() - began:.1f} s")
+        self.show.say(f"     {what}, after {time.monotonic() - began:.1f} s")
         return json.loads(output)
 
     def members(self, count):
@@ -145,7 +145,7 @@ def lose_quorum(reader):
 def uninstall(reader):
     reader.type(*reader.commands("helm uninstall"))
     reader.cluster.until("kubectl get pods,pvc,secrets,statefulsets --output name", lambda names: not names)
-    reader.show.must(True, "nothing is left")
+    reader.show.say("     nothing is left")
 
 
 def without_helm(reader):

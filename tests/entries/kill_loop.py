@@ -19,7 +19,7 @@ HOSTS = 3
 WRITES_PER_S = 2_000
 BATCH = 20
 KILL_EVERY_S = 5
-LASTS_S = int(os.environ.get("KILL_LOOP_S", "300"))
+LASTS_S = int(verdict.amount("KILL_LOOP_S", 300))
 EQUAL_S_MAX = 10
 
 
@@ -60,7 +60,7 @@ def main(show):
         acknowledged.update(writer.acknowledged)
     rate = len(acknowledged) / LASTS_S
     show.say(f"     {len(acknowledged):,} writes acknowledged ({rate:,.0f}/s), {kills} kills, {cuts} cuts")
-    show.must(rate >= WRITES_PER_S / 2, f"the load was there: {rate:,.0f}/s of {WRITES_PER_S:,}/s asked for")
+    show.must(rate >= WRITES_PER_S / 2, f"the load was there: {rate:,.0f}/s; at least {WRITES_PER_S // 2:,}/s")
     held = [{} for _ in cluster.live]
     while True:
         before = time.monotonic()
@@ -121,6 +121,6 @@ def everything(node):
 
 if __name__ == "__main__":
     verdict.run("kill-loop", main, limits=[
-        f"{HOSTS} nodes, {WRITES_PER_S:,} writes/s, kill -9 every {KILL_EVERY_S} s for {LASTS_S} s, cuts between",
+        f"{HOSTS} nodes, {WRITES_PER_S // 2:,} to {WRITES_PER_S:,} writes/s, kill -9 every {KILL_EVERY_S} s for {LASTS_S} s, cuts between",
         f"no acknowledged write is lost; all nodes are equal within {EQUAL_S_MAX} s of the last write",
     ])

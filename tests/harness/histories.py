@@ -344,3 +344,8 @@ def check(program, files):
     if done.returncode not in (0, 1):
         raise lab.CannotRun(f"{program}: {done.stderr.strip()}")
     return done.returncode == 0, done.stdout.splitlines()
+
+
+def violations(said: list[str]) -> int:
+    """How many keys the checker has proved wrong. A search that it gave up proves nothing."""
+    return sum(": no order explains this answer: " in line for line in said)

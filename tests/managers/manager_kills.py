@@ -18,7 +18,7 @@ import time
 
 from tests.harness import lab, verdict
 
-KILLS = int(os.environ.get("MANAGER_KILLS", "1000"))
+KILLS = int(verdict.amount("MANAGER_KILLS", 1000))
 START_S_MAX = 10
 
 
@@ -66,7 +66,7 @@ def torment(show, cluster, chance, kills, victim, other, flags):
     """Kills `victim()` again and again. Meanwhile `other` is promoted and demoted."""
     writer = Writer(cluster, other)
     writer.start()
-    starts, behind = [], []
+    starts = []
     for number in range(1, kills + 1):
         time.sleep(chance.uniform(0.0, 0.15))
         node = victim()
@@ -85,7 +85,6 @@ def torment(show, cluster, chance, kills, victim, other, flags):
         starts.append(lab.ms(time.monotonic() - start))
         last = last_record(new, acked)
         if last < acked:
-            behind.append((number, acked, last))
             raise lab.FellShort(f"kill {number}: record {acked} was committed, {last} is the last now")
         writer.hold = False
         os.unlink(node.log)
@@ -96,9 +95,6 @@ def torment(show, cluster, chance, kills, victim, other, flags):
     writer.stop = True
     writer.join()
     show.judge(f"{cluster.tag[1:]}: kill until ready", starts, "ms")
-    show.must(len(starts) == kills and not behind,
-              f"{cluster.tag[1:]}: {len(starts)} of {kills} restarts, {writer.done} records acknowledged, "
-              f"{len(behind)} times something committed was missing")
     show.must(writer.done >= kills, f"{cluster.tag[1:]}: there was traffic: {writer.done} records")
 
 

@@ -121,10 +121,9 @@ class Town:
         if recovered:
             self.show.must(cluster != self.id and token >= self.token + 2**40,
                            f"{what}: a new cluster, tokens 2^40 above")
-            self.id = cluster
-        self.id = self.id or cluster
-        self.show.must(cluster == self.id, f"{what}: cluster {cluster[:8]}")
-        self.token = token
+        elif self.id:
+            self.show.must(cluster == self.id, f"{what}: cluster {cluster[:8]}")
+        self.id, self.token = cluster, token
 
     def restart_swapped(self):
         """Sends SIGTERM to all managers at the same time. Then starts each at

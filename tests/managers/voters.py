@@ -55,7 +55,7 @@ def a_newcomer(case):
     cluster.start(role="manager")
     cluster.wait("all are ready", lambda: all(node.ready for node in cluster.live), 10)
     led(cluster.live, 20, voters=3)
-    case.must(True, "with a third one, three vote again")
+    case.say("with a third one, three vote again")
 
 
 @case(1, "of three without a flag two are killed at once: the last one goes on alone, as a new cluster")
@@ -77,7 +77,7 @@ def the_last_one(case):
         cluster.start(role="manager")
     cluster.wait("all are ready", lambda: all(node.ready for node in cluster.live), 10)
     led(cluster.live, 20, voters=3)
-    case.must(True, "two more join it, and vote")
+    case.say("two more join it, and vote")
 
 
 @case(1, "nothing of this for voters with disks: two of three that are killed are waited for")

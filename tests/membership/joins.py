@@ -59,8 +59,8 @@ def made_up(stage):
     cost = 1e6 * (workers.cpu_s()[0] - before) / MADE_UP
     lab.pause(5)
     later = 1e6 * (workers.cpu_s()[0] - before) / MADE_UP
-    stage.say(f"{listed:.0f} listed; 5 s later they have cost {later:.0f} us each")
-    stage.must(later <= MADE_UP_US, f"{cost:.0f} us of CPU each; limit {MADE_UP_US}")
+    stage.say(f"{listed:.0f} listed; they have cost {cost:.0f} us each")
+    stage.must(later <= MADE_UP_US, f"5 s later, {later:.0f} us of CPU each; limit {MADE_UP_US}")
     stage.must(worst_s <= 1, f"meanwhile it answers within {lab.ms(worst_s):.0f} ms")
     liar.ended = True
 

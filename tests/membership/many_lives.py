@@ -6,13 +6,12 @@ leaves before the next one starts. The first hundred nodes fill the caches of th
 process and of its allocator. So its memory after them is what the end is compared with.
 """
 
-import os
 import re
 import time
 
 from tests.harness import lab, verdict
 
-LIVES = int(os.environ.get("MANY_LIVES", "1000"))
+LIVES = int(verdict.amount("MANY_LIVES", 1000))
 FIRST = 100
 GROWTH_MAX = 0.05
 LIFE_S_MAX = 2

@@ -69,7 +69,7 @@ def service_names(show):
         cluster = net.HostCluster(show, hosts, key=show.key_file(), wrap=server.asked_by)
         cluster.start_all("--discovery", f"dns:{name}")
         cluster.wait_all_see_all(20)
-        show.must(True, f"{way}, {name}: all see all")
+        show.say(f"{way}, {name}: all see all")
         cluster.end()
 
 
@@ -82,7 +82,7 @@ def link_local_server(show):
     cluster = net.HostCluster(show, hosts, key=show.key_file(), wrap=server.asked_by)
     cluster.start_all("--discovery", "dns:tasks.town")
     cluster.wait_all_see_all(20)
-    show.must(True, "all see all")
+    show.say("all see all")
 
 
 @case(11, "/etc/hosts is enough, and a name server that comes later is asked")
@@ -96,7 +96,7 @@ def hosts_file(show):
         cluster = net.HostCluster(show, hosts, key=key, wrap=etc.seen_by)
         cluster.start_all("--discovery", "none", "--join", "seed_one")
         cluster.wait_all_see_all(20)
-        show.must(True, f"{what}: all see all")
+        show.say(f"{what}: all see all")
         cluster.end()
     etc = Etc(show, resolv_conf="")
     cluster = net.HostCluster(show, hosts, key=key, wrap=etc.seen_by)
@@ -107,7 +107,7 @@ def hosts_file(show):
     server = net.NameServer(show, hosts[0], "tasks.town", [host.ip for host in hosts])
     etc.write("resolv_conf", server.conf.read_text())
     cluster.wait_all_see_all(30)
-    show.must(True, "a server that was written into resolv.conf while the nodes ran is asked")
+    show.say("a server that was written into resolv.conf while the nodes ran is asked")
 
 
 @case(11, "what is no name is refused at the start, by name")
@@ -129,7 +129,7 @@ def made_up_addresses(show):
         cluster = net.HostCluster(show, hosts, key=show.key_file(), bind=bind)
         cluster.start_all()
         cluster.wait_all_see_all(20)
-        show.must(True, f"--bind {bind}: all see all")
+        show.say(f"--bind {bind}: all see all")
         cluster.end()
 
 
@@ -161,7 +161,7 @@ def link_local(show):
     cluster.bind = "fd77::2"
     cluster.start("--discovery", "none", "--join", "fe80::1%eth0")
     cluster.wait_all_see_all(20)
-    show.must(True, "a node at fd77::2 joins one at fe80::1")
+    show.say("a node at fd77::2 joins one at fe80::1")
     cluster.bind = "fd77::3"
     lost = cluster.start("--discovery", "none", "--join", "fe80::1%eth1")
     error = cluster.wait("the other interface is told", lambda: lost.ready and provider(lost, "static")["error"], 10)

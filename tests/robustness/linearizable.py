@@ -33,8 +33,8 @@ def main(show):
         town = faults.Town(show, hosts, random.Random(24))
         mistake = histories.Recording(town, "mistake", stale=True)
         lab.pause(MISTAKE_S)
-        holds, said = mistake.end(program)
-        show.must(not holds, f"reads without the leader are found within {MISTAKE_S} s: {said[0]}")
+        _, said = mistake.end(program)
+        show.must(histories.violations(said) > 0, f"reads without the leader are found within {MISTAKE_S} s: {said[-1]}")
         play(show, town, program)
 
 

@@ -135,6 +135,6 @@ if __name__ == "__main__":
     verdict.run("api-flood", main, limits=[
         f"{CONNECTIONS} idle, {CONNECTIONS} half-TLS and {CONNECTIONS} half-request connections from one host to each port "
         f"of the API, {LEAST_S} s: requests and health checks of others take at most {ANSWER_MS_MAX} ms",
-        "memory within 10 % a minute later",
+        f"memory within 10 % after at most {scales.RECOVERY_S} s",
         f"the same for {CONNECTIONS} connections with requests over HTTP/2 without a token, {STREAMS_S} s",
     ])

@@ -77,11 +77,15 @@ def attack(show, cluster, outsider, name):
     wanted = sum(argv[2] for argv in ATTACKS[name] if argv[0] == "outsider_udp")
     if wanted:
         rate = sent / (ended - began)
-        show.must(rate >= 0.9 * wanted, f"{name}: {rate:,.0f} packets a second were sent, of {wanted:,}")
+        show.must(rate >= 0.9 * wanted, f"{name}: {rate:,.0f} packets a second were sent; at least 90 % of {wanted:,}")
     for command, samples in took.items():
         worst = max(samples)
-        show.must(worst <= ANSWER_S_MAX or command == "put", f"{name}: dui {command}: median "
-                  f"{lab.ms(sorted(samples)[len(samples) // 2]):.0f} ms, worst {lab.ms(worst):.0f} ms of {len(samples)}")
+        median = sorted(samples)[len(samples) // 2]
+        text = f"{name}: dui {command}: median {lab.ms(median):.0f} ms, worst {lab.ms(worst):.0f} ms of {len(samples)}"
+        if command == "put":
+            show.say(f"     {text}")
+        else:
+            show.must(worst <= ANSWER_S_MAX, f"{text}; limit {lab.ms(ANSWER_S_MAX):.0f} ms")
     show.must(not failed, f"{name}: every command succeeded{lab.listed(failed)}")
     cluster.read()
     gone = [f"{node.name}: {line['member']}" for node in cluster.live
@@ -127,5 +131,5 @@ if __name__ == "__main__":
         f"{FLOOD:,} packets a second from forged sources, {BEACONS:,} replayed beacons a second, "
         f"{CONNECTIONS} idle, {CONNECTIONS} slow and {CONNECTIONS} half-open connections to each port of each node",
         f"nobody failed, `dui health` and `dui members` in {ANSWER_S_MAX:.0f} s, every `dui put --ack all` acknowledged, "
-        "memory within 10 % a minute later",
+        f"memory within 10 % after at most {scales.RECOVERY_S} s",
     ])

@@ -38,7 +38,9 @@ def main(show):
     show.say(f"     {time.monotonic() - started:.0f} s, the build included")
 
     def passed(test):
-        return re.search(rf"{test}\w* \.\.\. (.*\n)*?.*ok", run.stdout) is not None
+        # The output of a test stands between its name and its result.
+        results = re.findall(rf"{test}\w* \.\.\. (?:.*\n)*?(ok|FAILED|ignored.*)$", run.stdout, re.MULTILINE)
+        return set(results) == {"ok"}
     for test in RULES:
         show.must(passed(test), f"with all rules: {test.replace('_', ' ')}…")
     for test, rule in COUNTEREXAMPLES.items():

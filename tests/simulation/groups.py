@@ -39,7 +39,7 @@ def main(show):
         code, output = simulator.run(program, "--seeds", f"0..{MISTAKE_SEEDS}", "--mistake", mistake)
         for line in output.splitlines()[:-1]:
             show.say("     | " + line)
-        found = re.search(r"^seed (\d+): (\w+)", output, re.MULTILINE)
+        found = re.search(r"^seed (\d+): (?!undecided)(\w+)", output, re.MULTILINE)
         took = time.monotonic() - began
         show.must(code == 1 and found is not None and took <= MISTAKE_S_MAX,
                   f"{mistake}: " + (f"seed {found[1]} breaks the rule '{found[2]}'" if found else "not found")

@@ -15,9 +15,9 @@ def main(show):
         runs[name] = [line for line in text.splitlines() if line.startswith("seed ")]
     for line in runs["release"]:
         show.say("     " + line)
-    show.must(len(set(runs["release"])) == 20, "each seed makes something else happen")
-    for name, lines in runs.items():
-        show.must(lines == runs["release"], f"{name}: the same fingerprints")
+    show.must(len({line.partition(": ")[2] for line in runs["release"]}) == 20, "each seed makes something else happen")
+    for name in "release again", "debug":
+        show.must(runs[name] == runs["release"], f"{name}: the same fingerprints")
 
 
 if __name__ == "__main__":
